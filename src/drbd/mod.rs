@@ -509,6 +509,12 @@ impl PeerConnection<'_> {
         run_drbdadm(system, &["disconnect", &target], CHANGE_TIMEOUT)
     }
 
+    /// Like a lost link (DRBD 9). A Primary with fencing does not let a peer without a disk leave.
+    pub(crate) fn drop_connection(&self, system: &dyn System) -> Result<(), DrbdCommandError> {
+        let target = self.configured.resource_and_host_operand(&self.peer.name);
+        run_drbdadm(system, &["disconnect", "--force", &target], CHANGE_TIMEOUT)
+    }
+
     /// Copies the marked blocks to the peer, which then takes this host's data generation (DRBD 9).
     pub(crate) fn resync(&self, system: &dyn System) -> Result<(), DrbdCommandError> {
         let target = self.configured.resource_and_host_operand(&self.peer.name);

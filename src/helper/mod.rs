@@ -36,13 +36,16 @@ pub(crate) fn run(context: Context<'_>, cli: &DrbdHelperCli) -> CommandResult<i3
             lost_links::report(context, operand);
         }
         "initial-split-brain" => connection.judge_split_brain(),
-        "split-brain" => start_task(context, LEAVE_THIRDS, operand),
+        "split-brain" => {
+            connection.forget_split_brain();
+            start_task(context, LEAVE_THIRDS, operand);
+        }
         "before-resync-target" if connection.refuses_resync() => return Ok(REFUSED),
         "before-resync-source" => {
             connection.forget_split_brain();
             system.log_error(blank_peers::note(system, operand));
         }
-        "after-resync-target" => connection.finish_resync(),
+        "after-resync-target" => system.log_error(connection.finish_resync()),
         TELL_STANDBYS => return lost_links::tell_standbys(context).map(|()| 0),
         LEAVE_THIRDS => return connection.leave_thirds().map(|()| 0).map_err(failed),
         FORCE_DISCONNECT => words = vec!["disconnect", "--force", operand],

@@ -6,11 +6,13 @@ use crate::core::drbd::{Connection, Peer, Role};
 use crate::core::fencing::DataState;
 use crate::core::replication::lone_writes::{self, CONSENT_PREFIX, consent_path};
 use crate::core::snapshot::ResourceSnapshot;
+use crate::core::stored::left_behind::{Entry, EntryCause};
 use crate::core::words::message::Message;
 use crate::core::words::names::{HostName, ResourceName};
 use crate::drbd::{PeerConnection, get_gi, replica_of};
 use crate::host::act::services::{delete, exists, write};
 use crate::host::context::Context;
+use crate::host::left_behind::{self, own_notes};
 use crate::host::observe::inspect::{DrbdState, host_state_without_domains};
 use crate::host::observe::{cluster_drbd, hostname};
 use crate::host::store::{domu_lists, refused_resyncs};
@@ -70,10 +72,8 @@ impl<'a> EventLink<'a> {
             Ok(it) if !self.is_at_risk(it) => ResyncAnswer::Allow,
             _ => ResyncAnswer::Refuse,
         };
-        if self.peer_node_id.is_some() || answer == ResyncAnswer::Refuse {
-            let noted = write(self.system, &self.path_of(answer), b"");
-            self.system.log_error(noted);
-        }
+        self.system
+            .log_error(write(self.system, &self.path_of(answer), b""));
         // DRBD 8 replaces the generations before it asks about the resync. It would then take the
         // disk for a half-written copy.
         match inspected {
@@ -115,15 +115,26 @@ impl<'a> EventLink<'a> {
         refuses
     }
 
-    /// For `after-resync-target`: a consent counts for one resync.
-    pub(super) fn finish_resync(&self) {
+    /// For `after-resync-target`. A consent counts for one resync, and the data that has ended a split
+    /// brain is the chosen one, also if the operator has typed DRBD's own commands.
+    pub(super) fn finish_resync(&self) -> Result<(), Message> {
+        let has_ended_split_brain = exists(self.system, &self.path_of(ResyncAnswer::Allow));
         self.forget_split_brain();
         let files = self.system.list(Path::new("/run")).unwrap_or_default();
-        if files.iter().any(|it| it.starts_with(CONSENT_PREFIX)) {
-            let path = self.inspect().map(|it| consent_path(it.name()));
-            let deleted = path.and_then(|path| delete(self.system, &path));
-            self.system.log_error(deleted);
+        if !has_ended_split_brain && !files.iter().any(|it| it.starts_with(CONSENT_PREFIX)) {
+            return Ok(());
         }
+        let here = self.inspect()?;
+        delete(self.system, &consent_path(here.name()))?;
+        if has_ended_split_brain
+            && let Some(current) = here.drbd.disks(self.system, &here.us).current(here.name())
+            && left_behind::read(self.system)
+                .of_failovers()
+                .any(|it| it.resource == current.resource)
+        {
+            own_notes::note_all(self.system, vec![Entry::new(EntryCause::Accepted, current)])?;
+        }
+        Ok(())
     }
 
     /// An empty file, which even a full `/run` takes.

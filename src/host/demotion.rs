@@ -5,7 +5,7 @@ use crate::core::drbd::{DrbdVersion, Replica, ResourceConfig};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::words::message::Message;
 use crate::drbd::{PeerConnection, loaded_version};
-use crate::host::left_behind::peers_to_resync;
+use crate::host::act::connections::joined_sides::peers_to_resync;
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::drbd_state;
 use crate::system::System;

@@ -105,6 +105,16 @@ impl RemoteHost<'_> {
         }
     }
 
+    /// Has the peer disconnect its replica if that has writes of its own. It is tried once and
+    /// briefly, because Xen gives a hotplug script only 40 seconds.
+    pub(crate) fn protect_lone_writes(&self, name: &ResourceName) -> Result<(), PeerError> {
+        let call = self.build_call(RequestKind::ProtectLoneWrites(vec![name.clone()]), 15);
+        match self.read_answer(self.system.run(&call))? {
+            Answer::Ended(0) => Ok(()),
+            other => Err(self.unexpected(&other)),
+        }
+    }
+
     /// Tells the peer that its replica was replaced. Returns whether it still has the resource.
     pub(crate) fn tell_of_move(&self, news: &MoveNews) -> Result<bool, PeerError> {
         match self.ask(RequestKind::Moved(news.clone()), 30)? {

@@ -30,7 +30,7 @@ use crate::core::words::names::ResourceName;
 use crate::drbd::{PeerConnection, get_gi};
 use crate::fleet::survivors;
 use crate::host::act::connections;
-use crate::host::left_behind::peers_to_resync;
+use crate::host::act::connections::joined_sides::peers_to_resync;
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::DrbdState;
 use crate::host::store::rewritten_uuids;

@@ -36,6 +36,7 @@ use crate::core::words::exit::{CommandResult, Exit};
 use crate::core::words::message::Message;
 use crate::core::words::names::{DomuName, HostName};
 use crate::fleet;
+use crate::host::act::connections::joined_sides;
 use crate::host::act::outdate;
 use crate::host::context::Context;
 use crate::host::cut_links;
@@ -244,8 +245,15 @@ fn answer(
             cut_links::answer(system, &hostname::host(system)?, peer, &request)?;
             Answer::Data(DataState::Outdated)
         }
-        // A peer asks before it demotes a disk. DRBD's helper protects the replicas here at all times.
-        (RequestKind::ProtectLoneWrites(_), Some(_)) => Answer::Ended(0),
+        (RequestKind::ProtectLoneWrites(names), Some(peer)) => {
+            let mut drbd = inspect::drbd_state(system, &hostname::host(system)?);
+            drbd.check_was_read()?;
+            drbd.conf
+                .resources
+                .retain(|it| names.contains(&it.resource) && it.has_host(peer));
+            joined_sides::leave_all(system, &drbd);
+            Answer::Ended(0)
+        }
         (RequestKind::Moved(news), Some(peer)) => {
             Answer::OldCopy(old_copies::take_news(system, peer, key.fleet, &news)?)
         }

@@ -89,16 +89,14 @@ fn absent_peers_with_marks(replica: &Replica) -> Vec<&Peer> {
     peers.filter(|it| it.out_of_sync_kib() > 0).collect()
 }
 
-/// Whether the replica has written without the source of its resync, and no other host can have
-/// passed those writes on to it. `is_ahead_of` tells whether it has begun a generation without a peer.
+/// Whether the replica has written without the source of its resync, and without another host too.
+/// `is_ahead_of` tells whether it has begun a generation without a peer.
 pub(crate) fn has_lone_writes(replica: &Replica, is_ahead_of: impl Fn(&Peer) -> bool) -> bool {
-    let is_lacking = absent_peers_with_marks(replica)
-        .into_iter()
-        .any(&is_ahead_of);
-    // A connected peer that had gone on from here would be a source too.
-    let has_idle_peer = replica.connected_peers().any(is_idle_and_good);
     let mut sources = replica.peers.iter().filter(|it| is_source(it));
-    !is_given_up(replica) && (is_lacking || has_idle_peer) && sources.any(is_ahead_of)
+    absent_peers_with_marks(replica)
+        .into_iter()
+        .any(&is_ahead_of)
+        && sources.any(is_ahead_of)
 }
 
 /// The peers that an unused side of a split brain has to leave if it is ahead of them. Its metadata
@@ -172,8 +170,7 @@ mod tests {
     #[test]
     fn writes_are_lone_if_the_source_and_an_absent_peer_lack_them() {
         let mut replica = third(Disk::UpToDate);
-        assert!(has_lone_writes(&replica, |it| it.name == "alpha"));
-        assert!(!has_lone_writes(&replica, |_| false));
+        assert!(!has_lone_writes(&replica, |_| true));
 
         replica.peers[0].connection = Connection::StandAlone;
         replica.peers[0].volumes[0].out_of_sync_kib = Some(4);

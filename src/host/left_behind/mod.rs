@@ -8,10 +8,8 @@ pub(crate) mod in_domu_notes;
 pub(crate) mod own_notes;
 
 use crate::core::drbd::generation::{DataGeneration, VolumeUuids};
-use crate::core::drbd::links::DrbdLink;
-use crate::core::drbd::{Peer, Replica, ResourceConfig, Role};
+use crate::core::drbd::{Replica, ResourceConfig, Role};
 use crate::core::inventory::damage::OwnFile;
-use crate::core::replication::forgotten_writes::peers_passed_over;
 use crate::core::stored::dead_host::BitmapUuids;
 use crate::core::stored::left_behind::{LeftBehind, OldGeneration};
 use crate::core::stored::status_file::Moment;
@@ -39,22 +37,6 @@ pub(crate) fn read(system: &dyn System) -> LeftBehind {
     let mut record = RECORD.known_entries(system);
     record.merge(&in_notes);
     record
-}
-
-/// The peers to which this Primary has to resync what they have missed. A host that a failover has
-/// left may have writes of its own, which only it can tell. Its timer resyncs it if it has none.
-pub(crate) fn peers_to_resync<'a>(
-    system: &dyn System,
-    replica: &'a Replica,
-    file: &ResourceConfig,
-) -> Vec<&'a Peer> {
-    let mut peers = peers_passed_over(replica);
-    peers.retain(|peer| {
-        let (record, link) = (read(system), DrbdLink::of(peer, Some(file)));
-        let mut left = record.of_failovers();
-        !left.any(|it| it.resource == replica.resource && link.leads_to(&it.host))
-    });
-    peers
 }
 
 /// Most changes need only [`IfFull::SpareFile`]: after a reboot, DRBD or a peer tells them again.

@@ -3,14 +3,19 @@
 
 use super::with_retries;
 use crate::core::drbd::links::DrbdLink;
-use crate::core::drbd::{Replica, ResourceConfig};
+use crate::core::drbd::{Peer, Replica, ResourceConfig};
 use crate::core::replication::connect::{ConnectIntent, LinkEnd, may_connect};
+use crate::core::replication::forgotten_writes::peers_passed_over;
 use crate::core::replication::lone_writes::joined_rivals;
 use crate::core::words::message::Message;
+use crate::core::words::names::HostName;
 use crate::drbd::{PeerConnection, get_gi};
+use crate::host::left_behind;
+use crate::host::observe::hostname;
 use crate::host::observe::inspect::DrbdState;
 use crate::host::store::refused_resyncs;
 use crate::msg;
+use crate::peer::RemoteHost;
 use crate::system::System;
 
 /// Disconnects a replica that has writes of its own, and has joined the side of a Primary. Returns
@@ -28,7 +33,35 @@ pub(crate) fn leave(system: &dyn System, replica: &Replica, configured: &Resourc
     true
 }
 
-/// For the timer.
+/// The peers to which this Primary has to resync what they have missed. A host that a failover has
+/// left may have writes of its own. It is asked to [`leave`] then, and spared if it does not answer.
+pub(crate) fn peers_to_resync<'a>(
+    system: &dyn System,
+    replica: &'a Replica,
+    configured: &ResourceConfig,
+) -> Vec<&'a Peer> {
+    let has_checked = |host: &HostName| {
+        let us = hostname::host(system);
+        us.is_ok_and(|us| {
+            RemoteHost::new(system, &us, host)
+                .protect_lone_writes(&replica.resource)
+                .is_ok()
+        })
+    };
+    let mut peers = peers_passed_over(replica);
+    peers.retain(|peer| {
+        let (record, link) = (
+            left_behind::read(system),
+            DrbdLink::of(peer, Some(configured)),
+        );
+        let mut left = record.of_failovers();
+        let left = left.find(|it| it.resource == replica.resource && link.leads_to(&it.host));
+        left.is_none_or(|it| has_checked(&it.host))
+    });
+    peers
+}
+
+/// For the timer, and for the request of a Primary.
 pub(crate) fn leave_all(system: &dyn System, drbd: &DrbdState) {
     for replica in &drbd.replicas {
         if let Some(configured) = drbd.configured_resource(&replica.resource) {
@@ -38,6 +71,7 @@ pub(crate) fn leave_all(system: &dyn System, drbd: &DrbdState) {
 }
 
 /// Runs `attach` while the replica is not connected, so that DRBD compares the disks as at a boot.
+/// With a quorum, the Primary may need this host, so the timer has to find a split brain.
 pub(crate) fn attach_apart(
     system: &dyn System,
     replica: &Replica,
@@ -45,14 +79,14 @@ pub(crate) fn attach_apart(
     attach: impl FnOnce(),
 ) {
     let mut peers = Vec::from_iter(replica.connected_peers());
-    peers.retain(|it| it.is_named() && replica.peer_is_primary() && !it.is_client());
+    peers.retain(|it| it.is_named() && replica.peer_is_primary() && !configured.quorum);
     let mut left = Vec::new();
     for peer in peers {
         let this_end = LinkEnd::from_replica(msg!("this host"), configured, replica, Some(peer));
         let far_end = LinkEnd::far_end_of(&replica.resource, &DrbdLink::of(peer, Some(configured)));
         let link = PeerConnection { configured, peer };
         if let Ok(permit) = may_connect(&this_end, &far_end, ConnectIntent::KeepBothSides)
-            && link.disconnect(system).is_ok()
+            && link.drop_connection(system).is_ok()
         {
             left.push((link, permit));
         }

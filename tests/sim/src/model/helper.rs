@@ -79,7 +79,6 @@ impl Fleet {
             it.resource == resource
                 && hosts.contains(&it.host.as_str())
                 && hosts.contains(&it.peer.as_str())
-                && it.event != "split-brain"
         };
         for call in Vec::from_iter(self.helper_calls.extract_if(.., is_due)) {
             self.call_helper(&call.event, &call.host, &call.resource, &call.peer);
