@@ -129,8 +129,9 @@ impl<'a> OtherSurvivors<'a> {
                 // whether a resync is due. A handshake finds the generation, and begins the resync.
                 self.reconnect(peer)?;
                 has_resynced = true;
-            } else if passed_over.contains(&peer) {
-                // DRBD sees no need for a resync, but writes to the peer only after one.
+            } else if passed_over.contains(&peer) && !has_own_generation {
+                // DRBD sees no need for a resync, but writes to the peer only after one. Right after
+                // a forced promotion it would drop the link instead, so that is left to the timer.
                 PeerConnection {
                     configured: file,
                     peer,

@@ -27,3 +27,6 @@ survey
 fails_over c 'xen-migrate failover dom0-a --reason burnt --yes --accept-old-data'
 gives 0
 runs_only_on c
+on c 'xen-migrate check --sync-only'
+drbd_settles
+replicates r0 c b || fail "dom0-b does not get the writes of dom0-c"
