@@ -61,6 +61,19 @@ on a 'xen-migrate start web'
 gives 0
 runs_only_on a
 
+# The home fills the new disk of a standby that it cannot ask, and waits for its answer.
+everywhere sync
+power_fails a
+on b 'drbdadm detach r0 && drbdadm -- --force create-md r0 && drbdadm attach r0 && ip rule add to 192.0.2.1 ipproto tcp sport 22 blackhole'
+gives 0
+power_returns a
+eventually has_state b 'cs:Connected .* ds:UpToDate/UpToDate' || fail "dom0-b was not filled"
+# The daemon has the lock for as long as it tries to ask.
+until_on a 'xen-migrate start web 2>&1 | grep "was empty on dom0-b"' || fail "dom0-a does not wait for dom0-b"
+on b 'ip rule del to 192.0.2.1 ipproto tcp sport 22 blackhole'
+on a 'xen-drbd-auto reload'
+runs_only_on a
+
 # After a removal, DRBD calls drbdadm again.
 on c 'dpkg -r xen-drbd &&
 	grep -x /sbin/drbdadm /sys/module/drbd/parameters/usermode_helper && ! modprobe -c | grep usermode_helper'
