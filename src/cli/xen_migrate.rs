@@ -103,7 +103,7 @@ pub struct FailoverArgs {
     /// With HOST: leave this domU out; may be repeated
     #[arg(long, value_name = "DOMU", value_parser = domu)]
     pub except: Vec<DomuName>,
-    /// Do not ask whether the host is switched off
+    /// Do not ask whether the host is switched off; needed without a terminal
     #[arg(long)]
     pub yes: bool,
     /// Another host with its disks that is dead as well; may be repeated
@@ -112,7 +112,7 @@ pub struct FailoverArgs {
     /// Show what would be done and what would be lost
     #[arg(long)]
     pub dry_run: bool,
-    /// With HOST: also start the domUs whose data may be old
+    /// Also start on data that is old or doubtful
     #[arg(long)]
     pub accept_old_data: bool,
     /// With HOST: take back that the host is dead, and start nothing

@@ -1,7 +1,7 @@
 //! What a failover takes from the lists of domUs that the dead hosts had sent to their standbys:
 //! warnings where a list and the configs disagree.
 
-use crate::core::fleet::{Domu, Orphans};
+use crate::core::fleet::Orphans;
 use crate::core::words::message::Message;
 use crate::core::words::names::{DomuName, HostName, join};
 use crate::msg;
@@ -23,12 +23,4 @@ pub(super) fn guessed_domus_warning(
         join(dead, ", "),
         join(guessed, ", ")
     ))
-}
-
-/// The warning for a domU whose config lacks disks that it was last using, according to the lists.
-/// A failover that names the domU starts it all the same.
-pub(super) fn other_disks_warning(domu: &Domu<'_>) -> Option<Message> {
-    // `None` stands for the config on this host.
-    let reason = domu.skip_reason_for_other_disks(None)?;
-    Some(msg!("WARNING: {}: {}", domu.name, reason.describe()))
 }

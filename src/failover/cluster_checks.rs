@@ -175,13 +175,13 @@ pub(super) fn ask(
     objection.map_or(ClusterVerdict::NoObjection, ClusterVerdict::NeedsPerson)
 }
 
-/// For the failover of one domU: returns a warning, or the reason to refuse.
+/// For the failover of one domU: adds what the cluster doubts to the plan, or refuses.
 pub(super) fn check_start(
     system: &dyn System,
     job: &Job,
     drbd: &DrbdState,
     snapshot: &DomuSnapshot,
-    plan: &FailoverPlan,
+    plan: &mut FailoverPlan,
 ) -> Result<Option<Message>, Note> {
     // This host may have been fenced itself, and a third replica could start the domU too.
     let standbys = before_joining::connected_hosts(drbd, &Vec::from_iter(snapshot.resources()));
@@ -207,8 +207,6 @@ pub(super) fn check_start(
         has_shared_resource: shared.any(|it| resources.contains(&it.replica.resource)),
         ..disks_without(drbd, resources, &plan.dead_hosts)
     };
-    let is_old_data_accepted =
-        plan.permit.cause() == StartCause::Failover || job.consent.covers(&snapshot.domu);
     match ask(
         system,
         &snapshot.host,
@@ -221,8 +219,11 @@ pub(super) fn check_start(
             "Warning: cannot ask the cluster whether the data here is old: {}",
             why
         ))),
-        ClusterVerdict::OldData(why) if is_old_data_accepted => Ok(Some(msg!("WARNING: {}.", why))),
-        ClusterVerdict::OldData(why) | ClusterVerdict::NeedsPerson(why) => {
+        ClusterVerdict::OldData(why) => {
+            plan.needs_consent_for.push(why.clone());
+            Ok(Some(msg!("WARNING: {}.", why)))
+        }
+        ClusterVerdict::NeedsPerson(why) => {
             let by_name = OwnCommand::Failover {
                 domu: &snapshot.domu,
                 dead: &job.dead,
@@ -230,7 +231,9 @@ pub(super) fn check_start(
             };
             Err(Note::new(
                 why,
-                [by_name.as_fix_if(msg!("its last writes may be lost"))],
+                [by_name
+                    .as_fix_if(msg!("its last writes may be lost"))
+                    .accepting_old_data()],
             ))
         }
     }

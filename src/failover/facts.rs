@@ -15,10 +15,11 @@ use crate::core::words::advice::Note;
 use crate::core::words::command::OwnCommand;
 use crate::core::words::exit::CommandResult;
 use crate::core::words::message::Message;
-use crate::failover::job::Job;
+use crate::failover::job::{Job, Voucher};
 use crate::fleet::own_inventory;
 use crate::fleet::{self, FleetRequest, WithoutKey};
 use crate::host::context::Context;
+use crate::host::disk_doubts;
 use crate::host::observe::inspect::HostState;
 use crate::host::start_facts::WantedStart;
 use crate::host::store::autostart_files::{self, PlannedStart};
@@ -40,6 +41,8 @@ pub(super) struct CheckedFailover<'a> {
     pub plan: FailoverPlan,
     /// That the cluster has noted the data as old, or could not be asked.
     pub cluster_warning: Option<Message>,
+    /// The reasons for consent of which neither the plan nor the gate warns.
+    pub further_doubts: Vec<Message>,
 }
 
 impl CheckedFailover<'_> {
@@ -57,6 +60,28 @@ impl CheckedFailover<'_> {
     /// not so if DRBD itself shows that no other host uses the disks.
     pub(super) fn relies_on_dead_hosts(&self) -> bool {
         !self.plan.dead_peer_resources.is_empty()
+    }
+
+    fn find_further_doubts(&self, system: &dyn System) -> Vec<Message> {
+        let (planned, domu) = (self.planned_start(), self.domu_in_fleet());
+        let mut doubts = disk_doubts::filled_peers(system, &all_resources_of(&planned.disks), &[]);
+        doubts.retain(
+            |it| !matches!(it, DiskDoubt::FilledPeer(_, peer) if self.fleet.has_answered(peer)),
+        );
+        doubts.extend(self.lost_notes());
+        let mut found = Vec::from_iter(doubts.iter().map(DiskDoubt::describe));
+        // `None` stands for the config on this host.
+        if let Some(reason) = domu.skip_reason_for_other_disks(None) {
+            found.push(msg!("{}: {}", domu.name, reason.describe()));
+        }
+        let host_state = &self.gate.host_state;
+        let placement = host_state.placement(system, &domu.name, Some(&planned.path));
+        if !placement.may_fail_over_onto_local_disks() {
+            for disk in planned.disks.iter().filter(|it| it.is_local()) {
+                found.push(disk.why_unusable_elsewhere());
+            }
+        }
+        found
     }
 
     /// The doubts because other hosts have lost what would tell of old data.
@@ -102,16 +127,24 @@ pub(super) fn check_failover<'a>(
         let host_state = host_state.to_cache().inspect(system)?;
         gate = procedure::check(system, &host_state, wanted, &boot_state, inquiry)?;
     }
-    let (plan, fleet) = make_plan(context, &gate, fleet, job)?;
-    let warning = cluster_checks::check_start(system, job, &gate.host_state.drbd, &snapshot, &plan)
-        .map_err(|note| FailoverRefusal::NotPermitted(note).failure(&snapshot.domu, &job.dead))?;
-    Ok(CheckedFailover {
+    let (mut plan, fleet) = make_plan(context, &gate, fleet, job)?;
+    let warning =
+        cluster_checks::check_start(system, job, &gate.host_state.drbd, &snapshot, &mut plan)
+            .map_err(|note| {
+                FailoverRefusal::NotPermitted(note).failure(&snapshot.domu, &job.dead)
+            })?;
+    let mut checked = CheckedFailover {
         gate,
         snapshot,
         fleet,
         plan,
         cluster_warning: warning,
-    })
+        further_doubts: Vec::new(),
+    };
+    checked.further_doubts = checked.find_further_doubts(system);
+    let reasons = &mut checked.plan.needs_consent_for;
+    reasons.extend_from_slice(&checked.further_doubts);
+    Ok(checked)
 }
 
 /// The facts for a failover that this host knows without asking another one.
@@ -129,7 +162,7 @@ pub(super) fn local_facts(system: &dyn System, gate: &StartCheck<'_>, job: &Job)
     LocalFacts {
         disks,
         consistent_but_newest_disks,
-        accepts_old_data: job.consent.covers(&gate.wanted.planned.domu),
+        gives_up_failed_disks: job.voucher == Voucher::Nobody,
         permit: gate.permit.clone(),
     }
 }

@@ -4,7 +4,8 @@
 use crate::cli::common::{self, BadValue, Verbosity};
 use crate::cli::migrate::DomuArgument;
 use crate::cli::xen_migrate::FailoverArgs;
-use crate::core::fleet::{Consent, HostAnswer};
+use crate::core::failover::Consent;
+use crate::core::fleet::HostAnswer;
 use crate::core::start::StartCause;
 use crate::core::words::advice::Advice;
 use crate::core::words::command::REASON_PLACEHOLDER;

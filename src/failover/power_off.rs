@@ -5,7 +5,7 @@
 
 use super::{report, run_for_host, tell_cluster};
 use crate::core::cluster::attributes::NodeAttributes;
-use crate::core::fleet::Consent;
+use crate::core::failover::Consent;
 use crate::core::fleet::Fleet;
 use crate::core::power::{Power, TrustedWays, Way, WayReading, has_power};
 use crate::core::stored::failover_result::DomuOutcome;

@@ -13,7 +13,6 @@ use super::generation::DataGeneration;
 use super::links::links;
 use super::{Disk, Replica, ResourceConfig, Role};
 use crate::core::words::advice::{Advice, Note};
-use crate::core::words::command::OwnCommand;
 use crate::core::words::message::Message;
 use crate::core::words::names::{DomuName, HostName, ResourceName, join};
 use crate::msg;
@@ -84,7 +83,7 @@ pub(crate) fn objection_to_uncompared_disk(
         host,
         disk
     );
-    let failover = OwnCommand::failover(domu).as_fix_if(msg!("its data is not newer"));
+    let failover = Advice::failover_with_consent(domu, msg!("its data is not newer"));
     Note::new(what, [failover])
 }
 

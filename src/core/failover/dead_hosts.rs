@@ -14,7 +14,6 @@
 //! [`DeadHosts::check_no_sign_of_life`] looks for such signs from this host, and [`DeadHosts::check_witnesses`] in
 //! what the other hosts can reach.
 
-use super::disks::is_failover_by_name;
 use super::{FailoverFacts, FailoverRefusal};
 use crate::core::drbd::ResourceConfig;
 use crate::core::drbd::links::DrbdLink;
@@ -119,8 +118,8 @@ impl<'a> DeadHosts<'a> {
         for cut_off in domu.cut_off_hosts(domu.here(), AskedFor::Start) {
             let (name, host) = (cut_off.disk.name(), cut_off.there.host);
             let mut verdict = cut_off.verdict;
-            // By naming the domU, the operator gives up what only a lost disk may have.
-            if verdict.newer_data == NewerData::Unknown && permit.is_ok_and(is_failover_by_name) {
+            // What only a lost disk may have is a matter of consent.
+            if verdict.newer_data == NewerData::Unknown {
                 verdict.newer_data = NewerData::No;
             }
             let needs_bid = verdict.runs_guest == RunsGuest::NotAfterBid;

@@ -4,18 +4,13 @@
 //! word the warnings that the operator reads before confirming it.
 //!
 //! The data of a disk here is the newest ([`is_newest`]), may be the newest (it is UpToDate or
-//! Consistent), or is older. What is good enough depends on who asks:
-//!
-//! * `failover DOMU` names the domU, and may start it even from older data, after a warning.
-//! * Any other failover, such as `failover ALL`, needs the newest data. With the operator's
-//!   consent, any usable data will do.
+//! Consistent), or is older.
 
 use super::FailoverRefusal;
 use crate::core::drbd::Protocol;
 use crate::core::drbd::links::DrbdLink;
 use crate::core::fleet::{DiskOnHost, Domu, DomuOnHost, Fleet};
-use crate::core::start::{Decision, DiskDoubt, Permit, StartCause};
-use crate::core::words::command::OwnCommand;
+use crate::core::start::{Decision, DiskDoubt, Permit};
 use crate::core::words::message::{Message, ToMessage};
 use crate::core::words::names::ResourceName;
 use crate::msg;
@@ -29,8 +24,8 @@ pub struct LocalFacts {
     pub permit: Result<Permit, Decision>,
     /// The disks that are only Consistent, although no absent host has newer data.
     pub consistent_but_newest_disks: Vec<ResourceName>,
-    /// The operator of `failover ALL` has accepted data that may be old.
-    pub accepts_old_data: bool,
+    /// The operator has accepted that what only a failed disk has is lost.
+    pub gives_up_failed_disks: bool,
 }
 
 /// Returns the gate's permit, or refuses if the domU must not start here even if its host is dead.
@@ -38,30 +33,12 @@ pub(super) fn permit<'a>(
     here: &DomuOnHost<'_>,
     local: &'a LocalFacts,
 ) -> Result<&'a Permit, FailoverRefusal> {
-    let permit = match &local.permit {
-        Ok(permit) => permit,
-        Err(decision) => return Err(refusal_for(decision, here)),
-    };
-    if !is_failover_by_name(permit) && !local.accepts_old_data {
-        // A shared disk is Primary, so only the record can show its age.
-        let may_be_old = |disk: &&DiskOnHost<'_>| {
-            has_old_data(disk, local)
-                || (local.disks.contains(disk.name()) && !is_newest(disk, local))
-        };
-        if let Some(disk) = here.disks.iter().find(may_be_old) {
-            return Err(FailoverRefusal::DataMayBeOld(disk.name().clone()));
-        }
-    }
-    Ok(permit)
-}
-
-/// Whether this is `failover DOMU`, which needs no further consent to older data.
-pub(super) fn is_failover_by_name(permit: &Permit) -> bool {
-    permit.cause() == StartCause::Failover
+    let permit = local.permit.as_ref();
+    permit.map_err(|decision| refusal_for(decision, here))
 }
 
 /// Whether the disk here has the newest data, as far as this host can tell.
-fn is_newest(disk: &DiskOnHost<'_>, local: &LocalFacts) -> bool {
+pub(super) fn is_newest(disk: &DiskOnHost<'_>, local: &LocalFacts) -> bool {
     let is_up_to_date =
         disk.replica.is_up_to_date() || local.consistent_but_newest_disks.contains(disk.name());
     // That is not enough. Without fencing a disk stays UpToDate, however long another host goes on
@@ -96,31 +73,17 @@ fn refusal_for(decision: &Decision, here: &DomuOnHost<'_>) -> FailoverRefusal {
     }
 }
 
-/// Warns of writes that only another survivor may have. Only `failover DOMU` gives them up; any
-/// other failover is refused.
-pub(super) fn check_missed_writes(
-    domu: &Domu<'_>,
-    permit: &Permit,
-) -> Result<Vec<Message>, FailoverRefusal> {
-    let mut warnings = Vec::new();
+/// Refuses if another survivor may have writes that this host lacks. No consent gives them up.
+pub(super) fn check_missed_writes(domu: &Domu<'_>) -> Result<(), FailoverRefusal> {
     for mismatch in domu.mismatches() {
-        if !mismatch.has_missed_writes_on(domu.here().host) {
-            continue;
+        if mismatch.has_missed_writes_on(domu.here().host) {
+            return Err(FailoverRefusal::NotPermitted(mismatch.note(&domu.name)));
         }
-        if !is_failover_by_name(permit) {
-            return Err(FailoverRefusal::DataMayBeOld(mismatch.resource().clone()));
-        }
-        // The mismatch reads "DRBD web on beta may have writes that alpha lacks".
-        warnings.push(msg!(
-            "WARNING: {}. They will be lost, unless you first run: {}",
-            mismatch.message(),
-            OwnCommand::Recover(&domu.name).to_string()
-        ));
     }
-    Ok(warnings)
+    Ok(())
 }
 
-fn is_connected_to_all(disk: &DiskOnHost<'_>) -> bool {
+pub(super) fn is_connected_to_all(disk: &DiskOnHost<'_>) -> bool {
     !disk.links.is_empty() && disk.links.iter().all(DrbdLink::is_connected)
 }
 

@@ -13,6 +13,7 @@
 //! 4. Time passes before the plan is carried out, so [`check_confirmed`] and [`check_unchanged`]
 //!    tell whether it still holds.
 
+mod consent;
 mod dead_hosts;
 mod declaration;
 mod disks;
@@ -23,6 +24,7 @@ mod refusal;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use consent::Consent;
 pub(crate) use dead_hosts::{check_host_is_down, witness_doubts};
 pub(crate) use declaration::Declaration;
 pub use disks::LocalFacts;
@@ -36,8 +38,8 @@ pub(crate) use refusal::FailoverRefusal;
 
 use crate::core::drbd::Replica;
 use crate::core::fleet::{DiskOnHost, Domu, DomuOnHost, Fleet};
-use crate::core::start::Permit;
 use crate::core::start::claim::Proof;
+use crate::core::start::{Permit, StartCause};
 use crate::core::stored::status_file::MigrationState;
 use crate::core::words::message::Message;
 use crate::core::words::names::{HostName, ResourceName, has_host};
@@ -81,6 +83,8 @@ pub struct FailoverPlan {
     pub returns_from: Option<HostName>,
     /// What could not be checked, and what may be lost.
     pub warnings: Vec<Message>,
+    /// Why the start needs the operator's [`Consent`]. Empty if it needs none.
+    pub needs_consent_for: Vec<Message>,
 }
 
 /// Decides the failover of one domU: refuses it, has the witnesses asked first, or returns its
@@ -90,7 +94,7 @@ pub fn decide(facts: &FailoverFacts<'_>) -> Result<FailoverDecision, FailoverRef
 
     // No host that answers may have the domU, use its disks, or work on it.
     other_hosts::check(facts)?;
-    // The gate must permit the start, and the data here must be new enough.
+    // The gate must permit the start.
     let permit = disks::permit(here, facts.local)?.clone();
     let dead_peer_resources = resources_with_dead_peers(&permit);
 
@@ -112,11 +116,13 @@ pub fn decide(facts: &FailoverFacts<'_>) -> Result<FailoverDecision, FailoverRef
     let doubts_of_witnesses = must_be_dead.check_witnesses()?;
     let dead_hosts = must_be_dead.declared_hosts;
     // Without a dead host that had the domU this is a start, and waits for an upgrade like any other.
-    let is_only_a_start =
-        dead_hosts.is_empty() || (disks::is_failover_by_name(&permit) && facts.was_last_at_home());
+    let is_only_a_start = dead_hosts.is_empty()
+        || (permit.cause() == StartCause::Failover && facts.was_last_at_home());
     if is_only_a_start && let Some((host, _)) = facts.fleet.unsupported_hosts().next() {
         dead_hosts::check_is_supported(facts.fleet, host)?;
     }
+
+    disks::check_missed_writes(facts.domu)?;
 
     // The warnings, in the order in which they are printed.
     let mut warnings = doubts_of_witnesses;
@@ -154,9 +160,6 @@ pub fn decide(facts: &FailoverFacts<'_>) -> Result<FailoverDecision, FailoverRef
     }
     warnings.extend(facts.fleet.unasked_host_warnings(&dead_hosts));
     warnings.extend(unasked_tiebreaker_warnings(facts.fleet, here));
-    // Another survivor may have writes that this host lacks. Only `failover DOMU` gives them up,
-    // with a warning. Any other failover is refused here.
-    warnings.extend(disks::check_missed_writes(facts.domu, &permit)?);
     warnings.extend(disks::data_loss_warnings(here, facts.local));
     if !dead_peer_resources.is_empty() {
         let mut blank = facts.fleet.inventories();
@@ -175,6 +178,7 @@ pub fn decide(facts: &FailoverFacts<'_>) -> Result<FailoverDecision, FailoverRef
     }
 
     Ok(FailoverDecision::Start(FailoverPlan {
+        needs_consent_for: consent::reasons(facts, &permit),
         permit,
         dead_peer_resources,
         dead_hosts,
@@ -239,20 +243,28 @@ pub fn check_unchanged(
     now: &DomuOnHost<'_>,
     local: &LocalFacts,
 ) -> Result<(), FailoverRefusal> {
-    if *disks::permit(now, local)? != plan.permit || connections(before) != connections(now) {
+    let were_old = consent::disks_that_may_be_old(before, local);
+    let mut are_old = consent::disks_that_may_be_old(now, local).into_iter();
+    if *disks::permit(now, local)? != plan.permit
+        || connections(before) != connections(now)
+        || are_old.any(|name| !were_old.contains(&name))
+    {
         return Err(FailoverRefusal::DrbdChanged);
     }
     Ok(())
 }
 
-/// Refuses if the plan needs a dead host that the operator has not confirmed. Another host may have
-/// gone silent while the operator was being asked. The remedy is to try again, so this shares its
-/// refusal with [`check_unchanged`].
+/// Refuses if the plan needs more than the one that the operator has `confirmed`. Another host may
+/// have gone silent while the operator was being asked. The remedy is to try again, so this shares
+/// its refusal with [`check_unchanged`].
 pub(crate) fn check_confirmed(
     plan: &FailoverPlan,
-    confirmed: &[HostName],
+    confirmed: &FailoverPlan,
 ) -> Result<(), FailoverRefusal> {
-    if plan.dead_hosts.iter().all(|host| has_host(confirmed, host)) {
+    let (mut dead, mut reasons) = (plan.dead_hosts.iter(), plan.needs_consent_for.iter());
+    if dead.all(|host| has_host(&confirmed.dead_hosts, host))
+        && reasons.all(|it| confirmed.needs_consent_for.contains(it))
+    {
         Ok(())
     } else {
         Err(FailoverRefusal::DrbdChanged)

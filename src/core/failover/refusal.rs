@@ -27,8 +27,8 @@ pub enum FailoverRefusal {
         /// The peer's name for the message, which need not be a host name.
         peer: String,
     },
-    /// The data here may be old. `failover DOMU` accepts that, and so does `--accept-old-data`.
-    DataMayBeOld(ResourceName),
+    /// The operator has not accepted this doubt about the data.
+    NeedsConsent(Message),
     /// DRBD has changed while the other hosts were asked.
     DrbdChanged,
     /// Something that refuses every start.
@@ -146,10 +146,10 @@ impl FailoverRefusal {
     fn why(&self, domu: &DomuName) -> Message {
         match self {
             Self::DomainHere(why)
+            | Self::NeedsConsent(why)
             | Self::PeerIsPrimary { evidence: why, .. }
             | Self::WitnessUnsure { doubt: why, .. } => why.clone(),
             Self::NotPermitted(note) => note.what.clone(),
-            Self::DataMayBeOld(name) => msg!("the data of DRBD {} here may be old", name),
             Self::DrbdChanged => {
                 msg!("DRBD has changed while the other hosts were asked; try again")
             }
@@ -228,9 +228,9 @@ impl FailoverRefusal {
                 advice::retry_if_just_died(peer),
                 Advice::Do(msg!("Otherwise it is up, and running {}.", domu)),
             ],
-            // `failover ALL` refuses old data. The advised `failover DOMU` accepts it.
-            Self::DataMayBeOld(_) => {
-                vec![same_failover_if(msg!("its last writes may be lost"))]
+            Self::NeedsConsent(_) => {
+                let condition = msg!("its last writes may be lost");
+                vec![same_failover_if(condition).accepting_old_data()]
             }
             Self::NotPermitted(note) => note.advice.clone(),
             Self::DomainElsewhere {

@@ -16,7 +16,7 @@ use FailoverRefusal as Refusal;
 fn local_for(fleet: &Fleet, cause: StartCause, ours: &[ResourceName]) -> LocalFacts {
     LocalFacts {
         consistent_but_newest_disks: vec![],
-        accepts_old_data: false,
+        gives_up_failed_disks: false,
         disks: vec!["r0".parse().unwrap()],
         permit: may_start(&StartFacts {
             cause,

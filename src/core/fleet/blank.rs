@@ -120,7 +120,7 @@ impl Domu<'_> {
             return Some(start.on(on.host));
         }
         let on = self.hosts.iter().find(|on| on.can_start())?;
-        let failover = OwnCommand::failover(name).as_fix_if(msg!("its last writes may be lost"));
+        let failover = Advice::failover_with_consent(name, msg!("its last writes may be lost"));
         Some(failover.on(on.host))
     }
 }

@@ -404,7 +404,7 @@ fn choose_older_disk(
             return Advice::accept_data_of(name, host);
         }
         let is_best = msg!("{} has the best data that is left", host);
-        OwnCommand::failover(domu).as_fix_if(is_best).on(host)
+        Advice::failover_with_consent(domu, is_best).on(host)
     };
     let mut advice = Vec::from_iter(attach.clone());
     advice.extend(outdated.iter().map(accept));

@@ -107,7 +107,9 @@ impl Inventory {
         let domus = configs.filter(|it| it.resources.contains(name));
         let domus = Vec::from_iter(domus.map(|it| it.domu.clone()));
         let mut start = vec![format!("drbdadm adjust {name}")];
-        start.extend(domus.iter().map(|it| OwnCommand::failover(it).to_string()));
+        for domu in &domus {
+            start.push(format!("{} --accept-old-data", OwnCommand::failover(domu)));
+        }
         let steps = vec![
             (&source.host, source.commands_to_destroy(&domus)),
             (&self.host, start),

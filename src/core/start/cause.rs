@@ -16,10 +16,9 @@ pub enum StartCause {
     ClusterWithOutdatedPeers,
     /// `xl create`, `xl restore` or xendomains, of which `block-drbd` sees one disk.
     Hotplug,
-    /// `failover DOMU`: the operator says that the absent hosts are dead, and accepts old data.
+    /// `failover DOMU`: the operator says that the absent hosts are dead, and that this domU is to run.
     Failover,
-    /// `failover ALL`: the operator says that the absent hosts are dead. Data that may be old is
-    /// accepted only with `--accept-old-data`.
+    /// The failover of a host. It leaves out a domU whose config is in doubt.
     FailoverAll,
     /// Pacemaker has fenced the absent hosts.
     Fenced,

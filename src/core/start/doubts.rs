@@ -64,16 +64,16 @@ impl DiskDoubt {
 
     /// The refusal of a start because of this doubt.
     pub(crate) fn note(&self, domu: &DomuName) -> Note {
-        let failover = OwnCommand::failover(domu);
+        let failover_if = |condition| Advice::failover_with_consent(domu, condition);
         let ping = |host: &HostName| OwnCommand::Ping(host.as_str()).as_see();
-        let if_sound = failover.as_fix_if(msg!("the disk here is sound"));
+        let if_sound = failover_if(msg!("the disk here is sound"));
         let advice = match self {
             DiskDoubt::Mapping { fault, .. } if fault.is_certain() => vec![fault.advice()],
             DiskDoubt::Mapping { .. } => {
-                vec![failover.as_fix_if(msg!("no other host has changed the volume"))]
+                vec![failover_if(msg!("no other host has changed the volume"))]
             }
             DiskDoubt::UnreadGeneration { .. } => {
-                vec![failover.as_fix_if(msg!("its last writes may be lost"))]
+                vec![failover_if(msg!("its last writes may be lost"))]
             }
             DiskDoubt::OtherVolume(_) | DiskDoubt::DiskOfOther(_) => {
                 let replace = msg!("Put a config with the right disks into /etc/xen.");
@@ -88,10 +88,9 @@ impl DiskDoubt {
             }
             DiskDoubt::Marked(..) => vec![Advice::recover(domu)],
             DiskDoubt::UnknownWriter(..) => vec![if_sound],
-            DiskDoubt::FilledPeer(_, peer) => vec![
-                ping(peer),
-                failover.as_fix_if(msg!("its data is not newer")),
-            ],
+            DiskDoubt::FilledPeer(_, peer) => {
+                vec![ping(peer), failover_if(msg!("its data is not newer"))]
+            }
             DiskDoubt::FenceMayStand(peer) => vec![Advice::start_pacemaker(), ping(peer)],
             DiskDoubt::UnlistedDisk(peer, _) => vec![ping(peer)],
             DiskDoubt::Unanswered(host, _) => {
@@ -270,7 +269,7 @@ impl DiskDoubt {
         if cause == StartCause::ColdRollback {
             return true;
         }
-        // The operator has typed `failover DOMU`, and so accepts that data may be lost.
+        // `core::failover` asks the operator to accept the doubts of its permit.
         let is_named_in_failover = cause == StartCause::Failover;
         // The guest has just run on this data on the source, and the move has checked that the
         // config here has all of its disks.
@@ -287,19 +286,17 @@ impl DiskDoubt {
             DiskDoubt::Unverified(..)
             | DiskDoubt::UnknownWriter(..)
             | DiskDoubt::FilledPeer(..) => !is_ordinary_start,
-            DiskDoubt::Marked(..) => !is_ordinary_start && !cause.is_for_cluster(),
+            DiskDoubt::Marked(..) => {
+                !is_ordinary_start && !cause.is_for_cluster() && !cause.is_failover()
+            }
             DiskDoubt::FenceMayStand(_) | DiskDoubt::OldCopy(_) => false,
             DiskDoubt::MaybeOldCopy(_) => is_cold_arrival,
             // A failover judges it like a disk that DRBD calls old.
             DiskDoubt::OldData(_) => cause.is_failover() || is_cold_arrival,
-            DiskDoubt::OtherVolume(_) | DiskDoubt::NewerConfig(_) => {
-                is_named_in_failover || is_cold_arrival
-            }
-            // Pacemaker accepts these too. A cluster keeps track of old data itself, and has no
-            // operator who would run `failover` to accept the doubt.
-            DiskDoubt::UnreadGeneration { .. } | DiskDoubt::LostNotes(..) => {
-                is_named_in_failover || is_cold_arrival || cause.is_for_cluster()
-            }
+            DiskDoubt::OtherVolume(_)
+            | DiskDoubt::NewerConfig(_)
+            | DiskDoubt::UnreadGeneration { .. }
+            | DiskDoubt::LostNotes(..) => is_named_in_failover || is_cold_arrival,
         }
     }
 }

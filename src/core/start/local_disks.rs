@@ -34,8 +34,7 @@ pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Note> {
         StartCause::FailoverAll if facts.placement.may_fail_over_onto_local_disks() => None,
         // Otherwise `failover ALL` leaves it to the operator, who can fail the domU over by name.
         StartCause::FailoverAll => {
-            let advice =
-                OwnCommand::failover(domu).as_fix_if(msg!("that disk is good enough here"));
+            let advice = Advice::failover_with_consent(domu, msg!("that disk is good enough here"));
             Some(Note::new(why_local, [advice]))
         }
         // Pacemaker has chosen this host for the domU.

@@ -78,7 +78,21 @@ impl Advice {
 
     /// For a domU whose disks are known to have old data.
     pub(crate) fn failover_on_old_data(domu: &DomuName) -> Advice {
-        OwnCommand::failover(domu).as_fix_if(msg!("the newer data cannot be rescued"))
+        Advice::failover_with_consent(domu, msg!("the newer data cannot be rescued"))
+    }
+
+    /// The failover of a domU whose data is in doubt.
+    pub(crate) fn failover_with_consent(domu: &DomuName, condition: Message) -> Advice {
+        let failover = OwnCommand::failover(domu).as_fix_if(condition);
+        failover.accepting_old_data()
+    }
+
+    /// The same `If`, whose failover also starts on old or doubtful data.
+    pub(crate) fn accepting_old_data(self) -> Advice {
+        match self {
+            Advice::If(condition, command) => Advice::If(condition, command + " --accept-old-data"),
+            other => other,
+        }
     }
 
     /// For a domU that somebody may have stopped on purpose.

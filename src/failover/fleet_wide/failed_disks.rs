@@ -3,7 +3,8 @@
 
 use super::output::report_left_for_old_data;
 use super::parts::PartRunner;
-use crate::core::fleet::{Consent, Fleet};
+use crate::core::failover::Consent;
+use crate::core::fleet::Fleet;
 use crate::core::stored::failover_result::FailoverResult;
 use crate::core::words::advice::{Advice, Note};
 use crate::core::words::command::OwnCommand;

@@ -20,7 +20,9 @@ use super::start;
 use super::tell_cluster;
 use super::whole_host;
 use crate::core::autostart::boot_state::StartOutcome;
-use crate::core::failover::{FailoverRefusal, LocalDomains, check_confirmed, check_local_domains};
+use crate::core::failover::{
+    FailoverPlan, FailoverRefusal, LocalDomains, check_confirmed, check_local_domains,
+};
 use crate::core::fleet::DomuOnHost;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::StartCause;
@@ -51,17 +53,16 @@ use crate::start::single;
 #[derive(PartialEq, Eq)]
 enum CheckPass {
     First,
-    /// The operator has confirmed that these hosts are off.
-    AfterConfirmation(Vec<HostName>),
+    /// The operator has said yes to this plan.
+    AfterConfirmation(Box<FailoverPlan>),
 }
 
 /// How one pass through the checks has ended.
 enum AttemptEnd {
     Done(Exit),
     AlreadyRunning,
-    /// All checks have passed. With a yes to the question, the operator accepts the warnings, and
-    /// confirms that these hosts are off.
-    NeedsConfirmation(Message, Vec<HostName>),
+    /// All checks have passed, and the operator has to be asked this about the plan.
+    NeedsConfirmation(Message, Box<FailoverPlan>),
 }
 
 /// What a successful start leaves to report and to clean up.
@@ -80,9 +81,9 @@ pub(super) fn run(context: Context<'_>, domu: &DomuName, job: &Job) -> CommandRe
     if matches!(end, AttemptEnd::AlreadyRunning) && job.start_cause() == StartCause::Failover {
         return whole_host::declare_dead_for_running_domu(context, job, domu);
     }
-    if let AttemptEnd::NeedsConfirmation(question, dead) = end {
+    if let AttemptEnd::NeedsConfirmation(question, plan) = end {
         context.confirm(&question)?;
-        let pass = CheckPass::AfterConfirmation(dead);
+        let pass = CheckPass::AfterConfirmation(plan);
         end = attempt_failover(context, domu, job, pass)?;
     }
     Ok(match end {
@@ -128,13 +129,12 @@ fn attempt_failover(
         host_state = better_replica::await_data(context, host_state, &config)?;
     }
     let checked = facts::check_failover(context, &host_state, &config, job)?;
-    if job.voucher == Voucher::Nobody && checked.relies_on_dead_hosts() {
+    if job.voucher == Voucher::Nobody
+        && checked.relies_on_dead_hosts()
+        && let Some(host) = checked.plan.dead_hosts.first().cloned()
+    {
         let silent = checked.plan.dead_hosts.clone();
-        let refusal = match silent.first().cloned() {
-            Some(host) => FailoverRefusal::NotNamedDead { host, silent },
-            None => FailoverRefusal::DrbdChanged,
-        };
-        return Err(refusal.failure(domu, &[]));
+        return Err(FailoverRefusal::NotNamedDead { host, silent }.failure(domu, &[]));
     }
     // The wait in the queue can be long, so the dead hosts are checked to stay silent meanwhile.
     let queued = queue_place
@@ -143,35 +143,26 @@ fn attempt_failover(
         check_confirmed(&checked.plan, confirmed)
             .map_err(|refusal| refusal.failure(domu, &job.dead))?;
     }
-    let lost_notes = checked.lost_notes();
-    if cause == StartCause::FailoverAll
-        && !job.consent.covers(domu)
-        && let Some(doubt) = lost_notes.first()
-    {
-        let refusal = FailoverRefusal::NotPermitted(doubt.note(domu));
-        return Err(refusal.failure(domu, &job.dead));
-    }
 
     // Warn the operator, and end here if this is a dry run or a confirmation is needed.
     if pass == CheckPass::First {
-        output::print_warnings(context, &us, &checked, &lost_notes);
-    }
-    if job.is_dry_run {
-        output::print_dry_run(context, domu, &us);
-        return Ok(AttemptEnd::Done(Exit::Done));
-    }
-    let can_ask = pass == CheckPass::First && !job.is_confirmed && context.console.is_interactive();
-    let has_doubts = !checked.plan.warnings.is_empty()
-        || !checked.plan.permit.doubts().is_empty()
-        || !lost_notes.is_empty();
-    if can_ask && (checked.relies_on_dead_hosts() || has_doubts) {
-        let dead = checked.plan.dead_hosts.clone();
-        let question = if checked.relies_on_dead_hosts() {
-            output::question_whether_off(&dead)
-        } else {
-            msg!("Go ahead? [y/N]")
-        };
-        return Ok(AttemptEnd::NeedsConfirmation(question, dead));
+        output::print_warnings(context, &us, &checked);
+        if let Some(why) = checked.plan.needs_consent_for.first()
+            && !job.possible_consent(context).covers(domu)
+        {
+            return Err(FailoverRefusal::NeedsConsent(why.clone()).failure(domu, &job.dead));
+        }
+        if job.is_dry_run {
+            output::print_dry_run(context, domu, &us);
+            return Ok(AttemptEnd::Done(Exit::Done));
+        }
+        if !job.is_confirmed {
+            let question = output::question(&checked);
+            return Ok(AttemptEnd::NeedsConfirmation(
+                question,
+                Box::new(checked.plan),
+            ));
+        }
     }
 
     // Start the domU. From here on, what is recorded has the operator's reason.

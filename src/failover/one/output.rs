@@ -2,65 +2,59 @@
 
 use crate::core::fleet::{DiskOnHost, Orphans};
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::start::{DiskDoubt, local_disks};
+use crate::core::start::DiskDoubt;
 use crate::core::stored::status_file::{MigrationState, StateEntry};
 use crate::core::words::advice::Advice;
 use crate::core::words::command::OwnCommand;
 use crate::core::words::message::Message;
 use crate::core::words::names::{DomuName, HostName, join, unique};
 use crate::failover::facts::CheckedFailover;
+use crate::failover::fleet_wide;
 use crate::failover::job::{Job, Work};
 use crate::failover::report::commands::failover_all_command;
-use crate::failover::{by_lists, fleet_wide};
 use crate::host::context::Context;
 use crate::host::store::config_copies;
 use crate::msg;
 use crate::system::To;
 
-/// The question whether the `dead` hosts are off. If there is none to name, it speaks of the domU's
-/// host.
-pub(super) fn question_whether_off(dead: &[HostName]) -> Message {
-    match dead {
-        [] => msg!("Is its host switched off? [y/N]"),
-        [host] => msg!("Is {} switched off? [y/N]", host),
-        hosts => msg!(
-            "Are all of these switched off: {}? [y/N]",
-            join(hosts, ", ")
+/// The one question of the failover of a domU.
+pub(super) fn question(checked: &CheckedFailover<'_>) -> Message {
+    let (domu, plan) = (&checked.snapshot.domu, &checked.plan);
+    let dead = join(&plan.dead_hosts, ", ");
+    let calls_dead = checked.relies_on_dead_hosts() && !dead.is_empty();
+    match (calls_dead, plan.needs_consent_for.is_empty()) {
+        (true, true) if plan.dead_hosts.len() == 1 => msg!("Is {} switched off? [y/N]", dead),
+        (true, true) => msg!("Are all of these switched off: {}? [y/N]", dead),
+        (true, false) => msg!(
+            "Is {} dead, and shall {} be started on old or doubtful data? [y/N]",
+            dead,
+            domu
         ),
+        (false, true) => msg!("Go ahead? [y/N]"),
+        (false, false) => msg!("Shall {} be started on old or doubtful data? [y/N]", domu),
     }
 }
 
 /// Prints what the operator should know before the domU is started.
-pub(super) fn print_warnings(
-    context: Context<'_>,
-    us: &HostName,
-    checked: &CheckedFailover<'_>,
-    lost_notes: &[DiskDoubt],
-) {
+pub(super) fn print_warnings(context: Context<'_>, us: &HostName, checked: &CheckedFailover<'_>) {
     let (plan, planned) = (&checked.plan, checked.planned_start());
     let in_fleet = &checked.domu_in_fleet();
     let domu = &in_fleet.name;
     for warning in &plan.warnings {
         context.warn(warning.clone());
     }
-    for warning in local_disks::warnings(&planned.disks) {
-        context.warn(warning);
-    }
     // The next warnings are printed as errors, so that they get past the `--quiet` with which
     // `failover ALL` runs this.
     if let Some(warning) = &checked.cluster_warning {
         context.err(warning.clone());
     }
-    let doubts = plan.permit.doubts().iter().chain(lost_notes);
-    for warning in unique(doubts.map(DiskDoubt::warning)) {
-        context.err(warning);
+    let of_gate = plan.permit.doubts().iter().map(DiskDoubt::describe);
+    for doubt in unique(of_gate.chain(checked.further_doubts.clone())) {
+        context.err(msg!("WARNING: {}.", doubt));
     }
     for lost in in_fleet.lost_uplinks(in_fleet.here(), &planned.config.bridges) {
         let text = msg!("Warning: {}: {}", domu, lost.describe(us));
         context.print_with_advice(To::Err, &text, &[lost.advice()]);
-    }
-    if let Some(text) = by_lists::other_disks_warning(in_fleet) {
-        context.err(text);
     }
     if let Some(origin) = config_copies::notice_about_origin(context, domu, &planned.path) {
         context.err(origin);

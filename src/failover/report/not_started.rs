@@ -141,7 +141,7 @@ fn report_orphans_with_old_data(
             && !already_warned.contains(domu)
         {
             let advice = failover_advice_if(job, domu, msg!("its last writes may be lost"));
-            let advice = advice.on(host).as_seen_from(us);
+            let advice = advice.accepting_old_data().on(host).as_seen_from(us);
             let text = old_data_message(orphan, host, disk);
             report_not_tried(context, To::Out, [domu], Note::new(text, [advice]), result);
         }

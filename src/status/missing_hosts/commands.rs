@@ -172,11 +172,12 @@ impl MissingHosts<'_> {
 fn commands_for_stopped_at_home(dead: &HostName, orphans: &Orphans) -> Vec<Advice> {
     let mut commands = Vec::new();
     for orphan in &orphans.stopped_at_home {
-        let condition = match orphan.maybe_old_disk_state {
-            Some(_) => msg!("{} is dead and its last writes may be lost", dead),
-            None => msg!("{} is dead", dead),
+        let failover = if orphan.maybe_old_disk_state.is_some() {
+            let condition = msg!("{} is dead and its last writes may be lost", dead);
+            Advice::failover_with_consent(&orphan.domu, condition)
+        } else {
+            Advice::failover_if_dead(dead, &orphan.domu)
         };
-        let failover = OwnCommand::failover(&orphan.domu).as_fix_if(condition);
         commands.extend(orphan.start_on.as_ref().map(|host| failover.on(host)));
     }
     commands

@@ -25,7 +25,7 @@ without-*)
 	# Somebody knows that it will not come back.
 	if [ "$way" = without-beta ]; then
 		meta is-managed false
-		typed $a xen-migrate failover web --reason "its disks have burnt" >"$dir/said" 2>&1 || fail "$(cat "$dir/said")"
+		typed $a xen-migrate failover web --reason "its disks have burnt" --yes --accept-old-data >"$dir/said" 2>&1 || fail "$(cat "$dir/said")"
 		any crm_resource -r web --refresh >/dev/null 2>&1
 		settled
 		meta is-managed

@@ -118,7 +118,7 @@ impl Site {
 
     #[track_caller]
     fn failover_finds_alpha_at(&self, address: &str) {
-        self.on_beta("failover web --reason test --dead dom0-alpha")
+        self.on_beta("failover web --reason test --dead dom0-alpha --yes")
             .code(3)
             .reports(&[&format!("responds at {address}")]);
         assert_eq!(self.pair.domains("dom0-beta"), [] as [&str; 0]);
@@ -153,7 +153,7 @@ fn a_host_is_dead_only_if_it_is_silent_on_both_networks() {
     site.name_has(&[ALPHA_ON_LAN, BETA_ON_LAN]);
     let status = site.status();
     assert!(status.contains("failover"), "{status}");
-    site.on_beta("failover web --reason test").code(0);
+    site.on_beta("failover web --reason test --yes").code(0);
     assert_eq!(site.pair.domains("dom0-beta").len(), 1);
 }
 

@@ -12,7 +12,7 @@ is_alone b
 on b 'xl create /etc/xen/web.cfg'
 gives 3 "disk r0 refused for web: dom0-a unreachable" "If dom0-a is dead: xen-migrate failover web"
 idle b
-on b "xen-migrate failover web --reason 'power supply burnt' --yes"
+on b "xen-migrate failover web --reason 'power supply burnt' --yes --accept-old-data"
 gives 0 "web is now running on dom0-b"
 lives_again b
 reboots_as_primary_on b

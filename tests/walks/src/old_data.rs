@@ -128,7 +128,7 @@ fn no_order_of_events_makes_accepted_data_old_again() {
                   wait 60s
                   dom0-alpha$ xen-migrate check --sync-only
                   cut ssh dom0-alpha dom0-beta
-                  dom0-beta$ xen-migrate failover web --reason seen
+                  dom0-beta$ xen-migrate failover web --reason seen --yes --accept-old-data
                   expect says has the old data of
                   expect finding StaleData
                   expect finding SplitBrain";

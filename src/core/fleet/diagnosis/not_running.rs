@@ -245,7 +245,7 @@ impl<'a> Domu<'a> {
         let is_worse =
             |on: &DomuOnHost<'_>| on.can_start() && on.doubted_kib() > best.doubted_kib();
         let failover =
-            OwnCommand::failover(&self.name).as_fix_if(msg!("the failed disk has no newer data"));
+            Advice::failover_with_consent(&self.name, msg!("the failed disk has no newer data"));
         (self.is_down_for_disks_of(failed) && self.hosts.iter().any(is_worse))
             .then(|| failover.on(best.host))
     }

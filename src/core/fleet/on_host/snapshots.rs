@@ -3,8 +3,8 @@
 use super::DomuOnHost;
 use crate::core::drbd::links::DrbdLink;
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::words::advice::Note;
-use crate::core::words::command::OwnCommand;
+use crate::core::words::advice::{Advice, Note};
+
 use crate::msg;
 
 impl DomuSnapshot {
@@ -29,8 +29,8 @@ impl DomuSnapshot {
             msg!("{}: {}", self.host, why.what)
         );
         let mut advice = Vec::from_iter(why.advice.into_iter().map(|it| it.on(&self.host)));
-        let failover = OwnCommand::failover(&self.domu);
-        advice.push(failover.as_fix_if(msg!("its last writes may be lost")));
+        let condition = msg!("its last writes may be lost");
+        advice.push(Advice::failover_with_consent(&self.domu, condition));
         Some(Note::new(what, advice))
     }
 

@@ -22,7 +22,7 @@ mod room;
 mod start_host;
 
 pub(crate) use cut_off::AskedFor;
-pub(crate) use plan::{Consent, PlanLimits};
+pub(crate) use plan::PlanLimits;
 pub(crate) use room::RoomPlan;
 pub use start_host::Orphan;
 

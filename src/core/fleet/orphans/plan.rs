@@ -8,39 +8,14 @@ use super::Orphans;
 use super::room::{FreeMemory, RoomPlan, RoomRequest};
 use super::start_host::oldest_state;
 
+use crate::core::failover::Consent;
 use crate::core::fleet::{DiskOnHost, Domu, DomuOnHost, Fleet};
 use crate::core::inventory::capacity::DomuStartNeeds;
 use crate::core::standby::selection::{SkipReason, start_order_on};
 use crate::core::stored::status_file::MigrationState;
 use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, HostName, add_missing};
+use crate::core::words::names::{DomuName, HostName};
 use crate::msg;
-
-/// The domUs that may start on data that is old, or may be.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Consent {
-    /// `--accept-old-data`.
-    All,
-    /// Those that a question has called old, and to which a person has said yes.
-    Named(Vec<DomuName>),
-}
-
-impl Consent {
-    pub(crate) const NONE: Consent = Consent::Named(Vec::new());
-
-    pub(crate) fn covers(&self, domu: &DomuName) -> bool {
-        match self {
-            Consent::All => true,
-            Consent::Named(domus) => domus.contains(domu),
-        }
-    }
-
-    pub(crate) fn add(&mut self, more: &[DomuName]) {
-        if let Consent::Named(domus) = self {
-            add_missing(domus, more.iter().cloned());
-        }
-    }
-}
 
 /// What the plan may and may not do.
 #[derive(Debug, Clone, Copy)]

@@ -50,7 +50,7 @@ impl Proof {
     }
 
     /// Like [`Proof::allows_force`]. Besides, DRBD 9 keeps the disk here Consistent or Outdated
-    /// beside the lost disk of a connected peer. `failover DOMU` gives up what only that may have, and
+    /// beside the lost disk of a connected peer. A failover may give up what only that has, and
     /// the gate permits another start only if it has nothing.
     pub(crate) fn allows_force_on(self, replica: Option<&Replica>, cause: StartCause) -> bool {
         let waits_for_lost_disk = |it: &Replica| {
@@ -58,7 +58,8 @@ impl Proof {
                 && !it.is_up_to_date()
                 && it.uncompared_peer_volume().is_some()
         };
-        let may_go_without_it = cause == StartCause::Failover || cause.may_outdate_peers();
+        let may_go_without_it = matches!(cause, StartCause::Failover | StartCause::FailoverAll)
+            || cause.may_outdate_peers();
         self.allows_force() || (may_go_without_it && replica.is_some_and(waits_for_lost_disk))
     }
 

@@ -26,7 +26,7 @@ pub(super) fn add_to(
             replica.volumes.iter().any(|it| it.disk.is_lost()) && !configured.has_diskless_volume();
         // DRBD compares only attached disks, so a start without one needs the operator's word.
         let start = if has_failed {
-            OwnCommand::failover(domu).as_fix_if(msg!("the failed disk has no newer data"))
+            Advice::failover_with_consent(domu, msg!("the failed disk has no newer data"))
         } else {
             Advice::start_if_wanted(domu)
         };

@@ -191,10 +191,10 @@ fn objection_to_answering_peer(there: &DomuSnapshot, name: &ResourceName) -> Not
             host,
             name
         );
-        let failover = OwnCommand::failover(&there.domu);
+        let condition = msg!("its last writes may be lost");
         return Note::new(
             what,
-            [failover.as_fix_if(msg!("its last writes may be lost"))],
+            [Advice::failover_with_consent(&there.domu, condition)],
         );
     }
     let what = msg!("{} is up, but DRBD {} is not connected to it", host, name);

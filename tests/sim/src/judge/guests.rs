@@ -32,16 +32,6 @@ pub enum Wish {
     Unclear,
 }
 
-/// How a failover by name says that the data of its guest is old, or may be. Its routine warnings,
-/// which it gives whatever the data is, are not among them.
-const WARNINGS_OF_OLD_DATA: [&str; 5] = [
-    "older than on",
-    "cannot tell whether its data is from before a failover",
-    "has the old data of",
-    "They will be lost, unless",
-    "Only what was written there",
-];
-
 /// Guests, each with a host on which nothing shows that its data is old.
 pub(crate) type SeeminglyNewest = Vec<(String, String)>;
 
@@ -185,7 +175,6 @@ impl Fleet {
         let said = format!("{} {}", ran.err, ran.out);
         let said = Vec::from_iter(said.split_whitespace()).join(" ");
         let is_failover = verb == "failover";
-        let has_warned = WARNINGS_OF_OLD_DATA.iter().any(|it| said.contains(it));
         let called_old = guests_called_old(&said);
 
         let is_for_all = arguments.first().is_some_and(|first| {
@@ -212,8 +201,8 @@ impl Fleet {
             let is_mentioned = is_named
                 || mentions(&said, &name)
                 || guest.resources.iter().any(|it| mentions(&said, it));
-            let is_accepted = is_failover && is_named && has_warned
-                || has_agreed && called_old.contains(&name.as_str())
+            let was_asked = said.contains(&format!("hall {name} be started on old or doubtful"));
+            let is_accepted = has_agreed && (was_asked || called_old.contains(&name.as_str()))
                 || is_mentioned && arguments.contains(&"--accept-old-data");
             if is_accepted || is_mentioned && could_not_know {
                 guest.may_start_on_old_data = true;
