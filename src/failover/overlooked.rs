@@ -8,7 +8,7 @@ use super::report::commands::failover_all_for;
 use super::report::{report_left_off, report_not_tried, report_problem};
 use super::whole_host::OrphanSelection;
 use crate::core::drbd::{Replica, Role};
-use crate::core::fleet::{Domu, Fleet};
+use crate::core::fleet::{Domu, DomuOnHost, Fleet};
 use crate::core::inventory::Inventory;
 use crate::core::inventory::Reachability;
 use crate::core::placement::DesiredState;
@@ -48,7 +48,7 @@ pub(super) fn report_overlooked_domus(
     report_floating_peers(context, dead, known, result);
     warn_of_unused_resources(context, fleet, dead);
     warn_of_unused_volumes(context, &fleet.here, dead);
-    warn_of_hangs(context, fleet, &job.dead, known);
+    report_hangs(context, fleet, &job.dead, known, result);
     for domu in &selection.without_config {
         if !unfinished.contains(&domu) {
             let why = msg!("no host that answers has its config and disks");
@@ -330,20 +330,32 @@ fn report_resource_down(
     report_not_tried(context, To::Err, [domu], Note::new(text, [up]), result);
 }
 
-/// Warns of guests that hang. A domU whose disk has lost its quorum through the host's death still
+/// Reports the guests that hang. A domU whose disk has lost its quorum through the host's death still
 /// counts as running, so the failover does not start it. A stall is about to be ended.
-fn warn_of_hangs(context: Context<'_>, fleet: &Fleet, dead: &[HostName], domus: &[Domu<'_>]) {
+fn report_hangs(
+    context: Context<'_>,
+    fleet: &Fleet,
+    dead: &[HostName],
+    domus: &[Domu<'_>],
+    result: &mut FailoverResult,
+) {
     let us = &fleet.here.host;
     let stalled: Vec<&DomuName> = dead
         .iter()
         .flat_map(|host| fleet.domus_stalled_by(host))
         .collect();
     let others = domus.iter().filter(|domu| !stalled.contains(&&domu.name));
-    for found in others.flat_map(Domu::problems) {
-        if found.problem.is_hang() {
+    for domu in others {
+        let mut links = domu.hosts.iter().flat_map(DomuOnHost::links);
+        let has_dead_host = links.any(|link| dead.iter().any(|host| link.may_lead_to(host)));
+        for found in domu.problems().iter().filter(|it| it.problem.is_hang()) {
             let note = found.note(us);
             let text = msg!("Warning: {}: {}", found.domu, note.what);
-            context.print_with_advice(To::Err, &text, &note.advice);
+            if has_dead_host && domu.current_host().is_some() {
+                report_problem(context, Note::new(text, note.advice), result);
+            } else {
+                context.print_with_advice(To::Err, &text, &note.advice);
+            }
         }
     }
 }

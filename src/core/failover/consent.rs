@@ -43,6 +43,12 @@ pub(super) fn reasons(facts: &FailoverFacts<'_>, permit: &Permit) -> Vec<Message
     for name in disks_that_may_be_old(domu.here(), local) {
         reasons.push(msg!("the data of DRBD {} here may be old", name));
     }
+    // Its shutdown has then written only on the other host.
+    if domu.is_kept_off() && domu.here().disks.iter().any(DiskOnHost::was_lost_in_use) {
+        reasons.push(msg!(
+            "its shutdown may not have been replicated to this host"
+        ));
+    }
     let could_start_on = |host| domu.on(host).is_some_and(DomuOnHost::can_start);
     for doubt in permit.doubts() {
         let needs_consent = match doubt {

@@ -44,8 +44,9 @@ pub(crate) struct Declaration {
     pub shared_tiebreakers: Vec<(HostName, ResourceName)>,
 
     // What else the failover does.
-    /// The domUs that are left down, with their newest data here. Their disks are made Primary for
-    /// a moment, so that they get ahead and the declaration can count for them.
+    /// The domUs that are left down, and whose data here is certainly current. Their disks are made
+    /// Primary for a moment: only a new generation can show later that the dead host has not come
+    /// back and started one.
     pub domus_left_down: Vec<DomuName>,
     /// The takeovers to save for the domUs that run or are left down. A change is empty if its domU
     /// turns out to need none.
@@ -54,10 +55,6 @@ pub(crate) struct Declaration {
     pub interrupted_migrations: Vec<(DomuName, HostName)>,
 
     // What the operator is told.
-    /// Those of `domus_left_down` for which one of `hosts` did not count as dead before. Nothing
-    /// hints at newer data there. But if such a domU did run on that host while DRBD was
-    /// disconnected, those writes are lost when the disks here get ahead.
-    pub domus_that_may_lose_writes: Vec<DomuName>,
     /// The running domUs that may be those of a dead host, and that no host would start at boot.
     pub domus_without_autostart: Vec<DomuName>,
     /// Further hosts for which the domUs would wait: they may be dead, and no host has declared
@@ -180,10 +177,6 @@ impl Declaration {
             return;
         }
         self.domus_left_down.push(domu.name.clone());
-        let absent = here.absent_hosts_not_declared_dead();
-        if absent.iter().any(|host| has_host(&self.hosts, host)) {
-            self.domus_that_may_lose_writes.push(domu.name.clone());
-        }
     }
 
     /// Adds the hosts that a start of the domU would still wait for after this declaration.
@@ -313,10 +306,21 @@ fn is_declared_dead_anywhere(domu: &Domu<'_>, host: &HostName) -> bool {
 /// its disks begin a new data generation, which would otherwise compete with that data.
 fn is_newest_here(domu: &Domu<'_>, dead: &[HostName]) -> bool {
     let here = domu.here();
+    // Without fencing, a standby learns only by its own look that its link was cut before a stop.
+    let could_know_of_a_cut = |disk: &DiskOnHost<'_>| {
+        here.is_home()
+            || disk.is_primary()
+            || disk.last_replicated.is_some()
+            || disk.links.iter().all(|link| link.has_fencing)
+    };
     // UpToDate is not enough: other hosts may have gone on without a disk that is StandAlone, or
     // that lacks its quorum.
     let has_good_data = |disk: &DiskOnHost<'_>| {
         disk.replica.is_up_to_date()
+            && !disk.is_suspect()
+            && !disk.has_outdated_data
+            && !disk.was_lost_in_use()
+            && could_know_of_a_cut(disk)
             && !disk.replica.is_standalone()
             && disk
                 .configured

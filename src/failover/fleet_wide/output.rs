@@ -2,8 +2,7 @@
 
 use super::Starts;
 use super::parts::PartRunner;
-use crate::core::failover::Declaration;
-use crate::core::fleet::{Domu, Fleet, RoomPlan};
+use crate::core::fleet::{Fleet, RoomPlan};
 use crate::core::stored::failover_result::FailoverResult;
 use crate::core::words::advice::{Advice, Note};
 use crate::core::words::message::Message;
@@ -26,7 +25,6 @@ pub(super) fn print_plan(
     on_old_data: &[DomuName],
     result: &FailoverResult,
 ) {
-    warn_of_writes_that_may_be_lost(context, selection);
     let orphans = &selection.orphans;
     if orphans.has_no_wanted_domu() && selection.pacemaker_orphans.has_no_wanted_domu() {
         report::print_nothing_to_start(context, selection, result);
@@ -49,25 +47,6 @@ pub(super) fn print_plan(
         context.warn(text);
     }
     report::print_risks(context, job, selection.fleet, &plan.shares(), on_old_data);
-}
-
-/// Gives the warning about stopped domUs that the declaration on each survivor would give.
-fn warn_of_writes_that_may_be_lost(context: Context<'_>, selection: &OrphanSelection<'_>) {
-    let OrphanSelection { fleet, orphans, .. } = selection;
-    let stopped = selection
-        .domus
-        .iter()
-        .filter(|domu| orphans.counts_as_stopped_on_purpose(&domu.name));
-    let views: Vec<Domu<'_>> = stopped.flat_map(Domu::as_each_host_sees_it).collect();
-    for host in unique(views.iter().map(|domu| domu.here().host)) {
-        let seen_there: Vec<&Domu<'_>> = views
-            .iter()
-            .filter(|domu| domu.here().host == host)
-            .collect();
-        let dead = selection.declaration.hosts.clone();
-        let declaration = Declaration::for_failover_all(fleet, dead, &seen_there, orphans);
-        report::warn_of_domus_that_may_lose_writes(context, &msg!("on {}", host), &declaration);
-    }
 }
 
 /// Prints the command for each survivor that has a part, and takes no commands from this host.

@@ -27,7 +27,6 @@ use crate::core::stored::failover_result::{FailoverResult, why_excepted};
 use crate::core::words::advice::{Advice, Note};
 use crate::core::words::command::OwnCommand;
 use crate::core::words::exit::{Exit, Failure};
-use crate::core::words::message::Message;
 use crate::core::words::names::{DomuName, HostName, join, unique};
 use crate::failover::job::{Job, Voucher};
 use crate::host::context::Context;
@@ -126,9 +125,6 @@ pub(super) fn report_findings(
     }
     report_stopped_on_purpose(context, job, &fleet.here.host, &selection.orphans, result);
     report_skipped(context, job, &fleet.here.host, &selection.orphans, result);
-    if !job.is_for_fleet() {
-        warn_of_domus_that_may_lose_writes(context, &msg!("here"), &selection.declaration);
-    }
     for warning in fleet.unasked_host_warnings(all_dead) {
         context.err(warning);
     }
@@ -235,24 +231,6 @@ fn report_skipped(
             report_left_off(context, domu, Note::new(text, advice), result);
         }
     }
-}
-
-/// Warns of the domUs that are left down, and whose disks here the failover will put ahead of the
-/// dead hosts. Whatever such a domU has written there while DRBD was disconnected is then lost.
-pub(super) fn warn_of_domus_that_may_lose_writes(
-    context: Context<'_>,
-    place: &Message,
-    declaration: &Declaration,
-) {
-    if declaration.domus_that_may_lose_writes.is_empty() {
-        return;
-    }
-    context.warn(msg!(
-        "Warning: the disks {} become the newest of these stopped domUs: {}\n  If one has run on {} while DRBD was disconnected, those writes are lost. --except leaves it out.",
-        place,
-        join(&declaration.domus_that_may_lose_writes, ", "),
-        join(&declaration.hosts, ", ")
-    ));
 }
 
 /// Says that there is nothing to start.

@@ -3,7 +3,7 @@
 # shellcheck shell=bash disable=SC2154
 replicated_domu web a
 power_fails a
-on b 'xen-migrate failover web --reason burnt --yes --accept-old-data'
+on b 'xen-migrate failover web --reason burnt --yes'
 gives 0
 on b 'xen-migrate migrate web dom0-c'
 gives 0

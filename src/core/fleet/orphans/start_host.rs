@@ -241,6 +241,11 @@ impl DiskOnHost<'_> {
         self.is_unwatched || self.is_suspect_as_standalone()
     }
 
+    /// Whether another host was still using the resource when this one last saw it.
+    pub(crate) fn was_lost_in_use(&self) -> bool {
+        !self.is_shared() && self.last_primary.is_some_and(|it| !it.has_let_go())
+    }
+
     /// Whether the disk is StandAlone in such a way that its data may be old even if DRBD calls it
     /// UpToDate. Without fencing, DRBD does so however long another host has gone on without it.
     /// A StandAlone disk is not suspect in these cases:
