@@ -10,7 +10,7 @@ use crate::core::drbd::{Disk, DrbdVersion, Replica};
 use crate::core::fleet::{Domu, Fleet, is_resyncing};
 use crate::core::inventory::{Inventory, InventoryScope};
 use crate::core::migration::by_hand::recover_afterwards;
-use crate::core::replication::mismatch::{ReplicaMismatch, with_known_direction};
+use crate::core::replication::mismatch::ReplicaMismatch;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::storage::all_resources_of;
 use crate::core::words::advice::{Advice, Note};
@@ -24,7 +24,6 @@ use crate::host::context::Context;
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::{self, HostState, SnapshotPurpose};
 use crate::host::peers::Peers;
-use crate::host::store::declared::LAST_WRITERS;
 use crate::host::store::domu_lists;
 use crate::migration::session::{self, Session};
 use crate::msg;
@@ -46,7 +45,7 @@ const ATTEMPTS: usize = 2;
 pub(crate) enum RepairScope {
     /// Only different data generations, which mostly takes no time.
     Generations,
-    /// Only what has a known direction, because nobody is there. The wait is short.
+    /// The same as `Everything`, but nobody is there, so the wait is short.
     Unattended,
     /// Marked blocks too, which may be most of a disk.
     Everything,
@@ -61,7 +60,7 @@ struct Resync {
 }
 
 /// Resyncs one pair of disks after the other, and waits for each. If any still disagree, it prints
-/// them and returns [`Exit::Failed`].
+/// them, and as a rule returns [`Exit::Failed`].
 pub(crate) fn repair(
     context: Context<'_>,
     us: &HostName,
@@ -212,17 +211,17 @@ fn try_repair(
         let here = session.inspect_here()?;
         let others = inspect_on_hosts(context.system, &here, &here.hosts_to_compare_with());
         let on_all_hosts = Domu::from_snapshots(&here, &others);
-        let writers = LAST_WRITERS.known_entries(context.system);
-        let found = on_all_hosts.mismatches().into_iter();
-        let mut mismatches =
-            Vec::from_iter(found.map(|it| it.with_last_writer(writers.get(it.resource()))));
-        match scope {
-            // Marked blocks that a resync of this command has left behind are repaired too.
-            RepairScope::Generations => {
-                mismatches.retain(|it| it.generations_differ() || begun.contains(&Resync::of(it)))
+        let mut mismatches = on_all_hosts.mismatches();
+        // Marked blocks that a resync of this command has left behind are repaired in its direction.
+        for resync in &begun {
+            for mismatch in mismatches.iter_mut() {
+                if *mismatch.resource() == resync.resource {
+                    mismatch.settle_tie(&resync.source, &resync.target);
+                }
             }
-            RepairScope::Unattended => mismatches = with_known_direction(&mismatches, &writers),
-            RepairScope::Everything => {}
+        }
+        if scope == RepairScope::Generations {
+            mismatches.retain(|it| it.generations_differ() || begun.contains(&Resync::of(it)));
         }
         let Some(mismatch) = next_to_repair(&mismatches, &begun) else {
             // A resync may have rewritten what shows that a dead host has not been back.
@@ -422,7 +421,7 @@ fn report_uncompared(context: Context<'_>, domu: &Domu<'_>) -> Exit {
     }
 }
 
-/// Prints each mismatch with its advice. Any mismatch is a failure.
+/// Prints each mismatch with its advice. Any is a failure, unless it is left to the operator.
 fn report_mismatches(
     context: Context<'_>,
     here: &DomuSnapshot,
@@ -433,7 +432,7 @@ fn report_mismatches(
         let advice = advice.iter().map(|advice| advice.as_seen_from(&here.host));
         session::print_note(context, &here.domu, &Note::new(what, advice));
     }
-    if mismatches.is_empty() {
+    if mismatches.iter().all(ReplicaMismatch::is_left_to_operator) {
         Exit::Done
     } else {
         Exit::Failed

@@ -229,7 +229,29 @@ fn repair_and_migrate(
         context.confirm(&question)?;
     }
 
-    for RecoveryTask { domu, host } in &repairs {
+    exits.extend(run_repairs(context, us, &repairs));
+    exits.extend(bring_all_home(context, us, &visitors));
+    // Marks between two standbys have a direction once the domU runs on one of them.
+    let has_marks_left = |domu: &DomuName| {
+        !fleet.domu(domu).mismatches().is_empty() && repairs.iter().all(|it| it.domu != *domu)
+    };
+    let marked = Vec::from_iter(
+        visitors
+            .iter()
+            .map(|it| it.domu.clone())
+            .filter(has_marks_left),
+    );
+    if !marked.is_empty() && !context.should_stop() {
+        let mut repairs = domus_to_repair(&fleet::ask_all(context, &marked)?, args, &managed_domus);
+        repairs.retain(|task| marked.contains(&task.domu));
+        exits.extend(run_repairs(context, us, &repairs));
+    }
+    Ok(combined_exit(&exits))
+}
+
+fn run_repairs(context: Context<'_>, us: &HostName, repairs: &[RecoveryTask]) -> Vec<Exit> {
+    let mut exits = Vec::new();
+    for RecoveryTask { domu, host } in repairs {
         if context.should_stop() {
             exits.push(Exit::Failed);
             break;
@@ -237,8 +259,7 @@ fn repair_and_migrate(
         let result = recover::on_host(context, us, domu, host);
         exits.push(exit_for(context, domu, result));
     }
-    exits.extend(bring_all_home(context, us, &visitors));
-    Ok(combined_exit(&exits))
+    exits
 }
 
 /// Prints the hosts that have not answered, and returns an exit code for each.

@@ -4,7 +4,7 @@
 use crate::core::drbd::generation::DataGeneration;
 use crate::core::drbd::{Connection, Disk, Replication, ResourceConfig, Role, Suspension};
 use crate::core::words::message::Message;
-use crate::core::words::names::ResourceName;
+use crate::core::words::names::{HostName, ResourceName};
 use crate::msg;
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -144,6 +144,10 @@ pub struct Replica {
     /// read it, and only if [`Replica::may_have_hidden_mismatch`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub data_generation: Option<DataGeneration>,
+    /// The host that has last written to it, by the record here. It is read with the generation, and
+    /// only if the replica [differs from a peer](Replica::differs_from_a_peer).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_writer: Option<HostName>,
     /// Its backing device has not appeared since the boot, and is still expected.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_late_disk: bool,
@@ -168,6 +172,7 @@ impl Replica {
             suspended: vec![],
             unrecognized_line: None,
             data_generation: None,
+            last_writer: None,
             has_late_disk: false,
             has_given_up: false,
             owes_full_resync: false,

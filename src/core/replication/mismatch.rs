@@ -24,7 +24,6 @@ use crate::core::words::advice::{Advice, Note};
 use crate::core::words::message::Message;
 use crate::core::words::names::{DomuName, HostName, ResourceName};
 use crate::msg;
-use std::collections::BTreeMap;
 
 /// A resource as one host shows it.
 #[derive(Debug, Clone, Copy)]
@@ -59,10 +58,15 @@ pub(crate) struct ReplicaMismatch<'a> {
     pub source: HostReplica<'a>,
     pub target: HostReplica<'a>,
     pub cause: OutOfSyncCause,
+    /// More than these two disks show that the target is the one to overwrite.
+    is_target_behind: bool,
 }
 
 /// The disagreements between these replicas of one resource, in the order of their repair.
 pub(crate) fn find_mismatches<'a>(replicas: &[HostReplica<'a>]) -> Vec<ReplicaMismatch<'a>> {
+    // The caller's own host comes first, but the result has to be the same on every host.
+    let mut replicas = replicas.to_vec();
+    replicas.sort_by_key(|it| it.host);
     let mut found = Vec::new();
     for (n, one) in replicas.iter().enumerate() {
         for other in &replicas[n + 1..] {
@@ -71,44 +75,21 @@ pub(crate) fn find_mismatches<'a>(replicas: &[HostReplica<'a>]) -> Vec<ReplicaMi
     }
     // A disk that is behind a third one is no source. That shows only until it has been repaired,
     // so its other mismatches come first. Then come those with a Primary, which may end the rest.
-    let directed = found.iter().filter(|it| !it.is_tie() && it.is_repairable());
+    let directed = found.iter().filter(|it| it.is_repairable());
+    let directed = directed.filter(|it| it.generations_differ() || it.is_marked_only_on_source());
     let behind = Vec::from_iter(directed.map(|it| it.target.host));
-    for mismatch in found.iter_mut().filter(|it| it.is_tie()) {
-        if behind.contains(&mismatch.source.host) {
-            std::mem::swap(&mut mismatch.source, &mut mismatch.target);
+    for mismatch in &mut found {
+        for (good, bad) in [
+            (mismatch.source.host, mismatch.target.host),
+            (mismatch.target.host, mismatch.source.host),
+        ] {
+            if behind.contains(&bad) && !behind.contains(&good) {
+                mismatch.settle_tie(good, bad);
+            }
         }
     }
-    found.sort_by_key(|it| {
-        let rests_on_another = it.is_tie() && behind.contains(&it.target.host);
-        (!rests_on_another, !it.source.is_primary())
-    });
+    found.sort_by_key(|it| (!it.is_target_behind, !it.source.is_primary()));
     found
-}
-
-/// Those of these mismatches that may be repaired with nobody there to choose a side. They end
-/// before the first that is in doubt, because a later resync can clear the marks that decide it.
-pub(crate) fn with_known_direction<'a>(
-    mismatches: &[ReplicaMismatch<'a>],
-    last_writers: &BTreeMap<ResourceName, HostName>,
-) -> Vec<ReplicaMismatch<'a>> {
-    let is_known = |it: &ReplicaMismatch<'a>| {
-        let is_writer = |end: HostReplica<'_>| {
-            last_writers
-                .get(it.resource())
-                .is_some_and(|host| host.same_host(end.host))
-        };
-        let shows_target_behind = |other: &ReplicaMismatch<'a>| {
-            other.resource() == it.resource()
-                && other.target.host == it.target.host
-                && other.is_marked_only_on_source()
-        };
-        let is_shown = it.generations_differ()
-            || is_writer(it.source)
-            || mismatches.iter().any(shows_target_behind);
-        it.source.is_primary() || (is_shown && !is_writer(it.target))
-    };
-    let repairable = mismatches.iter().copied().filter(|it| it.is_repairable());
-    repairable.take_while(is_known).collect()
 }
 
 impl<'a> ReplicaMismatch<'a> {
@@ -132,6 +113,7 @@ impl<'a> ReplicaMismatch<'a> {
             source,
             target,
             cause,
+            is_target_behind: false,
         };
         if cause == OutOfSyncCause::None && !mismatch.generations_differ() {
             return None;
@@ -149,19 +131,33 @@ impl<'a> ReplicaMismatch<'a> {
         both.is_some_and(|(source, target)| source.current != target.current)
     }
 
-    /// Whether the two disks have one generation, and nothing shows which of them is the source.
+    /// Whether the two disks have one generation, and nothing shows which of them is right. Marks on
+    /// both do not, however many they are. Nor do marks that speak against the last writer.
     fn is_tie(&self) -> bool {
-        let (source, target, cause) = (self.source, self.target, self.cause);
-        !self.generations_differ()
-            && source.rank_as_source(target, cause) == target.rank_as_source(source, cause)
+        let (source, target) = (self.source, self.target);
+        let is_shown = self.generations_differ()
+            || self.is_target_behind
+            || source.is_primary()
+            || source.is_last_writer(target)
+            || (self.is_marked_only_on_source() && !target.is_last_writer(source));
+        !is_shown
     }
 
-    /// Makes the disk on which the guest has last run the source, unless the two show a direction.
-    pub(crate) fn with_last_writer(mut self, writer: Option<&HostName>) -> ReplicaMismatch<'a> {
-        if self.is_tie() && writer.is_some_and(|it| it.same_host(self.target.host)) {
+    /// Whether it is probably only the marks of a cancelled resync, without a known direction. They
+    /// are common after a host's return, and hold nothing up.
+    pub(crate) fn is_left_to_operator(&self) -> bool {
+        self.cause == OutOfSyncCause::CancelledResync && self.is_tie()
+    }
+
+    /// For a caller that knows the disk of `good` to be right, and that of `bad` to be behind it.
+    pub(crate) fn settle_tie(&mut self, good: &HostName, bad: &HostName) {
+        if !self.is_tie() {
+            return;
+        }
+        if (self.source.host, self.target.host) == (bad, good) {
             std::mem::swap(&mut self.source, &mut self.target);
         }
-        self
+        self.is_target_behind = (self.source.host, self.target.host) == (good, bad);
     }
 
     /// Whether it is only marks, and the disk in use is known to be right. A migration needs no
@@ -194,8 +190,8 @@ impl<'a> ReplicaMismatch<'a> {
         if target.is_primary() {
             return false;
         }
-        // After an online verify, the source may be the damaged disk.
-        if self.cause == OutOfSyncCause::Unexplained {
+        // After an online verify, or in a tie, the source may be the damaged disk.
+        if self.cause == OutOfSyncCause::Unexplained || self.is_tie() {
             return false;
         }
         // Without both generations, nothing rules out that the target is newer.
@@ -285,8 +281,30 @@ impl<'a> ReplicaMismatch<'a> {
         if !self.is_repairable() && !self.source.is_primary() && !self.target.is_primary() {
             note.advice
                 .push(self.target.advice_to_overwrite(self.source));
+            note.advice.extend(self.advice_to_copy_from_primary());
         }
         note
+    }
+
+    /// The way without a choice, if a third host is Primary. It has no marks for these blocks, so it
+    /// has to copy the whole disk to both, and to one at a time so that two good disks remain.
+    fn advice_to_copy_from_primary(&self) -> Vec<Advice> {
+        let links = self.source.links();
+        let mut primaries = links
+            .iter()
+            .filter(|it| it.is_primary() && it.is_up_to_date());
+        let Some(primary) = primaries.find_map(DrbdLink::host) else {
+            return Vec::new();
+        };
+        let copy_to = |end: HostReplica<'a>, seen_by: HostReplica<'a>, condition| {
+            let connection = seen_by.connection_to(end);
+            let operand = seen_by.configured.resource_and_host_operand(connection);
+            Advice::If(condition, format!("drbdadm invalidate-remote {operand}")).on(primary)
+        };
+        vec![
+            copy_to(self.source, self.target, msg!("you are unsure")),
+            copy_to(self.target, self.source, msg!("that resync is over")),
+        ]
     }
 }
 
@@ -340,6 +358,15 @@ impl<'a> HostReplica<'a> {
 
     pub(crate) fn is_primary(self) -> bool {
         self.replica.role == Role::Primary
+    }
+
+    /// Whether the guest has last run here, by the record of either host, and against neither.
+    fn is_last_writer(self, other: HostReplica<'_>) -> bool {
+        let ends = [self.replica, other.replica];
+        let writers = Vec::from_iter(ends.iter().filter_map(|it| it.last_writer.as_ref()));
+        !writers.is_empty()
+            && writers.iter().all(|it| it.same_host(self.host))
+            && !ends.iter().any(|it| it.peer_is_primary())
     }
 
     fn is_newer_than(self, other: HostReplica<'_>) -> bool {
@@ -406,7 +433,7 @@ impl<'a> HostReplica<'a> {
 
     /// The reasons to take this disk as the source of a resync, the strongest first. Arrays compare
     /// element by element, so the first reason that only one of two disks has decides.
-    fn rank_as_source(self, other: HostReplica<'_>, cause: OutOfSyncCause) -> [bool; 4] {
+    fn rank_as_source(self, other: HostReplica<'_>, cause: OutOfSyncCause) -> [bool; 5] {
         let has_more_marks = self.out_of_sync_kib_with(other) > other.out_of_sync_kib_with(self);
         [
             // It may have writes that the other lacks.
@@ -415,21 +442,26 @@ impl<'a> HostReplica<'a> {
             self.is_newer_than(other),
             // Its data is in use, and cannot be overwritten.
             self.is_primary(),
+            // Its data was the last in use.
+            self.is_last_writer(other),
             // A resync copies the marked blocks, and it knows of more.
             has_more_marks,
         ]
     }
 
+    /// The name of this host's connection to the other.
+    fn connection_to(self, other: HostReplica<'a>) -> &'a str {
+        self.peer(other)
+            .map_or(other.host.as_str(), Peer::display_name)
+    }
+
     /// The advice to resync the other disk from this one, on the condition that this one is sound.
-    fn advice_to_overwrite(self, other: HostReplica<'_>) -> Advice {
-        let connection = self
-            .peer(other)
-            .map_or(other.host.as_str(), Peer::display_name);
-        let command = verify::resync_command(self.configured, connection);
+    fn advice_to_overwrite(self, other: HostReplica<'a>) -> Advice {
+        let command = verify::resync_command(self.configured, self.connection_to(other));
         let may_be_cancelled_resync =
             self.out_of_sync_kib_with(other) > 0 && self.third_disk_agrees_with_both(other);
-        // Without a Primary, this may be the disk that has missed writes.
-        if may_be_cancelled_resync && (self.is_primary() || self.replica.peer_is_primary()) {
+        // Any disk but that of the Primary may be the one that has missed writes.
+        if may_be_cancelled_resync && self.is_primary() {
             // It is enough that the operator rules out an online verify. "Them" are the marked blocks.
             let condition = msg!(
                 "no verify has found them, or the disk of {} is sound",

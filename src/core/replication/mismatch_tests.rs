@@ -116,6 +116,21 @@ fn marks_are_left_over_only_if_no_verify_can_have_made_them() {
 }
 
 #[test]
+fn marks_on_two_standbys_need_a_last_writer_that_both_accept() {
+    let mut three = Three::new();
+    three.towards(0, 2).out_of_sync_kib = Some(64);
+    three.towards(2, 0).out_of_sync_kib = Some(32);
+    assert_eq!(three.repairs(), ["a?c"]);
+    three.replicas[0].last_writer = Some(three.hosts[2].clone());
+    assert_eq!(three.repairs(), ["c>a"]);
+    three.replicas[2].last_writer = Some(three.hosts[0].clone());
+    assert_eq!(three.repairs(), ["a?c"]);
+    three.replicas[2].last_writer = Some(three.hosts[2].clone());
+    three.promote(1);
+    assert_eq!(three.repairs(), ["a?c"]);
+}
+
+#[test]
 fn a_write_that_reached_one_disk_is_never_overwritten() {
     let mut three = Three::new();
     three.replicas[1].volumes[0].disk = Disk::Diskless;

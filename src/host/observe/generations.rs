@@ -13,7 +13,9 @@ use crate::core::words::names::{HostName, ResourceName, unique};
 use crate::host::cut_links;
 use crate::host::left_behind::{self, Disks};
 use crate::host::observe::inspect::{DrbdState, HostState};
+use crate::host::store::declared::LAST_WRITERS;
 use crate::system::System;
+use std::cell::LazyCell;
 
 impl DrbdState {
     pub(crate) fn disks<'a>(&'a self, system: &'a dyn System, us: &'a HostName) -> Disks<'a> {
@@ -50,8 +52,12 @@ impl DrbdState {
         });
         let names = unique(wanted.iter().map(|replica| replica.resource.clone()));
         let generations = self.metadata.generations(system, &names);
+        let writers = LazyCell::new(|| LAST_WRITERS.known_entries(system));
         for replica in wanted {
             replica.data_generation = generations.get(&replica.resource).cloned();
+            if replica.differs_from_a_peer() {
+                replica.last_writer = writers.get(&replica.resource).cloned();
+            }
         }
     }
 

@@ -150,6 +150,7 @@ const CONDITIONS: &[(&str, Answering)] = &[
     ("that is resolved", later),
     ("DRBD is connected again", later),
     ("that is corrected", later),
+    ("that resync is over", later),
     ("power-tab.txt is corrected on HOST", later),
     (
         "HOST has just lost power, DRBD notices in half a minute",
@@ -187,6 +188,7 @@ const CONDITIONS: &[(&str, Answering)] = &[
     ("the disk is in order", only_a_person),
     ("the disk is good", only_a_person),
     ("the disk here is sound", only_a_person),
+    ("you are unsure", only_a_person),
     ("no better disk is left", only_a_person),
     ("their logical volumes are gone", only_a_person),
     ("it is on DRBD NAME", only_a_person),

@@ -216,6 +216,7 @@ impl Pair {
             has_late_disk: false,
             has_given_up: false,
             owes_full_resync: false,
+            last_writer: None,
         }
     }
 
