@@ -1,4 +1,4 @@
-//! Two decisions for `xen-migrate recover`, which cleans up a domU together with one other host:
+//! Decisions for `xen-migrate recover`, which cleans up a domU together with one other host:
 //!
 //! * [`Domu::recovery_peer`] chooses that host.
 //! * [`Domu::state_entry_correction`] corrects a state entry that names the wrong host. For
@@ -41,6 +41,19 @@ impl Domu<'_> {
             .or_else(|| here.table_hosts.and_then(<[HostName]>::first));
         peer.cloned()
             .or_else(|| only_other_host_with_all_disks(self))
+    }
+
+    /// For a domU that this host has sent away: the host that can end its interrupted migration
+    /// between two others. That is the source, if it has answered.
+    pub(crate) fn host_of_onward_migration(&self) -> Option<&HostName> {
+        let here = self.here();
+        here.sent_to()?;
+        let is_onward =
+            |entry: &StateEntry| entry.state.is_in_flight() && !entry.host.same_host(here.host);
+        let others = self.on_other_answering_hosts().iter();
+        let ends = others.filter(|on_host| on_host.state_entry.is_some_and(is_onward));
+        let end = ends.min_by_key(|on_host| !on_host.has_state(MigrationState::Leaving))?;
+        Some(end.host)
     }
 
     /// The correction of this host's state entry. `None`: it is right, or more is wrong than the

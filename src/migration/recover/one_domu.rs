@@ -97,7 +97,8 @@ fn settle_and_repair_replicas(mut session: Session<'_>, scope: RecoveryScope) ->
 /// Finds the peer, and settles the migration with it. Apart from errors, such as the refusal if
 /// another domU has the disks, this ends in one of six ways:
 ///
-/// 1. The state entry names the wrong host or a former home, and is corrected.
+/// 1. The state entry names the wrong host or a former home, and is corrected. Or the domU was on
+///    its way between two other hosts, and one of them recovers it.
 /// 2. No peer is known, so at most DRBD is reconnected.
 /// 3. The peer is dead, and the migration is ended without it.
 /// 4. The peer is *retired*: neither the table nor drbd.conf names it any more. The migration is
@@ -131,6 +132,11 @@ fn find_peer_and_settle(
     let with_obsolete_visit = domu_on_hosts.hosts_with_obsolete_visit();
     if !with_obsolete_visit.is_empty() {
         return hosts::end_obsolete_visit(session, &with_obsolete_visit);
+    }
+    if let Some(host) = domu_on_hosts.host_of_onward_migration() {
+        let us = session.us.clone();
+        drop(session);
+        return super::on_host(context, &us, domu, host);
     }
     let Some(peer) = domu_on_hosts.recovery_peer() else {
         return recover_without_peer(&mut session, &here, scope);

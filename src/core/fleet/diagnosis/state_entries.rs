@@ -115,9 +115,10 @@ impl<'a> Domu<'a> {
             return false;
         }
         // The domU is on a third host. The entry is still right if `entry.host` has forwarded the
-        // domU, so it is outdated only if that host has answered, and has no forwarding entry.
-        self.on(&entry.host)
-            .is_some_and(|next| !next.has_state(MigrationState::Passed))
+        // domU or was about to, so it is outdated only if that host has answered, and has no such entry.
+        self.on(&entry.host).is_some_and(|next| {
+            !next.has_state(MigrationState::Passed) && !next.has_state(MigrationState::Leaving)
+        })
     }
 }
 
