@@ -14,6 +14,7 @@ pub(crate) mod stop;
 use crate::cli::common::Verbosity;
 use crate::core::fleet::{DomuOnHost, Fleet};
 use crate::core::snapshot::DomuSnapshot;
+use crate::core::stored::status_file::StateEntry;
 use crate::core::words::exit::combined_exit;
 use crate::core::words::exit::{CommandResult, Exit, Failure};
 use crate::core::words::names::{DomuName, HostName, ResourceName, unique};
@@ -77,12 +78,29 @@ impl LockedDomu {
         domu: &DomuName,
         verb: &str,
     ) -> CommandResult<LockedDomu> {
+        LockedDomu::lock_known_unless(context, domu, verb, StateEntry::is_unfinished)
+    }
+
+    /// The same for `start`. If only the cleanup is left of a domU that belongs here, the gate
+    /// decides as at a boot, because that cleanup may need a link that is down.
+    fn lock_for_start(context: Context<'_>, domu: &DomuName) -> CommandResult<LockedDomu> {
+        LockedDomu::lock_known_unless(context, domu, "start", |entry| {
+            entry.is_unfinished() && !entry.has_domu_here()
+        })
+    }
+
+    fn lock_known_unless(
+        context: Context<'_>,
+        domu: &DomuName,
+        verb: &str,
+        needs_recover: fn(&StateEntry) -> bool,
+    ) -> CommandResult<LockedDomu> {
         let locked = LockedDomu::lock(context, domu, verb)?;
         if !locked.host_state.knows_domu(context.system, domu) {
             return Err(fleet::domu_not_found(context, &locked.host_state, domu));
         }
         match &locked.here.state_entry {
-            Some(entry) if entry.is_unfinished() => Err(session::unfinished_migration_failure(
+            Some(entry) if needs_recover(entry) => Err(session::unfinished_migration_failure(
                 entry,
                 Some(&locked.here),
             )),

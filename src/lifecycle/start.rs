@@ -32,7 +32,7 @@ pub(crate) fn run(context: Context<'_>, args: &StartArgs) -> CommandResult {
 /// Makes sure that the domU runs, and records that it should. It is no error if it runs already,
 /// here or on another host.
 fn start(context: Context<'_>, name: &DomuName) -> CommandResult {
-    let locked = LockedDomu::lock_known_and_not_migrating(context, name, "start")?;
+    let locked = LockedDomu::lock_for_start(context, name)?;
     let fleet = fleet::ask_for_snapshots(context, &locked.host_state, &locked.here)?;
     // This is not read again, so all steps below see the domU as it was before the start.
     let domu = fleet.domu(name);

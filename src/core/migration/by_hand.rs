@@ -221,6 +221,11 @@ pub(super) fn advice_to_start_again(here: &DomuSnapshot) -> Vec<Advice> {
             && replica.peers_are_up_to_date()
     };
     let can_start = !here.replicas.is_empty() && here.replicas.iter().all(is_idle_and_up_to_date);
+    let entry = here.state_entry.as_ref();
+    // Only the cleanup needs DRBD's link, and has advice of its own.
+    if !can_start && entry.is_some_and(|it| it.is_unfinished() && it.has_domu_here()) {
+        return vec![Advice::start_if_wanted(&here.domu).on(&here.host)];
+    }
     let start_or_connect = if can_start {
         Advice::Fix(here.create_command()).on(&here.host)
     } else {

@@ -141,6 +141,11 @@ impl StateEntry {
         self.state.is_in_flight() || !self.resources_to_restore.is_empty()
     }
 
+    /// Whether the migration has ended, and has not taken the domU to another host.
+    pub(crate) fn has_domu_here(&self) -> bool {
+        matches!(self.state, MigrationState::Here | MigrationState::Visiting)
+    }
+
     pub fn new(
         domu: &DomuName,
         state: MigrationState,
