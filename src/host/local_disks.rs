@@ -1,30 +1,26 @@
-//! Warns when a domU starts with disks outside DRBD. Such disks are not mirrored, so this host may
-//! not have their current data. The start is not refused, because `xl create` or Pacemaker has
-//! chosen this host.
+//! Collects for `block-drbd` whether a domU's disks outside DRBD may hold its data on this host.
 
 use crate::core::start::local_disks;
+use crate::core::words::advice::Note;
 use crate::core::words::names::DomuName;
-use crate::host::context::Context;
+use crate::core::words::xen::Toolstack;
 use crate::host::observe::{inspect, placement};
+use crate::system::System;
 
-/// Prints and logs a warning for each disk outside DRBD, unless this is the host on which those
-/// disks have the domU's data.
-pub(crate) fn warn(context: Context<'_>, domu: &DomuName) {
-    let system = context.system;
+/// Why `xl create` must not start the domU here. Only its config tells of such a disk, so there is
+/// no objection if that cannot be found.
+pub(crate) fn objection_to_xl_create(system: &dyn System, domu: &DomuName) -> Option<Note> {
     // Most starts are at home, and need not wait for an inspection of the host.
     if placement::ask_files(system, domu, |records| records.is_home()) {
-        return;
+        return None;
     }
-    let Ok(host_state) = inspect::host_state(system, context.toolstack) else {
-        return;
-    };
+    let host_state = inspect::host_state(system, Some(Toolstack::Xl)).ok()?;
+    // A domain that runs already only gets another disk.
+    let mut domains = host_state.domains.iter();
+    if domains.any(|it| it.name == domu.as_str() && it.state.is_executing()) {
+        return None;
+    }
     let (config, disks) = host_state.find_config(system, domu);
     let path = config.as_ref().map(|config| config.path.as_str());
-    if host_state.placement(system, domu, path).has_local_data() {
-        return;
-    }
-    for warning in local_disks::warnings(&disks) {
-        system.log(&format!("{domu}: {}", warning.english()));
-        context.warn(warning);
-    }
+    local_disks::objection_to_xl_create(domu, &disks, &host_state.placement(system, domu, path))
 }

@@ -14,7 +14,6 @@ use crate::core::words::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::words::names::{DomuName, HostName, ResourceName};
 use crate::failover;
 use crate::host::context::Context;
-use crate::host::local_disks;
 use crate::host::observe::cluster_status;
 use crate::host::observe::inspect;
 use crate::host::observe::inspect::DrbdState;
@@ -43,10 +42,7 @@ pub(super) fn start(context: Context<'_>, parameters: &AgentParameters) -> Comma
     let mut is_first_attempt = true;
     loop {
         let why = match try_start(context, &parameters.domu) {
-            Ok(()) => {
-                local_disks::warn(context, &parameters.domu);
-                return Ok(());
-            }
+            Ok(()) => return Ok(()),
             Err(why) => why,
         };
         if std::mem::take(&mut is_first_attempt) {

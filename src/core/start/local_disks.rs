@@ -2,16 +2,15 @@
 //! DRBD has not given it the guest's data, so such a domU normally starts only at its home.
 
 use crate::core::config::migrate_tab;
-use crate::core::placement::Home;
-use crate::core::placement::HostRecords;
-use crate::core::snapshot::ignored_checks;
+use crate::core::placement::{Home, HostRecords, Placement};
+use crate::core::snapshot::{DomuSnapshot, ignored_checks};
 use crate::core::start::{StartCause, StartFacts};
 use crate::core::storage::{DiskSnapshot, all_resources_of};
 use crate::core::words::advice::{Advice, Note};
 use crate::core::words::check::Check;
 use crate::core::words::command::OwnCommand;
 use crate::core::words::message::Message;
-use crate::core::words::names::HostName;
+use crate::core::words::names::{DomuName, HostName};
 use crate::msg;
 
 /// Why the domU must not start on this host's disks outside DRBD. `None`: it has no such disk, they
@@ -37,12 +36,16 @@ pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Note> {
             let advice = Advice::failover_with_consent(domu, msg!("that disk is good enough here"));
             Some(Note::new(why_local, [advice]))
         }
-        // Pacemaker has chosen this host for the domU.
-        StartCause::Cluster | StartCause::ClusterWithOutdatedPeers | StartCause::Fenced => None,
+        // Pacemaker has chosen this host, but knows nothing of that disk.
+        StartCause::Cluster | StartCause::ClusterWithOutdatedPeers | StartCause::Fenced => {
+            objection_to_cluster(facts, why_local)
+        }
         // The domU has just run here.
         StartCause::Restart | StartCause::Reboot => None,
+        // `block-drbd` shows the gate only one disk, and asks `objection_to_xl_create`.
+        StartCause::Hotplug => None,
         // A person has chosen it.
-        StartCause::Hotplug | StartCause::Failover => None,
+        StartCause::Failover => None,
         // A cold move has already examined the disks, in the check `disks` before the migration.
         StartCause::ColdArrival | StartCause::ColdRollback => None,
     }
@@ -52,25 +55,15 @@ pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Note> {
 /// outside DRBD.
 fn objection_away_from_home(facts: &StartFacts<'_>, why_local: Message) -> Option<Note> {
     let domu = facts.domu;
-    if let Some(home) = facts
-        .answers
-        .snapshots
-        .iter()
-        .find(|there| HostRecords::of(there).is_home())
-    {
-        // With `--ignore disks` in the home's table entry, the operator has said that both hosts
-        // share the disk.
-        if ignored_checks(home, None, &[]).contains(&Check::Disks) {
+    if let Some(home) = answer_of_home(facts) {
+        if shares_disks(home) {
             return None;
         }
         let start = OwnCommand::Start(domu).as_fix().on(&home.host);
         let what = msg!("{}, and its home is {}", why_local, home.host);
         return Some(Note::new(what, [start]));
     }
-    let add_entry = Advice::Do(msg!(
-        "If its home is here, give it an entry in {}.",
-        migrate_tab::PATH
-    ));
+    let add_entry = advice_to_add_entry();
     // A host that has not answered may be the home, if it shares a resource of the domU.
     if let Some(host) = facts
         .answers
@@ -94,6 +87,63 @@ fn objection_away_from_home(facts: &StartFacts<'_>, why_local: Message) -> Optio
         }
         Home::Here | Home::Unknown => None,
     }
+}
+
+/// Nobody is there to consent, so the disks must be known to hold the data, or to be shared.
+fn objection_to_cluster(facts: &StartFacts<'_>, why_local: Message) -> Option<Note> {
+    let is_shared =
+        facts.placement.ignores_disks || answer_of_home(facts).is_some_and(shares_disks);
+    // The gate decides again with the answers, of which that of the home may have `--ignore disks`.
+    if is_shared || (!facts.answers.were_asked && facts.cause != StartCause::Fenced) {
+        return None;
+    }
+    let what = msg!("{}, and this is not known to be its home", why_local);
+    Some(Note::new(what, [advice_to_share(), advice_to_add_entry()]))
+}
+
+/// Why `xl create` must not start the domU here. `block-drbd` asks no other host, and needs no
+/// table, so only a file that shows another home speaks against the start.
+pub(crate) fn objection_to_xl_create(
+    domu: &DomuName,
+    disks: &[DiskSnapshot],
+    placement: &Placement,
+) -> Option<Note> {
+    let why_local = disks
+        .iter()
+        .find(|it| it.is_local())?
+        .why_unusable_elsewhere();
+    let what = match &placement.home {
+        _ if placement.may_fail_over_onto_local_disks() => return None,
+        Home::Here | Home::Unknown => return None,
+        Home::On(home) => msg!("{}, and its home is {}", why_local, home),
+        Home::Unnamed => msg!("{}, and this is not its home", why_local),
+    };
+    let failover = format!("{} --accept-old-data", OwnCommand::failover(domu));
+    let failover = Advice::If(msg!("that disk is good enough here"), failover);
+    Some(Note::new(what, [failover, advice_to_share()]))
+}
+
+fn answer_of_home<'a>(facts: &StartFacts<'a>) -> Option<&'a DomuSnapshot> {
+    let mut answers = facts.answers.snapshots.iter();
+    answers.find(|there| HostRecords::of(there).is_home())
+}
+
+/// With `--ignore disks` in the home's table entry, the operator has said that the hosts share them.
+fn shares_disks(home: &DomuSnapshot) -> bool {
+    ignored_checks(home, None, &[]).contains(&Check::Disks)
+}
+
+fn advice_to_share() -> Advice {
+    Advice::Do(msg!(
+        "Give it a DRBD resource. If both hosts share the disk, add --ignore disks to the domU's entry."
+    ))
+}
+
+fn advice_to_add_entry() -> Advice {
+    Advice::Do(msg!(
+        "If its home is here, give it an entry in {}.",
+        migrate_tab::PATH
+    ))
 }
 
 /// The warnings for a failover by name, which starts the domU all the same.

@@ -21,7 +21,6 @@ use crate::core::words::command::OwnCommand;
 use crate::core::words::message::Message;
 use crate::core::words::names::{DomuName, unique};
 use crate::host::context::Context;
-use crate::host::local_disks;
 use crate::host::observe::{hostname, login_sessions};
 use crate::host::peers::Peers;
 use crate::hotplug::remove::DOM0_ID;
@@ -154,7 +153,7 @@ fn carry_out(
         }
         AttachDecision::Claim(proof) => {
             promote::claim(context, resource, backend, minor, proof, dead_peers)?;
-            warn_of_risks_of_start(context, backend, name);
+            warn_of_login_session(context, backend, name);
             Ok(())
         }
         AttachDecision::AlreadyPrimary => {
@@ -184,23 +183,16 @@ fn check_still_silent(system: &dyn System, dead_peers: &[DiskDeclaration]) -> Re
     Ok(())
 }
 
-/// Warns the person who starts the guest, who sees this because xl prints what its scripts print.
-/// `name` is that of the domain.
-fn warn_of_risks_of_start(context: Context<'_>, backend: &Backend, name: &str) {
-    // The checks are left out under xend, which may be waiting for this very call.
-    if let Ok(domu) = name.parse()
+/// Warns the person who has typed `xl create` that the guest would die with the login. xl prints
+/// what its scripts print. `name` is that of the domain.
+fn warn_of_login_session(context: Context<'_>, backend: &Backend, name: &str) {
+    // The check is left out under xend, which may be waiting for this very call.
+    if let Ok(domu) = name.parse::<DomuName>()
         && backend.domid != DOM0_ID
         && !backend.is_xend_drbd_disk
+        && login_sessions::will_have_qemu_in_login(context.system, backend.domid)
     {
-        local_disks::warn(context, &domu);
-        warn_of_login_session(context, &domu, backend.domid);
-    }
-}
-
-/// Warns the person who has typed `xl create` that the guest would die with the login.
-fn warn_of_login_session(context: Context<'_>, domu: &DomuName, domid: u32) {
-    if login_sessions::will_have_qemu_in_login(context.system, domid) {
-        let problem = HostProblem::of_login_session(domu);
+        let problem = HostProblem::of_login_session(&domu);
         let text = msg!("Warning: {}", problem.what);
         let advice = problem.advice();
         context.print_with_advice(To::Warning, &text, advice.as_slice());

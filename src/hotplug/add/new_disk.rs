@@ -8,10 +8,11 @@ use crate::core::start::hotplug::{
 };
 use crate::core::stored::dead_host::DiskDeclaration;
 use crate::core::words::advice::{self, Advice};
-use crate::core::words::message::Message;
+use crate::core::words::message::{Message, ToMessage};
 use crate::core::words::names::DomuName;
 use crate::host::disk_doubts;
 use crate::host::left_behind::{self, Disks};
+use crate::host::local_disks;
 use crate::host::observe::hostname;
 use crate::host::peers::before_joining;
 use crate::host::start_facts;
@@ -106,7 +107,7 @@ impl<'a> NewDisk<'a> {
         let trust_quorum =
             autostart_files::try_boot_state(system).is_ok_and(|boot_state| boot_state.trust_quorum);
         let doubts = self.doubts(&domu, reason);
-        Ok(decide_attach(&AttachFacts {
+        let decision = decide_attach(&AttachFacts {
             domu: &domu,
             reason,
             replica: &self.resource.replica,
@@ -118,7 +119,21 @@ impl<'a> NewDisk<'a> {
             lock_holder,
             doubts: &doubts,
             read_errors: &read_errors,
-        }))
+        });
+        // The gate has seen only this disk. Finding the others takes the toolstack, and xend may be
+        // waiting for this very call.
+        if reason == AttachReason::Start
+            && matches!(
+                decision,
+                AttachDecision::Claim(_) | AttachDecision::AlreadyPrimary
+            )
+            && self.backend.domid != DOM0_ID
+            && !self.is_under_xend()
+            && let Some(why) = local_disks::objection_to_xl_create(system, &domu)
+        {
+            return Ok(AttachDecision::Refuse(why.to_message()));
+        }
+        Ok(decision)
     }
 
     /// Whether xend attaches the disk, rather than xl or libvirt.

@@ -586,7 +586,9 @@ fn a_standby_does_not_start_on_its_own_copy_of_a_disk_outside_drbd() {
         (StartCause::Operator, Home::Unnamed, &asked, "wait"),
         (StartCause::FailoverAll, Home::Unknown, &asked, "wait"),
         (StartCause::Failover, Home::Unnamed, &asked, "claim"),
-        (StartCause::Cluster, Home::Unnamed, &asked, "claim"),
+        (StartCause::Cluster, Home::Here, &silent, "claim"),
+        (StartCause::Cluster, Home::Unnamed, &asked, "wait"),
+        (StartCause::Cluster, Home::Unknown, &asked, "wait"),
     ];
     for (cause, home, answers, word) in cases {
         let situation = Situation {
