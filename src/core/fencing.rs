@@ -163,7 +163,8 @@ pub(crate) fn is_worth_asking(cluster: ClusterView, is_primary: bool, silent_to:
 pub(crate) struct LostPeer {
     /// The role here.
     pub is_primary: bool,
-    /// All disks here are UpToDate, not only Consistent.
+    /// All disks here are UpToDate, not only Consistent. For a Primary, that of a connected peer
+    /// stands in for an unusable one.
     pub is_up_to_date: bool,
     /// DRBD suspends writes until it has an answer.
     pub is_suspended: bool,

@@ -183,7 +183,7 @@ fn inspect_and_outdate_peer(
         return Ok(None);
     }
     let is_primary = replica.role == Role::Primary;
-    let is_up_to_date = replica.is_up_to_date();
+    let is_up_to_date = replica.is_up_to_date() || replica.is_primary_on_good_data();
     let mut watched_view = None;
     if is_primary && is_up_to_date && mem::take(&mut progress.may_watch) {
         let result = fence_watch::join(context, us, &peer, &drbd);
@@ -247,7 +247,7 @@ fn ask_peer(
     let (resource, is_primary) = (&replica.resource, replica.role == Role::Primary);
     let remote = RemoteHost::new(system, us, peer);
     // Only a Primary with good data may outdate its peer. Otherwise the peer's data may be newer.
-    let answer = if is_primary && replica.is_up_to_date() {
+    let answer = if replica.is_primary_on_good_data() {
         remote.outdate(resource)
     } else {
         remote.data_state(resource)

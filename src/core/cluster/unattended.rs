@@ -3,7 +3,7 @@
 use crate::core::cluster::attributes::NodeAttributes;
 use crate::core::cluster::status::ClusterStatus;
 use crate::core::drbd::links::{DrbdLink, links};
-use crate::core::drbd::{Fencing, Replica, ResourceConfig, Role, Suspension};
+use crate::core::drbd::{Fencing, Replica, ResourceConfig, Suspension};
 use crate::core::stored::failover_result::FailoverResult;
 use crate::core::stored::status_file::Moment;
 use crate::core::words::message::{Message, ToMessage};
@@ -117,8 +117,7 @@ pub(crate) fn is_stalled_by_fencing(replica: &Replica, configured: &ResourceConf
         |why: &Suspension| matches!(why, Suspension::Fencing | Suspension::Unexplained);
     let is_unanswered = |link: &DrbdLink<'_>| !link.is_connected() && !link.is_outdated();
     configured.options.fencing == Fencing::Stonith
-        && replica.role == Role::Primary
-        && replica.is_up_to_date()
+        && replica.is_primary_on_good_data()
         && !replica.suspended.is_empty()
         && replica.suspended.iter().all(may_be_fencing)
         && links(replica, Some(configured)).iter().any(is_unanswered)

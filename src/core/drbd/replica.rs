@@ -212,6 +212,16 @@ impl Replica {
         !self.volumes.is_empty() && self.volumes.iter().all(|v| v.disk == Disk::UpToDate)
     }
 
+    /// Whether this is a Primary whose guest has all its data: on an UpToDate disk here, or on that
+    /// of a connected peer in place of an unusable one.
+    pub(crate) fn is_primary_on_good_data(&self) -> bool {
+        let is_good = |v: &Volume| {
+            v.disk == Disk::UpToDate
+                || (v.disk.is_unusable() && self.is_up_to_date_on_peer(v.number))
+        };
+        self.role == Role::Primary && !self.volumes.is_empty() && self.volumes.iter().all(is_good)
+    }
+
     pub(crate) fn is_outdated(&self) -> bool {
         self.volumes.iter().any(|v| v.disk == Disk::Outdated)
     }

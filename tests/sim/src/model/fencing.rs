@@ -44,6 +44,11 @@ impl Fleet {
         let Some(replica) = self.replica_mut(host, resource) else {
             return false;
         };
+        // DRBD resumes the writes and calls no handler, unless it has no disk on purpose.
+        let is_consistent = |disk: &Disk| matches!(disk, Disk::Consistent | Disk::UpToDate);
+        if !replica.client && !replica.disks.iter().any(is_consistent) {
+            return false;
+        }
         let fencing = replica.options.net(peer).fencing;
         let link = replica.peers.get_mut(peer);
         let Some(link) =
