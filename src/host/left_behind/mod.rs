@@ -8,7 +8,7 @@ pub(crate) mod in_domu_notes;
 pub(crate) mod own_notes;
 
 use crate::core::drbd::generation::{DataGeneration, VolumeUuids};
-use crate::core::drbd::{Replica, ResourceConfig, Role};
+use crate::core::drbd::{Peer, Replica, ResourceConfig, Role};
 use crate::core::inventory::damage::OwnFile;
 use crate::core::stored::dead_host::BitmapUuids;
 use crate::core::stored::left_behind::{LeftBehind, OldGeneration};
@@ -106,12 +106,25 @@ impl<'a> Disks<'a> {
         name: &ResourceName,
     ) -> Result<Option<OldGeneration>, DrbdError> {
         // The target of a resync keeps its generation until that ends.
-        if record.old_generations(name).is_empty()
-            || !self.find(name).is_some_and(|(it, _)| it.may_be_newest())
-        {
+        let old = record.old_generations(name);
+        let replica = self.find(name).map(|(replica, _)| replica);
+        let Some(replica) = replica.filter(|it| it.may_be_newest() && !old.is_empty()) else {
+            return Ok(None);
+        };
+        let mut generation = DataGeneration::of(&self.uuids(name)?);
+        if let Some(found) = record.find_old(name, &generation) {
+            return Ok(Some(found));
+        }
+        // DRBD 8 begins a generation when it meets a Primary without a disk, even one that refuses
+        // it. Until something is written, the data is still that of the generation before.
+        let is_unwritten =
+            |peer: &Peer| !peer.is_named() && replica.kib_written_without(peer) == Some(0);
+        if replica.role != Role::Secondary || !replica.peers.iter().any(is_unwritten) {
             return Ok(None);
         }
-        Ok(record.find_old(name, &DataGeneration::of(&self.uuids(name)?)))
+        generation.current = generation.bitmap_uuids.clone();
+        let mut own = old.into_iter().filter(|it| it.host.same_host(self.us));
+        Ok(own.find(|it| it.uuids.is_current_in(&generation)))
     }
 
     /// The resources with old data, or of which that cannot be ruled out.
