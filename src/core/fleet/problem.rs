@@ -44,6 +44,8 @@ pub struct DomuProblem {
     pub(super) would_bridge_a_split: bool,
     /// Two hosts have written without each other.
     pub(super) has_writers_apart: bool,
+    /// The host that may have the only good disk has answered.
+    pub(super) is_peer_up: bool,
     pub(super) choice_of_side: Option<ChoiceOfSide>,
 }
 

@@ -235,7 +235,14 @@ impl DomuProblem {
                 ..
             } => self.advice_beside_older_disk(resource, *is_standalone),
             Problem::OnlyDiskDisconnected(name, peer) => vec![
-                Advice::bring_back(&peer.display_name),
+                if self.is_peer_up {
+                    Advice::Do(msg!(
+                        "Restore the connection to {}: it may have the only good disk.",
+                        peer.display_name
+                    ))
+                } else {
+                    Advice::bring_back(&peer.display_name)
+                },
                 Advice::rescue_failed_disk(name, &self.host),
             ],
             Problem::ResyncSourceLost(_) => {

@@ -222,6 +222,8 @@ impl<'a> Domu<'a> {
             connect_refusal,
             would_bridge_a_split,
             has_writers_apart,
+            is_peer_up: matches!(&problem, Problem::OnlyDiskDisconnected(_, peer)
+                if peer.host.as_ref().is_some_and(|host| self.on(host).is_some())),
             choice_of_side: has_writers_apart.then(|| self.choice_of_side()).flatten(),
             domu: self.name.clone(),
             host: on.host.clone(),

@@ -66,7 +66,8 @@ impl<'a> Domu<'a> {
         let mut problems = replication_problems(disk);
         // DRBD 8 never connects an older disk to a guest that has lost its own.
         if let [Problem::OnlyDiskDisconnected(name, peer)] = &problems[..]
-            && self.is_outdated_on(peer.host.as_ref(), name)
+            && let Some(theirs) = peer.host.as_ref().and_then(|it| self.on(it)?.disk(name))
+            && (theirs.replica.is_outdated() || theirs.has_outdated_data)
         {
             problems = vec![Problem::OnlyOlderDisk {
                 resource: name.clone(),
