@@ -29,6 +29,7 @@ use super::Trait;
 use super::disk_in_use::{blocked_io_problem, replication_problems};
 use super::location::{Domu, Location};
 use super::on_host::{DiskOnHost, DomuOnHost};
+use super::order::Urgency;
 use super::problem::{DomuProblem, Problem};
 use crate::core::host_facts::lock_holder::LockHolderState;
 use crate::core::replication::connect;
@@ -58,6 +59,12 @@ impl<'a> Domu<'a> {
         if is_at_rest {
             if found.is_empty() {
                 found.extend(self.unexplained_stop());
+            }
+            if !found
+                .iter()
+                .any(|it| it.problem.traits().urgency <= Urgency::Down)
+            {
+                found.extend(self.stop_beside_good_disk());
             }
             self.replace_refused_starts(&mut found);
             found.extend(self.rehomed_while_away());

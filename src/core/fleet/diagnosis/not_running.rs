@@ -181,6 +181,26 @@ impl<'a> Domu<'a> {
         is_on_drbd.then(|| self.problem_on(home, Problem::Stopped))
     }
 
+    /// The problem of a domU whose home has lost its disk, and cannot see the stop for a lost link.
+    /// The way on is a host that has good disks and all its links.
+    pub(super) fn stop_beside_good_disk(&self) -> Option<DomuProblem> {
+        if self.location != Location::Stopped || self.may_be_kept_off() {
+            return None;
+        }
+        let home = self.home_if_answered()?;
+        let name = home.disks.iter().find(|it| it.has_failed())?.name();
+        let good = self.hosts.iter().find(|on| {
+            let is_current = on.disks.iter().all(|it| it.replica.is_up_to_date());
+            is_current && on.can_start() && self.is_stopped_as_seen_by(on)
+        })?;
+        let why = msg!("local disk {} is {}", name, Disk::Diskless);
+        let failover =
+            OwnCommand::failover(&self.name).as_fix_if(msg!("the failed disk has no newer data"));
+        let advice = [failover.on(good.host), Advice::attach_disk(name)];
+        let note = Note::new(msg!("stopped, and cannot start: {}", why), advice);
+        Some(self.problem_on(home, Problem::CannotStart(note)))
+    }
+
     /// Replaces each problem that advises a start which would be refused. The gate of one host
     /// lacks the notes that another has of old data.
     pub(super) fn replace_refused_starts(&self, found: &mut [DomuProblem]) {
