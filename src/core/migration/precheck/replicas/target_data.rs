@@ -95,6 +95,8 @@ pub(crate) fn differing_blocks_problem(
     on_source: &ResourceSnapshot,
     to: &HostName,
 ) -> Option<DiskProblem> {
+    // `on_source` shows no lost disk, which must not be offered as the one to copy from.
+    let on_source = source.any_replica(&on_source.replica.resource)?;
     // If drbd.conf does not name the target, any peer may be it.
     let target = on_source.configured.peer_on(to);
     on_source
