@@ -20,10 +20,11 @@ impl DomuOnHost<'_> {
         (!self.disks.is_empty() && !is_connected).then_some(&entry.host)
     }
 
-    /// That host, if it may have the domU.
+    /// That host, if it may have the domU. No failover helps one that is in use on another.
     pub(crate) fn lost_partner(&self) -> Option<&HostName> {
+        let is_elsewhere = self.exclusive_disk_links().any(|link| link.is_primary());
         self.unconnected_partner()
-            .filter(|_| self.running_domain().is_none())
+            .filter(|_| self.running_domain().is_none() && !is_elsewhere)
     }
 
     /// For an unfinished migration whose other host is not known to answer.
