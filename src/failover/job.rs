@@ -1,18 +1,21 @@
 //! A failover as a value. The command line is read once, here, and the processes that a failover
 //! starts get theirs from [`Job::argv`].
 
+use super::report::commands::failover_all_command;
 use crate::cli::common::{self, BadValue, Verbosity};
 use crate::cli::migrate::DomuArgument;
 use crate::cli::xen_migrate::FailoverArgs;
-use crate::core::failover::Consent;
-use crate::core::fleet::HostAnswer;
+use crate::core::failover::{Consent, Intent, Plan};
+use crate::core::fleet::{Fleet, HostAnswer};
 use crate::core::start::StartCause;
 use crate::core::words::advice::Advice;
 use crate::core::words::command::REASON_PLACEHOLDER;
 use crate::core::words::exit::{CommandResult, Exit, Failure};
 use crate::core::words::message::Message;
 use crate::core::words::names::{DomuName, HostName, has_host, unique};
+use crate::fleet::check_host_name;
 use crate::host::context::Context;
+use crate::host::observe::conflicts::ExternallyManagedDomus;
 use crate::host::store::history;
 use crate::msg;
 
@@ -196,6 +199,10 @@ impl Job {
     pub(super) fn with_consent_for(&self, domus: &[DomuName]) -> Job {
         let mut job = self.clone();
         job.consent.add(domus);
+        // `--failed-disks` is itself the consent to lose what only those disks have.
+        if job.voucher == Voucher::Nobody {
+            job.consent = Consent::NONE;
+        }
         job
     }
 
@@ -207,6 +214,41 @@ impl Job {
         } else {
             &self.consent
         }
+    }
+
+    /// Calls `plan` with what this job asks of the fleet.
+    pub(super) fn with_intent<T>(
+        &self,
+        context: Context<'_>,
+        fleet: &Fleet,
+        plan: impl FnOnce(&Intent<'_>) -> T,
+    ) -> T {
+        let mut to_declare = self.dead.clone();
+        to_declare.retain(|host| check_host_name(fleet, host).is_ok() && fleet.may_be_dead(host));
+        plan(&Intent {
+            dead: &self.dead,
+            to_declare: &to_declare,
+            except: &self.except,
+            consent: self.possible_consent(context),
+            is_unattended: self.is_unattended(),
+            is_only_here: !self.is_for_fleet(),
+            command_with: &|host| self.command_with(host),
+        })
+    }
+
+    /// The plan after the death of the hosts.
+    pub(super) fn plan<'a>(&self, context: Context<'_>, fleet: &'a Fleet) -> Plan<'a> {
+        let clustered = ExternallyManagedDomus::of_running_pacemaker(context.system);
+        self.with_intent(context, fleet, |intent| {
+            Plan::after_death(fleet, intent, |domu| clustered.contains(domu))
+        })
+    }
+
+    /// This command with a further dead host.
+    pub(super) fn command_with(&self, host: &HostName) -> String {
+        let mut job = self.clone();
+        job.dead.push(host.clone());
+        failover_all_command(&job)
     }
 
     /// The job of a process that does some of this one's work.

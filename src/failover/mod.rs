@@ -1,21 +1,20 @@
 //! `xen-migrate failover HOST|DOMU`: starts domUs after the operator has confirmed that their host
 //! is dead.
 //!
-//! [`crate::core::failover`] decides whether it may. Begin to read at `one/` for one domU, and at
-//! `whole_host/` for `failover ALL --host HOST`, which runs such a failover for each domU.
-//! For `failover HOST`, `fleet_wide/` has all survivors do that side by side.
+//! [`crate::core::failover`] plans and decides. Begin to read at [`driver`] for a host, and at [`one`]
+//! for a single domU, which is also how the domUs of a host are started.
 //!
 //! Every form takes a [`Job`], and adds to a [`FailoverResult`]. It fails only if it ends early.
 
-mod by_lists;
 mod cluster_checks;
+mod declaration;
 mod declare;
+mod driver;
 mod facts;
-mod fleet_wide;
 mod host_or_domu;
 mod job;
 mod one;
-mod overlooked;
+mod parts;
 mod power_off;
 mod queue;
 mod report;
@@ -23,11 +22,12 @@ mod running;
 mod silence;
 mod stalls;
 mod start;
+mod survey;
 mod take_back;
 mod tell_cluster;
 mod unfinished;
 mod views;
-mod whole_host;
+mod workers;
 
 pub(crate) use views::log_result;
 
@@ -62,7 +62,7 @@ fn run_command(context: Context<'_>, job: &Job) -> CommandResult {
         Work::Part {
             part,
             on: Some(host),
-        } => return fleet_wide::pass_on(context, job, part, host),
+        } => return parts::pass_on(context, job, part, host),
         _ => {}
     }
     // With `--json`, standard output has nothing else.
@@ -101,11 +101,11 @@ fn perform(context: Context<'_>, job: &Job, result: &mut FailoverResult) -> Comm
     if let Some(domu) = job.domu() {
         run_for_domu(context, job, domu, result)
     } else if let Work::Part { part, .. } = &job.work {
-        fleet_wide::run_part(context, job, part, result)
+        parts::run_part(context, job, part, result)
     } else if job.voucher == Voucher::Switch {
         power_off::run(context, job, result)
     } else {
-        run_for_host(context, job, result)
+        driver::run(context, job, result)
     }
 }
 
@@ -143,14 +143,6 @@ fn note_end_of_cleanup(result: &mut FailoverResult, us: &HostName, exit: Exit) {
     }
 }
 
-/// Starts the domUs of a dead host, here or on all survivors.
-fn run_for_host(context: Context<'_>, job: &Job, result: &mut FailoverResult) -> CommandResult<()> {
-    if job.is_for_fleet() {
-        return fleet_wide::run(context, job, result);
-    }
-    whole_host::run(context, job, result).inspect(|()| warn_of_maintenance(context))
-}
-
 /// The failover of a host that our cluster has fenced: on all survivors, or only on this one. Its
 /// warnings and errors go to the log.
 pub(crate) fn after_fence(
@@ -177,7 +169,7 @@ pub(crate) fn after_fence(
         ..context
     };
     let mut result = FailoverResult::default();
-    if let Err(failure) = run_for_host(context, &job, &mut result) {
+    if let Err(failure) = driver::run(context, &job, &mut result) {
         result.problems.push(failure);
         // A reboot may come before the next attempt.
         if inspect_host(context).is_err()

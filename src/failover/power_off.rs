@@ -3,7 +3,7 @@
 //!
 //! The failover that follows is the usual one. It still probes the hosts before each start.
 
-use super::{report, run_for_host, tell_cluster};
+use super::{driver, report, tell_cluster};
 use crate::core::cluster::attributes::NodeAttributes;
 use crate::core::failover::Consent;
 use crate::core::fleet::Fleet;
@@ -110,7 +110,7 @@ pub(super) fn run(
         }
     }
     wait_for_silence(context, &fleet, &job.dead, silence_limit)?;
-    run_for_host(context, &confirmed(job, &victims), result)
+    driver::run(context, &confirmed(job, &victims), result)
         .map_err(|failure| power::after_switching(failure, dead))?;
     if power::exit_after_switching(result.exit()) != result.exit() {
         for outcome in result.domus.values_mut() {
@@ -272,7 +272,7 @@ fn dry_run(
     }
     // There is no plan while a host still holds its disks.
     if victims.iter().all(|victim| fleet.may_be_dead(victim.host)) {
-        return run_for_host(context, &confirmed(job, victims), result);
+        return driver::run(context, &confirmed(job, victims), result);
     }
     context.out(msg!("No changes made (dry run)."));
     Ok(())

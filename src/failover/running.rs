@@ -5,10 +5,10 @@
 //! but without a declaration of their own they would wait for the dead host at their next start.
 //!
 //! [`declare_dead_for_other_domus`] adds them after the failover has started its domU. If that domU
-//! was running already, `whole_host` makes one declaration for all [`named_and_running_domus`].
+//! was running already, `declaration.rs` makes one declaration for all [`named_and_running_domus`].
 
 use super::declare::save_declaration;
-use super::whole_host::ask::fleet_if_dead;
+use super::survey::fleet_if_dead;
 use crate::core::drbd::links::DrbdLink;
 use crate::core::failover::Declaration;
 use crate::core::fleet::{Domu, Fleet, Orphans};

@@ -20,6 +20,7 @@ mod disks;
 mod last_probe;
 mod local_domains;
 mod other_hosts;
+mod plan;
 mod refusal;
 #[cfg(test)]
 mod tests;
@@ -34,6 +35,7 @@ pub(crate) use disks::{
 pub(crate) use last_probe::{LastProbe, is_recent_probe};
 pub use local_domains::LocalDomains;
 pub(crate) use local_domains::{advice_if_dead, check_local_domains};
+pub(crate) use plan::{Intent, Plan, may_be_orphan};
 pub(crate) use refusal::FailoverRefusal;
 
 use crate::core::drbd::Replica;

@@ -196,6 +196,16 @@ impl Inventory {
         on_them.map(|config| &config.domu).collect()
     }
 
+    /// The resources that this host mirrors with any of these. A `floating` resource has addresses
+    /// instead of host names in drbd.conf, so its peer may be any host.
+    pub(crate) fn resources_mirrored_with(&self, hosts: &[HostName]) -> Vec<&ResourceName> {
+        let files = self.configured.iter();
+        files
+            .filter(|file| file.is_floating() || hosts.iter().any(|host| file.has_host(host)))
+            .map(|file| &file.resource)
+            .collect()
+    }
+
     pub(crate) fn has_stall_by(&self, dead: &[HostName]) -> bool {
         dead.iter()
             .any(|host| !self.resources_stalled_by(host).is_empty())

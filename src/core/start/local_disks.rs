@@ -44,7 +44,7 @@ pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Note> {
         StartCause::Restart | StartCause::Reboot => None,
         // `block-drbd` shows the gate only one disk, and asks `objection_to_xl_create`.
         StartCause::Hotplug => None,
-        // A person has chosen it.
+        // `core::failover` asks for the consent.
         StartCause::Failover => None,
         // A cold move has already examined the disks, in the check `disks` before the migration.
         StartCause::ColdArrival | StartCause::ColdRollback => None,
@@ -118,8 +118,7 @@ pub(crate) fn objection_to_xl_create(
         Home::On(home) => msg!("{}, and its home is {}", why_local, home),
         Home::Unnamed => msg!("{}, and this is not its home", why_local),
     };
-    let failover = format!("{} --accept-old-data", OwnCommand::failover(domu));
-    let failover = Advice::If(msg!("that disk is good enough here"), failover);
+    let failover = Advice::failover_with_consent(domu, msg!("that disk is good enough here"));
     Some(Note::new(what, [failover, advice_to_share()]))
 }
 
@@ -144,18 +143,6 @@ fn advice_to_add_entry() -> Advice {
         "If its home is here, give it an entry in {}.",
         migrate_tab::PATH
     ))
-}
-
-/// The warnings for a failover by name, which starts the domU all the same.
-pub(crate) fn warnings(disks: &[DiskSnapshot]) -> Vec<Message> {
-    let mut warnings = Vec::new();
-    for disk in disks.iter().filter(|disk| disk.is_local()) {
-        warnings.push(msg!(
-            "WARNING: {}. Unless both hosts share it, it lacks what the guest wrote elsewhere.",
-            disk.why_unusable_elsewhere()
-        ));
-    }
-    warnings
 }
 
 /// Whether drbd.conf has this host for any of the domU's resources.

@@ -12,13 +12,13 @@ mod output;
 mod records;
 mod state_file;
 
+use super::declaration;
 use super::facts::{self, CheckedFailover};
 use super::queue::{QueuePlace, QueuedStart};
 use super::running;
 use super::silence::SilenceCheck;
 use super::start;
 use super::tell_cluster;
-use super::whole_host;
 use crate::core::autostart::boot_state::StartOutcome;
 use crate::core::failover::{
     FailoverPlan, FailoverRefusal, LocalDomains, check_confirmed, check_local_domains,
@@ -79,7 +79,7 @@ pub(super) fn run(context: Context<'_>, domu: &DomuName, job: &Job) -> CommandRe
     let mut end = attempt_failover(context, domu, job, CheckPass::First)?;
     // There is nothing to start, but the operator may still declare the domU's absent hosts dead.
     if matches!(end, AttemptEnd::AlreadyRunning) && job.start_cause() == StartCause::Failover {
-        return whole_host::declare_dead_for_running_domu(context, job, domu);
+        return declaration::declare_dead_for_running_domu(context, job, domu);
     }
     if let AttemptEnd::NeedsConfirmation(question, plan) = end {
         context.confirm(&question)?;

@@ -9,9 +9,9 @@ use crate::core::words::command::OwnCommand;
 use crate::core::words::message::Message;
 use crate::core::words::names::{DomuName, HostName, join, unique};
 use crate::failover::facts::CheckedFailover;
-use crate::failover::fleet_wide;
 use crate::failover::job::{Job, Work};
 use crate::failover::report::commands::failover_all_command;
+use crate::failover::survey;
 use crate::host::context::Context;
 use crate::host::store::config_copies;
 use crate::msg;
@@ -104,7 +104,7 @@ pub(super) fn name_others_still_down(
         return;
     }
     let silent = Vec::from_iter(checked.fleet.missing_hosts().map(|(host, _)| host.clone()));
-    let Ok(fleet) = fleet_wide::look_again(context, &checked.fleet, &silent) else {
+    let Ok(fleet) = survey::look_again(context, job, &checked.fleet, &silent) else {
         return;
     };
     let mut domus = fleet.domus();

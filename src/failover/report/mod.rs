@@ -1,24 +1,19 @@
-//! What `failover ALL` prints about the domUs of a dead host. A `report_` function also adds
-//! it to the result. Nothing here asks a question or changes a host.
+//! What the failover of a host prints. A `report_` function also adds it to the result. Nothing here
+//! asks a question or changes a host.
 //!
-//! This file has what comes before the starts, and the warnings at the very end. [`not_started`]
-//! names the domUs that are still down after the starts. Most advice repeats the operator's command
-//! for another host or domU, and [`commands`] spells that.
-//!
-//! [`Orphans`] has the domUs that are down, sorted by what the failover does with them. Advice
-//! about an [`Orphan`] is for the host that could start it, or else for this host.
+//! This file has what comes before the question, and [`not_started`] what follows the starts. Most
+//! advice repeats the operator's command for another host or domU, and [`commands`] spells that.
 
 pub(super) mod commands;
 mod not_started;
+mod overlooked;
 
-pub(super) use not_started::{
-    report_domus_with_maybe_old_data, report_pacemaker_domus, report_remaining_orphans,
-};
+pub(super) use not_started::report_outcome;
 
-use super::whole_host::{OrphanSelection, orphans_ready_on};
-use super::{overlooked, stalls};
+use super::parts::PartRunner;
+use super::stalls;
 use crate::core::failover::{
-    Declaration, async_protocol_warning, dead_host_went_on_warning, unasked_tiebreaker_warnings,
+    Plan, async_protocol_warning, dead_host_went_on_warning, unasked_tiebreaker_warnings,
     witness_doubts,
 };
 use crate::core::fleet::{DomuOnHost, Fleet, Orphan, Orphans};
@@ -34,12 +29,10 @@ use crate::host::observe::cluster_status;
 use crate::host::store::config_copies;
 use crate::msg;
 use crate::system::To;
-pub(super) use commands::failover_all_command;
 use commands::failover_all_for;
 use commands::{failover_advice_if, failover_command, failover_if_wanted};
 use std::cell::LazyCell;
 use std::collections::BTreeMap;
-use std::slice;
 
 fn print_note(context: Context<'_>, to: To, note: &Note) {
     match note.advice.as_slice() {
@@ -102,29 +95,74 @@ pub(super) fn report_responders(
     !responders.is_empty()
 }
 
-/// Reports the domUs that will not be started, and prints the warnings that come before any question.
-pub(super) fn report_findings(
+/// What only a survivor itself can tell, at the end of its part.
+pub(super) fn report_on_this_host(context: Context<'_>, job: &Job, result: &mut FailoverResult) {
+    super::warn_of_maintenance(context);
+    // A config that cannot be read may be that of a domU of the dead host.
+    overlooked::report_broken_configs(context, job, result);
+}
+
+/// Prints what the operator is to agree to.
+pub(super) fn print_plan(runner: &PartRunner<'_>, plan: &Plan<'_>, result: &mut FailoverResult) {
+    let (context, job, fleet) = (runner.context, runner.job, runner.fleet);
+    let shares = runner.offered_shares(&plan.room);
+    if job.voucher == Voucher::Nobody {
+        context.err(msg!(
+            "WARNING: {} is up, but the disks of these domUs have failed there: {}\nOnly what was written there while DRBD was disconnected will be lost.",
+            job.host(),
+            join(plan.domus.iter().map(|it| &it.name), ", ")
+        ));
+    } else {
+        report_findings(context, job, fleet, plan, result);
+    }
+    for request in &plan.room.without_room {
+        let hosts = join(request.hosts.iter().map(|(host, _)| host), ", ");
+        let (domu, needed_mib) = (&request.domu, request.hosts[0].1);
+        context.err(msg!(
+            "No room for {} ({} MiB) on {}.",
+            domu,
+            needed_mib,
+            hosts
+        ));
+    }
+    let mut guessed = plan.orphans.guessed_to_have_run.clone();
+    guessed.retain(|domu| shares.values().any(|it| it.contains(domu)));
+    if !guessed.is_empty() {
+        context.warn(msg!(
+            "No current list of {} has these, so they are a guess: {}",
+            join(&job.dead, ", "),
+            join(guessed, ", ")
+        ));
+    }
+    if !shares.is_empty() {
+        print_risks(context, job, fleet, &shares, &plan.on_old_data);
+    }
+}
+
+/// Reports the domUs that will not be started, and warns of what could not be seen.
+fn report_findings(
     context: Context<'_>,
     job: &Job,
-    selection: &OrphanSelection<'_>,
+    fleet: &Fleet,
+    plan: &Plan<'_>,
     result: &mut FailoverResult,
 ) {
-    let (fleet, all_dead) = (selection.fleet, selection.all_dead);
+    let all_dead = &job.dead;
     // Each is open until something else is known of it.
-    for domu in selection.orphans.down_domus() {
+    for domu in plan.orphans.down_domus() {
         result.not_tried(domu, msg!("{} has not been started yet.", domu).into());
     }
-    for domu in &selection.excepted {
+    for domu in &plan.excepted {
         let why = why_excepted(domu);
         context.out(why.what.clone());
         result.left_off(domu, &why);
     }
-    for domu in &selection.down_again {
+    for domu in &plan.down_again {
         let why = msg!("it last ran on a host that is up");
         result.left_off(domu, &msg!("{} is not started: {}", domu, why).into());
     }
-    report_stopped_on_purpose(context, job, &fleet.here.host, &selection.orphans, result);
-    report_skipped(context, job, &fleet.here.host, &selection.orphans, result);
+    report_stopped_on_purpose(context, job, &fleet.here.host, &plan.orphans, result);
+    report_skipped(context, job, &fleet.here.host, &plan.orphans, result);
     for warning in fleet.unasked_host_warnings(all_dead) {
         context.err(warning);
     }
@@ -132,8 +170,17 @@ pub(super) fn report_findings(
     for doubt in unique(doubts.map(|(_, doubt)| doubt)) {
         context.warn(doubt);
     }
-    report_stalls(context, job, selection, result);
-    overlooked::report_overlooked_domus(context, job, selection, result);
+    report_stalls(context, job, fleet, &plan.declaration.hosts, result);
+    overlooked::report_overlooked_domus(context, job, fleet, plan, result);
+    if plan.orphans.has_no_wanted_domu() && plan.pacemaker_orphans.has_no_wanted_domu() {
+        // A domU may be down all the same: `--except` has left it out, or a finding has named it.
+        let dead = join(all_dead, ", ");
+        context.out(if result.domus.is_empty() && result.is_complete() {
+            msg!("Nothing to start: no domU of {} is down.", dead)
+        } else {
+            msg!("Nothing to start: no other domU of {} is down.", dead)
+        });
+    }
 }
 
 /// Names the stalled domUs. Those on another host go on only with `--fleet`, or if the cluster
@@ -141,10 +188,10 @@ pub(super) fn report_findings(
 fn report_stalls(
     context: Context<'_>,
     job: &Job,
-    selection: &OrphanSelection<'_>,
+    fleet: &Fleet,
+    dead: &[HostName],
     result: &mut FailoverResult,
 ) {
-    let (fleet, dead) = (selection.fleet, &selection.declaration.hosts);
     let cluster = LazyCell::new(|| cluster_status::status(context.system));
     let is_told_by_cluster = |host: &HostName| {
         cluster
@@ -233,32 +280,9 @@ fn report_skipped(
     }
 }
 
-/// Says that there is nothing to start.
-pub(super) fn print_nothing_to_start(
-    context: Context<'_>,
-    selection: &OrphanSelection<'_>,
-    result: &FailoverResult,
-) {
-    // A domU may be down although there is nothing to start: `--except` has left it out, or the
-    // findings have named it. The text then says "no other domU".
-    let has_named_a_domu = !result.domus.is_empty() || !result.is_complete();
-    let text = if has_named_a_domu {
-        msg!(
-            "Nothing to start: no other domU of {} is down.",
-            join(selection.all_dead, ", ")
-        )
-    } else {
-        msg!(
-            "Nothing to start: no domU of {} is down.",
-            join(selection.all_dead, ", ")
-        )
-    };
-    context.out(text);
-}
-
 /// Names the domUs that each host is about to start, and what can be lost by that.
 /// `maybe_old` has those of them whose data may be old.
-pub(super) fn print_risks(
+fn print_risks(
     context: Context<'_>,
     job: &Job,
     fleet: &Fleet,
@@ -321,7 +345,9 @@ pub(super) fn warn_of_old_data(context: Context<'_>, job: &Job, fleet: &Fleet, d
         ));
     }
     print_ages(context, fleet, domus, 0);
-    context.err(dead_host_went_on_warning());
+    if job.voucher != Voucher::Nobody {
+        context.err(dead_host_went_on_warning());
+    }
 }
 
 /// A younger age tells only of the death itself.
@@ -341,73 +367,5 @@ fn print_ages(context: Context<'_>, fleet: &Fleet, domus: &[DomuName], least_sec
     }
     for (since, domus) in by_age {
         context.err(msg!("Last replicated at {}: {}", since, join(domus, ", ")));
-    }
-}
-
-/// Warns of further hosts that are absent but not declared dead here, so that starts will wait for
-/// them. They may have been declared dead only on the host that has now died.
-pub(super) fn warn_of_other_absent_hosts(
-    context: Context<'_>,
-    job: &Job,
-    declaration: &Declaration,
-) {
-    for host in &declaration.other_absent_hosts {
-        let text = msg!(
-            "Warning: {} is absent too, and does not count as dead here. Starts will wait for it.",
-            host
-        );
-        let dead = [&job.dead[..], slice::from_ref(host)].concat();
-        let command = failover_all_command(&Job {
-            dead,
-            ..job.clone()
-        });
-        let advice = Advice::If(msg!("{} is dead", host), command);
-        context.print_with_advice(To::Warning, &text, &[advice]);
-    }
-}
-
-/// Warns of surviving hosts on which the operator has to declare the host dead too. Those that have
-/// a domU to start are left out, because [`report_remaining_orphans`] gives the command for them.
-pub(super) fn warn_of_survivors_to_notify(
-    context: Context<'_>,
-    job: &Job,
-    selection: &OrphanSelection<'_>,
-) {
-    let OrphanSelection {
-        fleet,
-        declaration,
-        orphans,
-        ..
-    } = selection;
-    for host in &declaration.survivors_to_notify {
-        if !orphans_ready_on(orphans, host).is_empty() {
-            continue;
-        }
-        let text = msg!(
-            "Warning: {} has other disks with {}. Starts there will wait for it.",
-            host,
-            join(&declaration.hosts, ", ")
-        );
-        let advice = failover_all_for(job, fleet, host);
-        context.print_with_advice(To::Warning, &text, &[advice]);
-    }
-}
-
-/// Prints how many of the domUs that were down have been started, and how to bring them home later.
-pub(super) fn print_summary(context: Context<'_>, job: &Job, result: &FailoverResult) {
-    let dead = join(job.failed_hosts(), ", ");
-    let started = result.started_domus().len();
-    let down_count = started + result.open_count();
-    if down_count == 0 {
-        return;
-    }
-    context.out(msg!(
-        "{} of {} domUs of {} were started.",
-        started,
-        down_count,
-        dead
-    ));
-    if started > 0 && job.voucher != Voucher::Nobody {
-        context.err(msg!("When {} is back: {}", dead, OwnCommand::Rebalance));
     }
 }

@@ -1,28 +1,193 @@
-//! Names the orphans that `failover ALL` has not started, and says who can start them: Pacemaker,
-//! another host, or the operator with a further command.
-//!
-//! The advice about an orphan is for the host that could start it.
+//! The end of the report: names the domUs that are still down, and says who can start them.
 
-use std::slice;
-
-use super::commands::failover_all_for;
-use super::commands::{failover_advice_if, failover_all_command, failover_if_wanted};
-use super::{print_note, report_left_off, report_not_tried};
-use crate::core::drbd::Disk;
-use crate::core::fleet::{Domu, Fleet, Orphan, Orphans, Problem};
+use super::commands::failover_if_wanted;
+use super::commands::{failover_all_command, failover_all_for, failover_command};
+use super::{overlooked, print_note, report_left_off, report_not_tried, report_problem};
+use crate::core::failover::Plan;
+use crate::core::fleet::{Domu, Orphans, Problem};
 use crate::core::stored::failover_result::FailoverResult;
 use crate::core::words::advice::{Advice, Note};
 use crate::core::words::command::OwnCommand;
 use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, HostName, join};
-use crate::failover::job::Job;
-use crate::failover::whole_host::orphans_ready_on;
+use crate::core::words::names::{DomuName, HostName, join, unique};
+use crate::failover::driver::Starts;
+use crate::failover::job::{Job, Voucher, Work};
+use crate::failover::parts::PartRunner;
 use crate::host::context::Context;
 use crate::msg;
 use crate::system::To;
 
+/// `is_declared`: no survivor has failed to save the deaths.
+pub(in crate::failover) fn report_outcome(
+    runner: &PartRunner<'_>,
+    plan: &Plan<'_>,
+    starts: Starts,
+    is_declared: bool,
+    result: &mut FailoverResult,
+) {
+    let (context, job, fleet) = (runner.context, runner.job, runner.fleet);
+    let again = || Advice::If(msg!("that is resolved"), failover_all_command(job));
+    report_parts_left_to_operator(runner, plan, &starts, result);
+    report_pacemaker_domus(context, job, &plan.pacemaker_orphans, result);
+    report_without_consent(runner, &plan.without_consent, result);
+    report_without_host(runner, &plan.without_host, result);
+    report_doubtful_orphans(context, job, &fleet.here.host, &plan.orphans, result);
+    let without_room = starts.last_plan.without_room.iter().map(|it| &it.domu);
+    if without_room.len() > 0 {
+        let names = join(without_room.clone(), ", ");
+        let text = msg!("Not started, for lack of memory: {}", names);
+        let advice = Advice::If(msg!("you have made room"), failover_all_command(job));
+        report_not_tried(
+            context,
+            To::Err,
+            without_room,
+            Note::new(text, [advice]),
+            result,
+        );
+    }
+    let open = starts.result.domus.iter().filter(|(_, it)| it.is_open());
+    let failed = join(open.map(|(domu, _)| domu), ", ");
+    if !failed.is_empty() && !job.is_dry_run {
+        context.print_with_advice(To::Err, &msg!("Not seen running: {}", failed), &[again()]);
+    }
+    for host in &plan.declaration.other_absent_hosts {
+        let text = msg!(
+            "Warning: {} is absent too, and does not count as dead here. Starts will wait for it.",
+            host
+        );
+        let advice = Advice::If(msg!("{} is dead", host), job.command_with(host));
+        context.print_with_advice(To::Warning, &text, &[advice]);
+    }
+    // What a host has found in trying says more than the plan.
+    result.merge(starts.result);
+    if job.is_for_fleet() && job.voucher != Voucher::Nobody {
+        overlooked::report_cut_off_survivors(context, job, fleet, result);
+    }
+    if !is_declared {
+        let text = msg!(
+            "Not every host has finished its part, so a start may still wait for {}.",
+            job.host()
+        );
+        report_problem(context, Note::new(text, [again()]), result);
+    }
+    print_summary(context, job, result);
+}
+
+/// Prints how many of the domUs that were down have been started, and how to bring them home later.
+fn print_summary(context: Context<'_>, job: &Job, result: &FailoverResult) {
+    let dead = join(job.failed_hosts(), ", ");
+    let started = result.started_domus().len();
+    let down_count = started + result.open_count();
+    if job.is_dry_run {
+        context.out(msg!("No changes made (dry run)."));
+    } else if down_count > 0 {
+        context.out(msg!(
+            "{} of {} domUs of {} were started.",
+            started,
+            down_count,
+            dead
+        ));
+        if started > 0 && job.voucher != Voucher::Nobody {
+            context.err(msg!("When {} is back: {}", dead, OwnCommand::Rebalance));
+        }
+    }
+}
+
+/// Prints the command for each survivor that has a part, and was not told to do it.
+fn report_parts_left_to_operator(
+    runner: &PartRunner<'_>,
+    plan: &Plan<'_>,
+    starts: &Starts,
+    result: &mut FailoverResult,
+) {
+    let (context, job, fleet) = (runner.context, runner.job, runner.fleet);
+    let shares = starts.last_plan.shares();
+    // A failover that is only for this host names another one only if its own starts would wait.
+    let to_tell = if job.is_for_fleet() {
+        plan.to_tell.clone()
+    } else {
+        Vec::from_iter(&plan.declaration.survivors_to_notify)
+    };
+    for host in unique(shares.keys().copied().chain(to_tell)) {
+        if runner.can_command(host) {
+            continue;
+        }
+        let advice = advice_for_part(runner, plan, starts, host);
+        let (share, there) = (shares.get(host), fleet.inventory_of(host));
+        let text = match (share.map(|it| join(it, ", ")), job.is_for_fleet()) {
+            (Some(domus), false) => msg!("Can be started on {}: {}", host, domus),
+            (Some(domus), true) => msg!(
+                "{} accepts no commands from here, and has to start: {}",
+                host,
+                domus
+            ),
+            (None, false) => msg!(
+                "Warning: {} has other disks with {}. Starts there will wait for it.",
+                host,
+                job.host()
+            ),
+            (None, true) => msg!(
+                "{} accepts no commands from here. Starts there will wait for {}.",
+                host,
+                job.host()
+            ),
+        };
+        let is_stalled = there.is_some_and(|it| it.has_stall_by(&job.dead));
+        // That host does its part by itself only while the cluster's failover is incomplete.
+        let is_awaited =
+            job.is_unattended() && !there.is_some_and(|it| it.has_declared_dead(job.host()));
+        if let Some(share) = share {
+            let to = if job.is_for_fleet() { To::Err } else { To::Out };
+            report_not_tried(context, to, share, Note::new(text, advice), result);
+        } else if job.is_for_fleet() && (is_stalled || is_awaited) {
+            report_problem(context, Note::new(text, advice), result);
+        } else {
+            context.print_with_advice(To::Err, &text, &advice);
+        }
+    }
+}
+
+fn advice_for_part(
+    runner: &PartRunner<'_>,
+    plan: &Plan<'_>,
+    starts: &Starts,
+    host: &HostName,
+) -> Vec<Advice> {
+    let (fleet, room) = (runner.fleet, &starts.last_plan);
+    let share = room.shares().remove(host).unwrap_or_default();
+    if runner.job.voucher == Voucher::Nobody {
+        let by_name = |domu| Advice::Fix(failover_command(runner.job, domu)).on(host);
+        return share.iter().map(by_name).collect();
+    }
+    let mut job = Job {
+        work: Work::AllHere,
+        ..runner.job.clone()
+    };
+    if !runner.job.is_for_fleet() {
+        return vec![failover_all_for(&job, fleet, host)];
+    }
+    // A plain `failover ALL` there starts all that it can, and fails for what stays down. So both
+    // are excepted. The cluster tries again whatever is not excepted.
+    let started = starts.result.started_domus();
+    let mut left_down = plan.orphans.left_down_by(room);
+    left_down.retain(|domu| !started.contains(domu) && !job.is_unattended());
+    for domu in &plan.domus {
+        let could_start = domu.hosts_that_would_start(&job.dead, job.consent.covers(&domu.name));
+        let is_for_another = could_start.contains(host) && !share.contains(&domu.name);
+        let is_known_there = domu.on(host).is_some_and(|there| there.has_config);
+        if is_for_another || (is_known_there && left_down.contains(&domu.name)) {
+            job.except.push(domu.name.clone());
+        }
+    }
+    let mut command = failover_all_command(&job);
+    if share.iter().any(|domu| plan.on_old_data.contains(domu)) {
+        command += " --accept-old-data";
+    }
+    vec![Advice::Fix(command).on(host)]
+}
+
 /// Names the domUs that are left to Pacemaker, if there are any.
-pub(in crate::failover) fn report_pacemaker_domus(
+fn report_pacemaker_domus(
     context: Context<'_>,
     job: &Job,
     clustered: &Orphans,
@@ -52,145 +217,67 @@ pub(in crate::failover) fn report_pacemaker_domus(
 
 /// Names the domUs whose data may be old, with one command that starts them all. After a power
 /// failure of all hosts that is every domU, so a command for each would be too much.
-pub(in crate::failover) fn report_domus_with_maybe_old_data(
-    context: Context<'_>,
-    job: &Job,
-    us: &HostName,
+fn report_without_consent(
+    runner: &PartRunner<'_>,
     domus: &[DomuName],
     result: &mut FailoverResult,
 ) {
-    let text = msg!(
-        "Not started, because the data on {} may be old: {}",
-        us,
-        join(domus, ", ")
-    );
-    let again = failover_all_command(job);
-    let command = format!("{again} --accept-old-data");
-    let advice = Advice::If(msg!("the last writes may be lost"), command);
-    report_not_tried(context, To::Out, domus, Note::new(text, [advice]), result);
-}
-
-/// Prints what is left for the operator: the domUs that other hosts can start, those whose data may
-/// be old, those that no host can start, and those that may be off or running elsewhere. The domUs
-/// of `already_warned` get no second warning of old data.
-pub(in crate::failover) fn report_remaining_orphans(
-    context: Context<'_>,
-    job: &Job,
-    fleet: &Fleet,
-    orphans: &Orphans,
-    already_warned: &[DomuName],
-    result: &mut FailoverResult,
-) {
-    let us = &fleet.here.host;
-    if !job.is_for_fleet() {
-        report_startable_elsewhere(context, job, fleet, orphans, result);
-    }
-    report_orphans_with_old_data(context, job, us, orphans, already_warned, result);
-    report_unstartable(context, fleet, orphans, result);
-    report_doubtful_orphans(context, job, us, orphans, result);
-}
-
-/// Names the domUs that each other host can start, with the command for that.
-fn report_startable_elsewhere(
-    context: Context<'_>,
-    job: &Job,
-    fleet: &Fleet,
-    orphans: &Orphans,
-    result: &mut FailoverResult,
-) {
-    // The first inventory is that of this host.
-    let mut shares = Vec::new();
-    for inventory in &fleet.inventories()[1..] {
-        let (host, ready) = (&inventory.host, orphans_ready_on(orphans, &inventory.host));
-        if !ready.is_empty() {
-            let text = msg!("Can be started on {}: {}", host, join(&ready, ", "));
-            let advice = failover_all_for(job, fleet, host);
-            for domu in &ready {
-                result.not_tried(domu, Note::new(text.clone(), [advice.clone()]));
-            }
-            shares.push((text, advice));
-        }
-    }
-    for (position, (text, advice)) in shares.iter().enumerate() {
-        // The command for the whole fleet is printed once, below the last host that it is for.
-        let is_repeated = shares[position + 1..]
-            .iter()
-            .any(|(_, later)| later == advice);
-        let advice = if is_repeated {
-            &[]
-        } else {
-            slice::from_ref(advice)
-        };
-        context.print_with_advice(To::Out, text, advice);
-    }
-}
-
-/// Names each domU whose data may be old even on the best host, with the failover that accepts it.
-fn report_orphans_with_old_data(
-    context: Context<'_>,
-    job: &Job,
-    us: &HostName,
-    orphans: &Orphans,
-    already_warned: &[DomuName],
-    result: &mut FailoverResult,
-) {
-    for orphan in &orphans.to_start {
-        let domu = &orphan.domu;
-        if let Some(host) = &orphan.start_on
-            && let Some(disk) = &orphan.maybe_old_disk_state
-            && !already_warned.contains(domu)
-        {
-            let advice = failover_advice_if(job, domu, msg!("its last writes may be lost"));
-            let advice = advice.accepting_old_data().on(host).as_seen_from(us);
-            let text = old_data_message(orphan, host, disk);
-            report_not_tried(context, To::Out, [domu], Note::new(text, [advice]), result);
-        }
-    }
-}
-
-/// Says that a domU is not started because its data on `host` may be old.
-fn old_data_message(orphan: &Orphan, host: &HostName, disk: &Disk) -> Message {
-    let domu = &orphan.domu;
-    if orphan.is_certainly_old() {
-        return msg!("{} is not started: its data on {} is old.", domu, host);
-    }
-    // DRBD's word would not explain the doubt about an UpToDate disk.
-    if *disk == Disk::UpToDate {
-        return msg!(
-            "{} is not started: its data on {} may be old (another host may have gone on alone).",
-            domu,
-            host
-        );
-    }
-    msg!(
-        "{} is not started: its data on {} may be old (DRBD {}).",
-        domu,
-        host,
-        disk.to_string()
-    )
-}
-
-/// Names the domUs that no host can start, and any split brain of a shared resource under them.
-fn report_unstartable(
-    context: Context<'_>,
-    fleet: &Fleet,
-    orphans: &Orphans,
-    result: &mut FailoverResult,
-) {
-    let domus: Vec<&DomuName> = orphans
-        .to_start
-        .iter()
-        .filter(|orphan| orphan.start_on.is_none())
-        .map(|orphan| &orphan.domu)
-        .collect();
     if domus.is_empty() {
         return;
     }
-    let text = msg!(
-        "No host that answers has the config and usable disks of: {}",
-        join(&domus, ", ")
+    let (old, uncertain) = runner.fleet.old_and_uncertain(domus);
+    let mut lines = Vec::new();
+    if !old.is_empty() {
+        let names = join(old, ", ");
+        lines.push(msg!("Not started, because their data is old: {}", names));
+    }
+    if !uncertain.is_empty() {
+        let names = join(uncertain, ", ");
+        lines.push(msg!(
+            "Not started, because their data may be old: {}",
+            names
+        ));
+    }
+    // Only the failover of the fleet reaches a domU that belongs on another host.
+    let mut job = runner.job.clone();
+    let us = &runner.fleet.here.host;
+    let hosts_for = |name| {
+        runner
+            .fleet
+            .domu(name)
+            .hosts_that_would_start(&job.dead, true)
+    };
+    if !domus.iter().all(|name| hosts_for(name).contains(us)) {
+        job.work = Work::AllInFleet;
+    }
+    let advice = Advice::If(
+        msg!("the last writes may be lost"),
+        failover_all_command(&job),
     );
-    report_not_tried(context, To::Err, domus.clone(), text.into(), result);
+    let why = Note::new(Message::join(lines, "\n"), [advice.accepting_old_data()]);
+    report_not_tried(runner.context, To::Err, domus, why, result);
+}
+
+/// Names the domUs that no host can start, and any split brain of a shared resource under them.
+fn report_without_host(runner: &PartRunner<'_>, domus: &[DomuName], result: &mut FailoverResult) {
+    if domus.is_empty() {
+        return;
+    }
+    let (context, fleet, names) = (runner.context, runner.fleet, join(domus, ", "));
+    let why = if runner.job.voucher == Voucher::Nobody {
+        let text = msg!(
+            "No host has room, the config and current disks for: {}",
+            names
+        );
+        Note::new(text, [OwnCommand::StatusOfFleet.as_see()])
+    } else {
+        msg!(
+            "No host that answers has the config and usable disks of: {}",
+            names
+        )
+        .into()
+    };
+    report_not_tried(context, To::Err, domus, why, result);
     let mut splits = Vec::new();
     for found in fleet.domus_named(domus).iter().flat_map(Domu::problems) {
         if let Problem::SharedSplit(split) = found.problem {

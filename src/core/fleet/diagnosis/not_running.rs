@@ -195,7 +195,7 @@ impl<'a> Domu<'a> {
         })?;
         let why = msg!("local disk {} is {}", name, Disk::Diskless);
         let failover =
-            OwnCommand::failover(&self.name).as_fix_if(msg!("the failed disk has no newer data"));
+            Advice::failover_with_consent(&self.name, msg!("the failed disk has no newer data"));
         let advice = [failover.on(good.host), Advice::attach_disk(name)];
         let note = Note::new(msg!("stopped, and cannot start: {}", why), advice);
         Some(self.problem_on(home, Problem::CannotStart(note)))

@@ -181,6 +181,11 @@ impl Orphans {
                 .any(|orphan| orphan.domu == *domu)
     }
 
+    pub(crate) fn is_refused(&self, domu: &DomuName) -> bool {
+        let mut skipped = self.skipped.iter();
+        skipped.any(|(it, why)| it.domu == *domu && matches!(why, SkipReason::Refused(_)))
+    }
+
     /// Whether no orphan may be wanted. There may still be some that are off, or that are skipped
     /// because the lists show that they were not running.
     pub(crate) fn has_no_wanted_domu(&self) -> bool {

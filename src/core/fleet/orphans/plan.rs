@@ -1,4 +1,4 @@
-//! Plans the failover of the whole fleet: which survivor starts which orphan. `failover --fleet`
+//! Plans the failover of the whole fleet: which survivor starts which orphan. `failover HOST`
 //! carries this plan out, and `status` and the rehearsal show it.
 //!
 //! A host may get an orphan only if its own `failover ALL` would start it. Apart from
@@ -9,7 +9,7 @@ use super::room::{FreeMemory, RoomPlan, RoomRequest};
 use super::start_host::oldest_state;
 
 use crate::core::failover::Consent;
-use crate::core::fleet::{DiskOnHost, Domu, DomuOnHost, Fleet};
+use crate::core::fleet::{Activity, DiskOnHost, Domu, DomuOnHost, Fleet};
 use crate::core::inventory::capacity::DomuStartNeeds;
 use crate::core::standby::selection::{SkipReason, start_order_on};
 use crate::core::stored::status_file::MigrationState;
@@ -25,6 +25,8 @@ pub(crate) struct PlanLimits<'a> {
     pub tried: &'a [(DomuName, HostName)],
     /// The host that carries the plan out. Of equal hosts, one that it can command is preferred.
     pub commanded_from: Option<&'a HostName>,
+    /// This host gets every domU that it can start, and the consent counts for no other.
+    pub only_on: Option<&'a HostName>,
 }
 
 impl Fleet {
@@ -38,6 +40,11 @@ impl Fleet {
         let mut requests = Vec::new();
         for domu in domus {
             let mut hosts = domu.hosts_that_would_start(dead, limits.consent.covers(&domu.name));
+            match limits.only_on {
+                Some(host) if hosts.contains(host) => hosts = vec![host.clone()],
+                Some(_) => hosts = domu.hosts_that_would_start(dead, false),
+                None => {}
+            }
             hosts.retain(|host| !limits.tried.contains(&(domu.name.clone(), host.clone())));
             // If no host seems fit, one of them tries, and then says why it has failed.
             if !hosts.iter().all(|host| domu.would_fail_to_boot_on(host)) {
@@ -47,6 +54,19 @@ impl Fleet {
             requests.extend(domu.room_request(hosts, unknown_mib, limits.commanded_from));
         }
         RoomPlan::new(requests, &self.free_memory())
+    }
+
+    /// Whether a host that could start the domU is at work on an orphan, as in its share of another
+    /// failover.
+    pub(crate) fn may_be_in_another_share(&self, domu: &Domu<'_>, dead: &[HostName]) -> bool {
+        let hosts = domu.hosts_that_would_start(dead, false);
+        let is_busy =
+            |on: &DomuOnHost<'_>| on.activity == Activity::Working && hosts.contains(on.host);
+        hosts.iter().any(|host| *host != self.here.host)
+            && self
+                .domus()
+                .iter()
+                .any(|it| it.is_orphan(dead) && it.on_other_answering_hosts().iter().any(is_busy))
     }
 
     /// What a failover with the consent to old data would do, for advice. A responder is only
@@ -74,6 +94,7 @@ impl Fleet {
             consent: &Consent::All,
             tried: &[],
             commanded_from: None,
+            only_on: None,
         };
         (orphans, self.plan_failover(domus, dead, limits))
     }

@@ -56,6 +56,13 @@ impl RoomPlan {
         Some(host)
     }
 
+    /// The planned domUs, and those that wait for room. They get it if another one fails to start.
+    pub(crate) fn domus(&self) -> Vec<DomuName> {
+        let planned = self.starts.iter().map(|(domu, _)| domu);
+        let without_room = self.without_room.iter().map(|request| &request.domu);
+        planned.chain(without_room).cloned().collect()
+    }
+
     /// The *share* of each host: the domUs that it starts, in their order.
     pub(crate) fn shares(&self) -> BTreeMap<&HostName, Vec<DomuName>> {
         let mut shares = BTreeMap::<_, Vec<_>>::new();

@@ -9,7 +9,7 @@ use crate::core::fleet::Fleet;
 use crate::core::inventory::Inventory;
 use crate::core::words::advice::Advice;
 use crate::core::words::exit::{CommandResult, Exit, Failure, failed};
-use crate::core::words::names::{HostName, add_host, has_host};
+use crate::core::words::names::{HostName, add_host, has_host, join};
 use crate::failover::cluster_checks;
 use crate::failover::job::{Job, Voucher, Work};
 use crate::fleet::{self, FleetRequest, WithoutKey, inventory_for_failover};
@@ -17,8 +17,7 @@ use crate::host::context::Context;
 use crate::host::observe::cluster_status;
 use crate::host::observe::inspect::HostState;
 use crate::host::peers::signs_of_life::inspect_host;
-use crate::msg;
-use std::slice;
+use crate::{msg, standby};
 
 /// Asks all hosts. `None` unless each of the `dead` ones may be dead.
 pub(crate) fn fleet_if_dead(
@@ -33,25 +32,53 @@ pub(crate) fn fleet_if_dead(
     may_all_be_dead.then_some(fleet)
 }
 
-/// Asks all hosts, and refuses if a dead one shows a sign of life. Also returns the job with what
-/// the answers and the cluster add to it.
-pub(in crate::failover) fn survey(
+/// Inspects this host. A peer's list may have a config for which it has no file. That is copied
+/// now, and the host is then inspected again to see it.
+pub(super) fn inspect_with_copies(context: Context<'_>) -> CommandResult<HostState> {
+    let host_state = inspect_host(context)?;
+    if standby::copies::make_missing(context.system, &host_state) {
+        return Ok(host_state.to_cache().inspect(context.system)?);
+    }
+    Ok(host_state)
+}
+
+/// Only a failover on all survivors has a choice of hosts, and so needs to know their room.
+fn own_inventory(
+    context: Context<'_>,
+    job: &Job,
+    host_state: &HostState,
+) -> CommandResult<Inventory> {
+    let mut here = inventory_for_failover(context, host_state)?;
+    if job.is_for_fleet() {
+        here.capacity = Some(host_state.capacity(context.system, &here));
+    }
+    Ok(here)
+}
+
+/// Asks the survivors again. The `absent` hosts are not waited for: each start probes them itself.
+pub(super) fn look_again(
+    context: Context<'_>,
+    job: &Job,
+    before: &Fleet,
+    absent: &[HostName],
+) -> CommandResult<Fleet> {
+    let host_state = inspect_host(context).map_err(|it| failed(it.message_after_changes()))?;
+    let here = own_inventory(context, job, &host_state)?;
+    let failures = before.others.iter().filter(|it| has_host(absent, &it.host));
+    let request = FleetRequest {
+        earlier_failures: failures.cloned().collect(),
+        ..FleetRequest::about(&here, &[], WithoutKey::AskNobody)
+    };
+    Ok(fleet::ask(context.system, here, &request, absent))
+}
+
+/// Asks all hosts. Also returns the job with what the answers and the cluster add to it.
+pub(super) fn ask_for_job(
     context: Context<'_>,
     job: &Job,
     host_state: &HostState,
 ) -> CommandResult<(Job, Fleet)> {
-    let here = inventory_for_failover(context, host_state)?;
-    let (job, fleet) = ask_for_job(context, job, here)?;
-    check_are_lost(context, &job, &fleet)?;
-    Ok((job, fleet))
-}
-
-/// The first half of [`survey`], which refuses no living host.
-pub(in crate::failover) fn ask_for_job(
-    context: Context<'_>,
-    job: &Job,
-    here: Inventory,
-) -> CommandResult<(Job, Fleet)> {
+    let here = own_inventory(context, job, host_state)?;
     let mut job = job.clone();
     let is_part = matches!(job.work, Work::Part { .. });
     let fleet = if job.is_unattended() && !is_part {
@@ -68,12 +95,8 @@ pub(in crate::failover) fn ask_for_job(
     Ok((job, fleet))
 }
 
-/// The second half of [`survey`].
-pub(in crate::failover) fn check_are_lost(
-    context: Context<'_>,
-    job: &Job,
-    fleet: &Fleet,
-) -> CommandResult<()> {
+/// Refuses if a dead host shows a sign of life.
+pub(super) fn check_are_lost(context: Context<'_>, job: &Job, fleet: &Fleet) -> CommandResult<()> {
     check_are_down(context, fleet, &job.dead)?;
     let is_still_on = job.voucher == Voucher::Switch && job.is_dry_run;
     // A part may come from a peer, whose word counts for nothing here.
@@ -126,7 +149,7 @@ fn survey_after_fence(
 
 fn check_are_down(context: Context<'_>, fleet: &Fleet, dead: &[HostName]) -> CommandResult<()> {
     // An unknown name is an error only for the first host, which in `failover ALL` is that of
-    // `--host`. `select_orphans` warns of the others.
+    // `--host`. The plan warns of the others.
     if let Some(host) = dead.first()
         && !has_host(&cluster_status::members(context.system), host)
     {
@@ -143,23 +166,16 @@ fn check_are_down(context: Context<'_>, fleet: &Fleet, dead: &[HostName]) -> Com
     Ok(())
 }
 
-/// Asks the fleet again. Warns and returns false unless each of the hosts may still be dead.
+/// Asks the fleet again. Warns and returns false unless the hosts may still be dead.
 pub(super) fn may_still_be_dead(context: Context<'_>, hosts: &[HostName]) -> bool {
-    for host in hosts {
-        let host_state = match inspect_host(context) {
-            Ok(host_state) => host_state,
-            Err(error) => {
-                context.err(error.message_after_changes());
-                return false;
-            }
-        };
-        if fleet_if_dead(context, &host_state, slice::from_ref(host)).is_none() {
-            context.warn(msg!(
-                "{} has responded, so it does not count as dead.",
-                host
-            ));
-            return false;
-        }
-    }
-    true
+    let why_not = match inspect_host(context) {
+        Ok(host_state) if fleet_if_dead(context, &host_state, hosts).is_some() => return true,
+        Ok(_) => msg!(
+            "{} has responded, so it does not count as dead.",
+            join(hosts, ", ")
+        ),
+        Err(error) => error.message_after_changes(),
+    };
+    context.err(why_not);
+    false
 }

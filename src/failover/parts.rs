@@ -1,9 +1,10 @@
-//! The parts of `failover --fleet` that a survivor does: ending its stalls, starting its share, and
-//! saving that the hosts are dead.
+//! The parts of a failover that a survivor does: ending its stalls, starting its share, and saving
+//! that the hosts are dead.
 //!
-//! Each part is a `failover ALL` with hidden options, in a worker process of its own. The worker
-//! for another host passes its command on, and so do its signals.
+//! If several hosts have a part, each is a `failover ALL` with hidden options, in a worker process of
+//! its own. The worker for another host passes its command on, and so do its signals.
 
+use crate::core::failover::Plan;
 use crate::core::fleet::{Fleet, RoomPlan};
 use crate::core::stored::failover_result::DomuOutcome;
 use crate::core::stored::failover_result::FailoverResult;
@@ -15,9 +16,8 @@ use crate::core::words::message::Message;
 use crate::core::words::names::{DomuName, HostName, join, unique};
 use crate::failover::cluster_checks;
 use crate::failover::job::{Job, Part, Voucher, Work};
-use crate::failover::overlooked;
 use crate::failover::views;
-use crate::failover::whole_host::{self, ask, declaration, select, workers};
+use crate::failover::{declaration, report, survey, workers};
 use crate::fleet;
 use crate::host::act::stalls;
 use crate::host::context::Context;
@@ -25,6 +25,7 @@ use crate::host::observe::cluster_status::own_cluster;
 use crate::host::observe::{hostname, inspect};
 use crate::msg;
 use crate::system::{To, WorkerEvent};
+use std::collections::BTreeMap;
 
 /// How many hosts save the declaration at the same time. Each logs in to all others for that, and
 /// sshd turns away more than ten logins at once.
@@ -33,7 +34,7 @@ const MAX_PARALLEL_DECLARATIONS: usize = 8;
 /// How much of its errors stands in for the result of a part that has sent none.
 const MAX_QUOTED_LINES: usize = 12;
 
-pub(in crate::failover) fn pass_on(
+pub(super) fn pass_on(
     context: Context<'_>,
     job: &Job,
     part: &Part,
@@ -54,7 +55,7 @@ pub(in crate::failover) fn pass_on(
     )
 }
 
-pub(in crate::failover) fn run_part(
+pub(super) fn run_part(
     context: Context<'_>,
     job: &Job,
     part: &Part,
@@ -64,16 +65,16 @@ pub(in crate::failover) fn run_part(
         return start_share(context, job, domus, result);
     }
     // The other parts do not take the caller's word either.
-    let host_state = whole_host::inspect_with_copies(context)?;
-    let (job, fleet) = &ask::survey(context, job, &host_state)?;
-    let selection = select::find_orphans(context, job, fleet);
+    let host_state = survey::inspect_with_copies(context)?;
+    let (job, fleet) = &survey::ask_for_job(context, job, &host_state)?;
+    survey::check_are_lost(context, job, fleet)?;
+    let plan = job.plan(context, fleet);
     if *part == Part::Prepare {
-        declaration::prepare(context, job, fleet, &selection.declaration.hosts, result);
+        declaration::prepare(context, job, fleet, &plan.declaration.hosts, result);
         return Ok(());
     }
-    declaration::declare_and_repair(context, job, fleet, &selection.declaration, result);
-    crate::failover::warn_of_maintenance(context);
-    overlooked::report_broken_configs(context, job, host_state.to_cache(), result);
+    declaration::declare_and_repair(context, job, fleet, &plan.declaration, result);
+    report::report_on_this_host(context, job, result);
     Ok(())
 }
 
@@ -108,6 +109,15 @@ fn start_share(
     Ok(())
 }
 
+/// Whatever has failed on one survivor, the failover of the fleet has only partly.
+fn count_as_partly_failed(result: &mut FailoverResult) {
+    for outcome in result.domus.values_mut() {
+        if let DomuOutcome::Refused { why, .. } = outcome {
+            why.exit = Exit::PartlyFailed;
+        }
+    }
+}
+
 /// What has come from a part that has begun.
 struct PartOutput<'a> {
     host: &'a HostName,
@@ -126,16 +136,12 @@ impl<'a> PartOutput<'a> {
         }
     }
 
-    /// Takes the line if it is a result. Whatever has failed there, the whole has only partly.
+    /// Takes the line if it is a result.
     fn take_result(&mut self, line: &str) -> bool {
         let Some(mut piece) = views::result_in_line(line) else {
             return false;
         };
-        for outcome in piece.domus.values_mut() {
-            if let DomuOutcome::Refused { why, .. } = outcome {
-                why.exit = Exit::PartlyFailed;
-            }
-        }
+        count_as_partly_failed(&mut piece);
         for problem in &mut piece.problems {
             let Note { what, advice } = problem.to_note();
             let note = Note::new(what, advice.into_iter().map(|advice| advice.on(self.host)));
@@ -172,6 +178,7 @@ impl<'a> PartOutput<'a> {
 }
 
 /// Runs the parts of one failover on the survivors.
+#[derive(Clone, Copy)]
 pub(super) struct PartRunner<'a> {
     pub context: Context<'a>,
     pub job: &'a Job,
@@ -181,11 +188,25 @@ pub(super) struct PartRunner<'a> {
 impl PartRunner<'_> {
     /// Whether the host can be made to do its parts.
     pub(super) fn can_command(&self, host: &HostName) -> bool {
-        *host == self.fleet.here.host || self.fleet.accepts_commands(host)
+        self.is_here(host) || (self.job.is_for_fleet() && self.fleet.accepts_commands(host))
+    }
+
+    fn is_here(&self, host: &HostName) -> bool {
+        *host == self.fleet.here.host
+    }
+
+    /// The shares that the operator is asked about.
+    pub(super) fn offered_shares<'p>(
+        &self,
+        plan: &'p RoomPlan,
+    ) -> BTreeMap<&'p HostName, Vec<DomuName>> {
+        let mut shares = plan.shares();
+        shares.retain(|host, _| self.job.is_for_fleet() || self.is_here(host));
+        shares
     }
 
     fn argv(&self, host: &HostName, part: Part) -> Vec<String> {
-        let is_elsewhere = *host != self.fleet.here.host;
+        let is_elsewhere = !self.is_here(host);
         let on = is_elsewhere.then(|| self.fleet.contact_name_of(host).clone());
         let mut job = self.job.child(Work::Part { part, on });
         if is_elsewhere {
@@ -221,6 +242,11 @@ impl PartRunner<'_> {
         let context = self.context;
         let mut shares = Vec::from_iter(plan.shares());
         shares.retain(|(host, _)| self.can_command(host));
+        if let [(host, share)] = &shares[..]
+            && self.is_here(host)
+        {
+            return self.start_own_share(share);
+        }
         let mut outputs: Vec<_> = shares
             .iter()
             .map(|(host, _)| PartOutput::new(host))
@@ -264,9 +290,40 @@ impl PartRunner<'_> {
         result
     }
 
-    /// Has these hosts save that the others are dead. Returns whether all have succeeded.
-    pub(super) fn declare_on(&self, hosts: &[&HostName], result: &mut FailoverResult) -> bool {
-        self.run_on(hosts, &Part::Declare, result)
+    /// Starts the only share, which needs no worker.
+    fn start_own_share(&self, share: &[DomuName]) -> FailoverResult {
+        let mut result = FailoverResult::default();
+        if let Err(failure) = start_share(self.context, self.job, share, &mut result) {
+            self.context.err(failure.text());
+            for domu in share {
+                result.tried_in_vain(domu, &self.fleet.here.host, failure.clone());
+            }
+        }
+        if self.job.is_for_fleet() {
+            count_as_partly_failed(&mut result);
+        }
+        result
+    }
+
+    /// Has the survivors save that the others are dead. Returns whether all have succeeded.
+    pub(super) fn declare(
+        &self,
+        plan: &Plan<'_>,
+        may_be_back: bool,
+        result: &mut FailoverResult,
+    ) -> bool {
+        let (context, job) = (self.context, self.job);
+        if job.is_for_fleet() {
+            return self.run_on(&plan.to_tell, &Part::Declare, result);
+        }
+        let is_told = plan.to_tell.iter().any(|host| self.is_here(host));
+        if is_told && (!may_be_back || survey::may_still_be_dead(context, &plan.declaration.hosts))
+        {
+            // Like a part, it covers the domUs that run by now.
+            let declaration = job.plan(context, self.fleet).declaration;
+            declaration::declare_and_repair(context, job, self.fleet, &declaration, result);
+        }
+        true
     }
 
     /// Runs a part that starts nothing, on those of the hosts that take commands.

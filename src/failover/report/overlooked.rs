@@ -4,10 +4,10 @@
 //! Nothing is started here. A `report_` function adds to the result, and a `warn_` function only
 //! prints. `dead` are the hosts that the failover is for.
 
-use super::report::commands::failover_all_for;
-use super::report::{report_left_off, report_not_tried, report_problem};
-use super::whole_host::OrphanSelection;
+use super::commands::failover_all_for;
+use super::{report_left_off, report_not_tried, report_problem};
 use crate::core::drbd::{Replica, Role};
+use crate::core::failover::Plan;
 use crate::core::fleet::{Domu, DomuOnHost, Fleet};
 use crate::core::inventory::Inventory;
 use crate::core::inventory::Reachability;
@@ -22,7 +22,7 @@ use crate::core::words::names::{DomuName, HostName, ResourceName, has_host, join
 use crate::failover::job::Job;
 use crate::host::context::Context;
 use crate::host::observe::cluster_status::own_cluster;
-use crate::host::observe::inspect::HostStateCache;
+use crate::host::observe::inspect;
 use crate::host::peers;
 use crate::host::peers::signs_of_life::inspect_host;
 use crate::host::placement;
@@ -36,12 +36,13 @@ use std::cell::LazyCell;
 pub(super) fn report_overlooked_domus(
     context: Context<'_>,
     job: &Job,
-    selection: &OrphanSelection<'_>,
+    fleet: &Fleet,
+    plan: &Plan<'_>,
     result: &mut FailoverResult,
 ) {
-    let (fleet, dead) = (selection.fleet, job.failed_hosts());
+    let dead = job.failed_hosts();
     // The domUs that the failover has chosen from.
-    let known = &selection.domus;
+    let known = &plan.domus;
     report_incomplete_answers(context, fleet, dead, result);
     report_down_resources(context, job, fleet, dead, known, result);
     let unfinished = report_unfinished_disks(context, job, fleet, known, result);
@@ -49,7 +50,7 @@ pub(super) fn report_overlooked_domus(
     warn_of_unused_resources(context, fleet, dead);
     warn_of_unused_volumes(context, &fleet.here, dead);
     report_hangs(context, fleet, &job.dead, known, result);
-    for domu in &selection.without_config {
+    for domu in &plan.without_config {
         if !unfinished.contains(&domu) {
             let why = msg!("no host that answers has its config and disks");
             let text = msg!("{} may be down, and cannot be started: {}", domu, why);
@@ -128,7 +129,7 @@ fn report_down_resources(
         if !inventory.read_errors.is_empty() {
             continue;
         }
-        let resources = resources_mirrored_with(inventory, dead);
+        let resources = inventory.resources_mirrored_with(dead);
         // A domU whose disks are all down, and that no table has, is not in `known`. Only its
         // config shows it.
         for config in &inventory.configs {
@@ -191,7 +192,7 @@ fn report_incomplete_answers(
         // The read errors of another host matter only if it may have a resource with the dead
         // hosts. Without its drbd.conf, that cannot be ruled out.
         let may_be_affected =
-            host.configured.is_empty() || !resources_mirrored_with(host, dead).is_empty();
+            host.configured.is_empty() || !host.resources_mirrored_with(dead).is_empty();
         if host.host == fleet.here.host || may_be_affected {
             for what in &host.read_errors {
                 report_problem(
@@ -258,20 +259,6 @@ pub(super) fn report_cut_off_survivors(
             report_problem(context, Note::new(cannot_check(error), [there]), result);
         }
     }
-}
-
-/// The resources that a host mirrors with the dead ones. A `floating` resource has addresses
-/// instead of host names in drbd.conf, so its peer may be any host.
-pub(super) fn resources_mirrored_with<'a>(
-    inventory: &'a Inventory,
-    dead: &[HostName],
-) -> Vec<&'a ResourceName> {
-    inventory
-        .configured
-        .iter()
-        .filter(|file| file.is_floating() || dead.iter().any(|host| file.has_host(host)))
-        .map(|file| &file.resource)
-        .collect()
 }
 
 /// The message for a domU that was stopped on purpose. It says by whom and when, because the dead
@@ -372,7 +359,7 @@ fn warn_of_unused_resources(context: Context<'_>, fleet: &Fleet, dead: &[HostNam
         let mut files = here.configured.iter();
         files.any(|file| file.resource == *name && file.has_diskless_volume())
     };
-    let mut unused = resources_mirrored_with(here, dead);
+    let mut unused = here.resources_mirrored_with(dead);
     // A host without the disk, such as a tiebreaker, is not expected to have the config.
     unused.retain(|name| !is_diskless(name));
     // A resource that is Primary on a surviving host is in use, with or without a config.
@@ -398,7 +385,8 @@ fn warn_of_unused_volumes(context: Context<'_>, here: &Inventory, dead: &[HostNa
     // This host is inspected again only if it has such a resource. If that fails, the warning is
     // left out.
     let host_state = LazyCell::new(|| inspect_host(context));
-    for name in resources_mirrored_with(here, dead)
+    for name in here
+        .resources_mirrored_with(dead)
         .into_iter()
         .filter(allows_two_primaries)
     {
@@ -416,12 +404,7 @@ fn warn_of_unused_volumes(context: Context<'_>, here: &Inventory, dead: &[HostNa
 
 /// Names the configs that cannot be read, or whose volume cannot be used. Their domUs may be
 /// those of the dead host.
-pub(super) fn report_broken_configs(
-    context: Context<'_>,
-    job: &Job,
-    this_host: HostStateCache,
-    result: &mut FailoverResult,
-) {
+pub(super) fn report_broken_configs(context: Context<'_>, job: &Job, result: &mut FailoverResult) {
     let mut cannot_check = |why: Message| {
         let text = msg!(
             "Other domUs may be down: the configs here cannot be checked.\n  {}",
@@ -429,7 +412,7 @@ pub(super) fn report_broken_configs(
         );
         report_problem(context, text, result);
     };
-    let here = match this_host.inspect(context.system) {
+    let here = match inspect::host_state(context.system, context.toolstack) {
         Ok(here) => here,
         Err(error) => {
             cannot_check(error.message_after_changes());

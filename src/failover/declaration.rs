@@ -1,9 +1,6 @@
-//! Decides when the declaration that hosts are dead is saved, and does what has to follow it.
-//!
-//! If domUs are started, the operator's consent to that confirms the declaration too
-//! ([`declare_after_starts`]). Otherwise it gets a question of its own ([`declare_if_confirmed`]).
+//! Saves the declaration that hosts are dead, with what has to come before and after it.
 
-use super::ask::{fleet_if_dead, may_still_be_dead};
+use super::survey::{fleet_if_dead, may_still_be_dead};
 use crate::core::failover::Declaration;
 use crate::core::fleet::{Fleet, Orphans};
 use crate::core::inventory::InventoryScope;
@@ -12,7 +9,6 @@ use crate::core::words::exit::{CommandResult, Exit};
 use crate::core::words::names::{DomuName, HostName, join};
 use crate::failover::declare::save_declaration;
 use crate::failover::job::Job;
-use crate::failover::report;
 use crate::failover::running::named_and_running_domus;
 use crate::failover::{cluster_checks, note_end_of_cleanup, stalls, tell_cluster};
 use crate::fleet::own_inventory;
@@ -43,50 +39,6 @@ pub(crate) fn prepare(
     // The other domUs must start all the same. This is tried again with the declaration.
     if let Err(failure) = tell_cluster::keep_excepted_off(context.system, job, fleet) {
         context.err(failure.text());
-    }
-}
-
-pub(super) fn declare_after_starts(
-    context: Context<'_>,
-    job: &Job,
-    fleet: &Fleet,
-    declaration: &Declaration,
-    result: &mut FailoverResult,
-) {
-    if job.is_dry_run || report::report_responders(context, &result.responders.clone(), result) {
-        return;
-    }
-    // A start may have been refused because a host has answered. Then none is declared dead.
-    if result.exit_of_starts() == Exit::Done || may_still_be_dead(context, &declaration.hosts) {
-        declare_and_repair(context, job, fleet, declaration, result);
-    }
-}
-
-/// Asks whether the hosts are dead, and saves the declaration. It is for a run with nothing to
-/// start, which has asked no question yet.
-pub(super) fn declare_if_confirmed(
-    context: Context<'_>,
-    job: &Job,
-    fleet: &Fleet,
-    declaration: &Declaration,
-    result: &mut FailoverResult,
-) {
-    if declaration.hosts.is_empty() || job.is_dry_run {
-        return;
-    }
-    let hosts = join(&declaration.hosts, ", ");
-    let question = msg!("Is {} dead, and shall domUs start without it? [y/N]", hosts);
-    // The operator may have taken long to answer, and a host may be back by now.
-    if job.is_confirmed
-        || (context.console.confirm(&question) == Some(true)
-            && may_still_be_dead(context, &declaration.hosts))
-    {
-        declare_and_repair(context, job, fleet, declaration, result);
-    } else if !context.console.is_interactive() {
-        context.warn(msg!(
-            "To start domUs without {} from now on, add: --yes",
-            hosts
-        ));
     }
 }
 
@@ -123,7 +75,19 @@ pub(crate) fn declare_dead_for_running_domu(
         let domus = Vec::from_iter(&domus);
         let declaration =
             Declaration::for_failover_all(&fleet, vec![dead], &domus, &Orphans::default());
-        declare_if_confirmed(context, job, &fleet, &declaration, &mut result);
+        let hosts = &declaration.hosts;
+        if !job.is_confirmed && !job.is_dry_run {
+            let names = join(hosts, ", ");
+            context.confirm(&msg!(
+                "Is {} dead, and shall domUs start without it? [y/N]",
+                names
+            ))?;
+            // The operator may have taken long to answer, and the host may be back by now.
+            if !may_still_be_dead(context, hosts) {
+                continue;
+            }
+        }
+        declare_and_repair(context, job, &fleet, &declaration, &mut result);
     }
     Ok(result.exit())
 }
