@@ -126,7 +126,7 @@ pub struct FailoverArgs {
     #[arg(long, hide = true)]
     pub only_up_to_date: bool,
     /// The host is up and only its disks have failed: call no host dead
-    #[arg(long, hide = true, conflicts_with_all = ["accept_old_data", "power_off", "unattended", "fleet", "only_declare", "only_prepare"])]
+    #[arg(long, hide = true, conflicts_with_all = ["power_off", "unattended", "fleet", "only_declare", "only_prepare"])]
     pub failed_disks: bool,
     /// Start it after the failover of this domU has ended: the order of ALL
     #[arg(long, hide = true, value_name = "DOMU", value_parser = domu)]
@@ -156,7 +156,7 @@ pub struct FailoverPart {
     #[arg(long, hide = true, value_name = "DOMU", value_parser = domu, requires = "host")]
     pub share: Vec<DomuName>,
     /// Start this one of them even on old data
-    #[arg(long, hide = true, value_name = "DOMU", value_parser = domu, requires = "share", conflicts_with_all = ["unattended", "failed_disks"])]
+    #[arg(long, hide = true, value_name = "DOMU", value_parser = domu, requires = "share", conflicts_with = "unattended")]
     pub old_data_of: Vec<DomuName>,
     /// Start nothing, and save that the hosts are dead
     #[arg(long, hide = true, requires = "host", conflicts_with = "share")]

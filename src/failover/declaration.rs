@@ -5,10 +5,12 @@ use crate::core::failover::Declaration;
 use crate::core::fleet::{Fleet, Orphans};
 use crate::core::inventory::InventoryScope;
 use crate::core::stored::failover_result::FailoverResult;
+use crate::core::words::advice::Note;
 use crate::core::words::exit::{CommandResult, Exit};
 use crate::core::words::names::{DomuName, HostName, join};
 use crate::failover::declare::save_declaration;
 use crate::failover::job::Job;
+use crate::failover::report::report_problem;
 use crate::failover::running::named_and_running_domus;
 use crate::failover::{cluster_checks, note_end_of_cleanup, stalls, tell_cluster};
 use crate::fleet::own_inventory;
@@ -88,6 +90,18 @@ pub(crate) fn declare_dead_for_running_domu(
             }
         }
         declare_and_repair(context, job, &fleet, &declaration, &mut result);
+    }
+    let now = Fleet::local(own_inventory::inspect(
+        context,
+        &InventoryScope::default(),
+        None,
+    )?);
+    for found in now.domu(domu).problems() {
+        if found.problem.is_hang() && result.is_complete() && !job.is_dry_run {
+            let note = found.note(&now.here.host);
+            let text = msg!("Warning: {}: {}", domu, note.what);
+            report_problem(context, Note::new(text, note.advice), &mut result);
+        }
     }
     Ok(result.exit())
 }

@@ -11,11 +11,11 @@
 use super::job::{Job, Voucher};
 use super::parts::PartRunner;
 use super::{declaration, report, survey};
-use crate::core::failover::{Plan, may_be_orphan};
+use crate::core::failover::{Consent, Plan, may_be_orphan};
 use crate::core::fleet::{Domu, Fleet, RoomPlan};
 use crate::core::stored::failover_result::{DomuOutcome, FailoverResult};
 use crate::core::words::exit::{CommandResult, Exit, Failure};
-use crate::core::words::names::{DomuName, join};
+use crate::core::words::names::{DomuName, HostName, join};
 use crate::fleet::{self, KnownNames};
 use crate::host::context::Context;
 use crate::msg;
@@ -42,7 +42,13 @@ pub(super) fn run(
     report::print_plan(&runner, &plan, result);
     let was_confirmed = job.is_confirmed;
     // The parts ask no question, so they get the operator's consent as an option.
-    let job = &confirm(&runner, &plan)?.with_consent_for(&plan.on_old_data);
+    let mut confirmed = confirm(&runner, &plan)?;
+    // Protocol 1 has no `--accept-old-data` in a share for failed disks.
+    let is_elsewhere = |(_, host): &(DomuName, HostName)| *host != fleet.here.host;
+    if job.voucher == Voucher::Nobody && plan.room.starts.iter().any(is_elsewhere) {
+        confirmed.consent = Consent::NONE;
+    }
+    let job = &confirmed.with_consent_for(&plan.on_old_data);
     let runner = PartRunner { job, ..runner };
 
     if !plan.to_tell.is_empty() {
@@ -106,7 +112,11 @@ fn confirm(runner: &PartRunner<'_>, plan: &Plan<'_>) -> CommandResult<Job> {
         return Ok(job.clone());
     } else if job.voucher == Voucher::Nobody {
         why = msg!("What has happened to {}? (logged)", dead);
-        msg!("Start them there? [y/N]")
+        if plan.needing_consent().is_empty() {
+            msg!("Start them there? [y/N]")
+        } else {
+            msg!("Start them there, even on old data? [y/N]")
+        }
     } else if starts_nothing {
         msg!("Is {} dead, and shall domUs start without it? [y/N]", dead)
     } else if plan.on_old_data.is_empty() {

@@ -5,11 +5,11 @@ use super::cluster_checks;
 use super::silence;
 use crate::core::failover::FailoverRefusal;
 use crate::core::failover::{self, FailoverDecision, FailoverFacts, FailoverPlan, LocalFacts};
-use crate::core::fleet::{Domu, Fleet};
+use crate::core::fleet::{DiskOnHost, Domu, Fleet};
 use crate::core::inventory::InventoryScope;
 use crate::core::login::key_lines::KeyRights;
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
-use crate::core::start::DiskDoubt;
+use crate::core::start::{DiskDoubt, StartCause};
 use crate::core::storage::all_resources_of;
 use crate::core::words::advice::Note;
 use crate::core::words::command::OwnCommand;
@@ -64,11 +64,18 @@ impl CheckedFailover<'_> {
 
     fn find_further_doubts(&self, system: &dyn System) -> Vec<Message> {
         let (planned, domu) = (self.planned_start(), self.domu_in_fleet());
-        let mut doubts = disk_doubts::filled_peers(system, &all_resources_of(&planned.disks), &[]);
-        doubts.retain(
-            |it| !matches!(it, DiskDoubt::FilledPeer(_, peer) if self.fleet.has_answered(peer)),
-        );
-        doubts.extend(self.lost_notes());
+        let cause = self.plan.permit.cause();
+        let mut doubts = self.lost_notes();
+        // A peer that has used the data since it was filled from here has had none that is newer. The
+        // failover of a host starts only a domU that has run.
+        let is_used_elsewhere = domu.here().disks.iter().any(DiskOnHost::was_lost_in_use);
+        if cause == StartCause::Failover && !is_used_elsewhere {
+            let resources = all_resources_of(&planned.disks);
+            doubts.extend(disk_doubts::filled_peers(system, &resources, &[]));
+            doubts.retain(
+                |it| !matches!(it, DiskDoubt::FilledPeer(_, peer) if self.fleet.has_answered(peer)),
+            );
+        }
         let mut found = Vec::from_iter(doubts.iter().map(DiskDoubt::describe));
         // `None` stands for the config on this host.
         if let Some(reason) = domu.skip_reason_for_other_disks(None) {
@@ -76,7 +83,8 @@ impl CheckedFailover<'_> {
         }
         let host_state = &self.gate.host_state;
         let placement = host_state.placement(system, &domu.name, Some(&planned.path));
-        if !placement.may_fail_over_onto_local_disks() {
+        // For Pacemaker, the gate has judged those disks.
+        if !cause.is_for_cluster() && !placement.may_fail_over_onto_local_disks() {
             for disk in planned.disks.iter().filter(|it| it.is_local()) {
                 found.push(disk.why_unusable_elsewhere());
             }

@@ -199,10 +199,6 @@ impl Job {
     pub(super) fn with_consent_for(&self, domus: &[DomuName]) -> Job {
         let mut job = self.clone();
         job.consent.add(domus);
-        // `--failed-disks` is itself the consent to lose what only those disks have.
-        if job.voucher == Voucher::Nobody {
-            job.consent = Consent::NONE;
-        }
         job
     }
 

@@ -66,8 +66,8 @@ pub(super) fn look_again(
     let here = own_inventory(context, job, &host_state)?;
     let failures = before.others.iter().filter(|it| has_host(absent, &it.host));
     let request = FleetRequest {
-        earlier_failures: failures.cloned().collect(),
-        ..FleetRequest::about(&here, &[], WithoutKey::AskNobody)
+        earlier_failures: failures.cloned().chain(job.earlier_failures()).collect(),
+        ..FleetRequest::about(&here, &[], WithoutKey::ConnectAnyway)
     };
     Ok(fleet::ask(context.system, here, &request, absent))
 }

@@ -43,8 +43,7 @@ pub(super) fn reasons(facts: &FailoverFacts<'_>, permit: &Permit) -> Vec<Message
     for name in disks_that_may_be_old(domu.here(), local) {
         reasons.push(msg!("the data of DRBD {} here may be old", name));
     }
-    // Its shutdown has then written only on the other host.
-    if domu.is_kept_off() && domu.here().disks.iter().any(DiskOnHost::was_lost_in_use) {
+    if domu.is_kept_off() && domu.here().may_lack_its_shutdown() {
         reasons.push(msg!(
             "its shutdown may not have been replicated to this host"
         ));

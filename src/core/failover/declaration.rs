@@ -306,21 +306,12 @@ fn is_declared_dead_anywhere(domu: &Domu<'_>, host: &HostName) -> bool {
 /// its disks begin a new data generation, which would otherwise compete with that data.
 fn is_newest_here(domu: &Domu<'_>, dead: &[HostName]) -> bool {
     let here = domu.here();
-    // Without fencing, a standby learns only by its own look that its link was cut before a stop.
-    let could_know_of_a_cut = |disk: &DiskOnHost<'_>| {
-        here.is_home()
-            || disk.is_primary()
-            || disk.last_replicated.is_some()
-            || disk.links.iter().all(|link| link.has_fencing)
-    };
     // UpToDate is not enough: other hosts may have gone on without a disk that is StandAlone, or
     // that lacks its quorum.
     let has_good_data = |disk: &DiskOnHost<'_>| {
         disk.replica.is_up_to_date()
             && !disk.is_suspect()
             && !disk.has_outdated_data
-            && !disk.was_lost_in_use()
-            && could_know_of_a_cut(disk)
             && !disk.replica.is_standalone()
             && disk
                 .configured
@@ -334,6 +325,7 @@ fn is_newest_here(domu: &Domu<'_>, dead: &[HostName]) -> bool {
         .filter(|link| !link.is_connected() && !link.is_diskless)
         .all(|link| link.host().is_some_and(|host| has_host(dead, host)));
     here.can_start()
+        && !here.may_lack_its_shutdown()
         && !may_have_moved
         && here.disks.iter().all(has_good_data)
         && are_only_dead_hosts_absent

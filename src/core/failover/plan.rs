@@ -33,6 +33,9 @@ pub(crate) struct Plan<'a> {
     pub room: RoomPlan,
     /// Those of `room` that need the consent which the intent has.
     pub on_old_data: Vec<DomuName>,
+    /// Those of `room` that need it only because a failed disk may be newer. A share for failed disks
+    /// implies that consent.
+    pub beside_failed_disks: Vec<DomuName>,
     /// The domUs that would start with a consent that the intent lacks.
     pub without_consent: Vec<DomuName>,
     /// The domUs that no host could start.
@@ -139,8 +142,8 @@ impl<'a> Plan<'a> {
         for there in fleet.inventories() {
             let is_asked_to = intent.is_only_here && there.host == fleet.here.host;
             let shares_a_disk = !there.resources_mirrored_with(intent.to_declare).is_empty();
-            if needs_declaration && !intent.to_declare.is_empty() && (is_asked_to || shares_a_disk)
-            {
+            let is_concerned = needs_declaration && (is_asked_to || shares_a_disk);
+            if !intent.to_declare.is_empty() && (is_concerned || there.has_stall_by(dead)) {
                 plan.to_tell.push(&there.host);
             }
         }
@@ -161,11 +164,17 @@ impl<'a> Plan<'a> {
         plan.room = fleet.plan_on_good_replicas(&down);
         for domu in &down {
             let name = domu.name.clone();
-            match plan.room.host_of(&name) {
-                None => plan.without_host.push(name),
-                Some(there) if domu.has_written_past(host, there) => {}
-                Some(_) if intent.consent.covers(&name) => plan.on_old_data.push(name),
-                Some(_) => plan.without_consent.push(name),
+            let planned = plan.room.host_of(&name).cloned();
+            let has_consent = intent.consent.covers(&name);
+            match (planned, domu.host_with_old_data()) {
+                (Some(there), _) if domu.has_written_past_failed_disks(&there) => {}
+                (Some(_), _) if has_consent => plan.beside_failed_disks.push(name),
+                (None, Some(there)) if has_consent => {
+                    plan.room.starts.push((name.clone(), there));
+                    plan.on_old_data.push(name);
+                }
+                (None, None) => plan.without_host.push(name),
+                _ => plan.without_consent.push(name),
             }
         }
         let starts = &mut plan.room.starts;
@@ -173,6 +182,11 @@ impl<'a> Plan<'a> {
         plan.room.without_room.clear();
         plan.domus = down;
         (!plan.domus.is_empty()).then_some(plan)
+    }
+
+    /// The domUs that the question has to name.
+    pub(crate) fn needing_consent(&self) -> Vec<DomuName> {
+        [&self.on_old_data[..], &self.beside_failed_disks].concat()
     }
 
     /// Each death has its own failover, and starts a domU only once.

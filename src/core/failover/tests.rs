@@ -281,11 +281,9 @@ fn old_data_needs_consent_and_an_unusable_disk_is_never_started() {
         "WARNING: the data of r0 here is older than on the dead host: its last writes are lost."
     );
     assert!(plan(&outdated, &[]).warnings.contains(&warning));
-    let careful = local_for(&outdated, StartCause::FailoverAll, &[]);
-    assert!(matches!(
-        decide_with(&outdated, &[], &careful),
-        Err(Refusal::DataMayBeOld(_))
-    ));
+    let may_be_old = msg!("the data of DRBD r0 here may be old");
+    assert_eq!(plan(&outdated, &[]).needs_consent_for, [may_be_old]);
+    assert_eq!(plan(&with_disk(Disk::UpToDate), &[]).needs_consent_for, []);
     assert!(matches!(
         refusal(&with_disk(Disk::Inconsistent), &[]),
         Refusal::NotPermitted(why) if why.what.english().contains("no usable disk")
@@ -293,15 +291,16 @@ fn old_data_needs_consent_and_an_unusable_disk_is_never_started() {
 }
 
 #[test]
-fn writes_that_only_another_survivor_has_are_given_up_only_by_name() {
+fn writes_that_only_another_survivor_has_are_never_given_up() {
     let mut hosts = TestHosts::trio().away_on("beta").isolate("beta");
     hosts.peer("gamma", "alpha").volumes[0].out_of_sync_kib = Some(4);
     let fleet = testified(hosts.asked("alpha", &["beta"]), Reachability::Silent);
-    let warnings = join(plan(&fleet, &[]).warnings.iter().map(Message::english), " ");
-    assert!(warnings.contains("gamma may have writes that alpha lacks"));
-    let careful = local_for(&fleet, StartCause::FailoverAll, &[]);
-    let decision = decide_with(&fleet, &[], &careful);
-    assert!(matches!(decision, Err(Refusal::DataMayBeOld(_))));
+    for cause in [StartCause::Failover, StartCause::FailoverAll] {
+        assert!(matches!(
+            decide_with(&fleet, &[], &local_for(&fleet, cause, &[])),
+            Err(Refusal::NotPermitted(why)) if why.what.english().contains("gamma may have writes")
+        ));
+    }
 }
 
 #[test]
@@ -337,9 +336,18 @@ fn a_connection_that_comes_up_after_the_decision_refuses_the_start() {
 #[test]
 fn a_host_that_went_silent_after_the_question_is_not_confirmed() {
     let plan = plan(&beta_has_died().asked("alpha", &["beta"]), &[]);
-    assert_eq!(check_confirmed(&plan, &[host("beta")]), Ok(()));
+    assert_eq!(check_confirmed(&plan, &plan), Ok(()));
+    let mut doubtful = plan.clone();
+    doubtful
+        .needs_consent_for
+        .push(Message::plain("a new doubt"));
+    assert_eq!(check_confirmed(&doubtful, &plan), Err(Refusal::DrbdChanged));
+    let of_another = FailoverPlan {
+        dead_hosts: vec![host("gamma")],
+        ..plan.clone()
+    };
     assert_eq!(
-        check_confirmed(&plan, &[host("gamma")]),
+        check_confirmed(&plan, &of_another),
         Err(Refusal::DrbdChanged)
     );
 }

@@ -135,7 +135,7 @@ pub(super) fn print_plan(runner: &PartRunner<'_>, plan: &Plan<'_>, result: &mut 
         ));
     }
     if !shares.is_empty() {
-        print_risks(context, job, fleet, &shares, &plan.on_old_data);
+        print_risks(context, job, fleet, &shares, &plan.needing_consent());
     }
 }
 

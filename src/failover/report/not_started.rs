@@ -156,7 +156,13 @@ fn advice_for_part(
     let (fleet, room) = (runner.fleet, &starts.last_plan);
     let share = room.shares().remove(host).unwrap_or_default();
     if runner.job.voucher == Voucher::Nobody {
-        let by_name = |domu| Advice::Fix(failover_command(runner.job, domu)).on(host);
+        let by_name = |domu| {
+            let mut command = failover_command(runner.job, domu);
+            if plan.needing_consent().contains(domu) {
+                command += " --accept-old-data";
+            }
+            Advice::Fix(command).on(host)
+        };
         return share.iter().map(by_name).collect();
     }
     let mut job = Job {

@@ -211,6 +211,13 @@ impl<'a> Domu<'a> {
         })
     }
 
+    /// Whether no failed disk of the domU may have writes that `host` lacks.
+    pub(crate) fn has_written_past_failed_disks(&self, host: &HostName) -> bool {
+        self.hosts
+            .iter()
+            .all(|on| self.has_written_past(on.host, host))
+    }
+
     /// A host that responds without answering, and that DRBD does not reach, may be running the
     /// domU. No failover starts it then.
     fn responder_in_the_way(&self) -> Option<Message> {

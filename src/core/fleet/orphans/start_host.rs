@@ -97,6 +97,12 @@ impl Domu<'_> {
         }
     }
 
+    /// The best host to start it on, if its data may be old even there.
+    pub(crate) fn host_with_old_data(&self) -> Option<HostName> {
+        let orphan = self.to_orphan();
+        orphan.maybe_old_disk_state.and(orphan.start_on)
+    }
+
     /// Whether a verify has doubted the disks of the home more than those of this host.
     pub(crate) fn is_sounder_than_home(&self, on_host: &DomuOnHost<'_>) -> bool {
         // The marks for any other host may be those of a crash.
@@ -183,6 +189,21 @@ impl DomuOnHost<'_> {
             && self.missing_disk.is_none()
             && !self.disks.is_empty()
             && self.disks.iter().all(can_start_from)
+    }
+
+    /// Whether a domU that is down may have been shut down behind a cut link.
+    pub(crate) fn may_lack_its_shutdown(&self) -> bool {
+        // Without fencing, a standby learns of a cut only by its own look.
+        let is_blind = |disk: &DiskOnHost<'_>| {
+            let mut absent = disk.links.iter().filter(|link| !link.is_connected());
+            !self.is_home()
+                && !disk.is_primary()
+                && disk.last_replicated.is_none()
+                && absent.any(|link| !link.has_fencing)
+        };
+        self.disks
+            .iter()
+            .any(|it| it.was_lost_in_use() || is_blind(it))
     }
 
     pub(super) fn can_be_verified(&self) -> bool {
