@@ -13,7 +13,7 @@ use super::survey::{HostDisks, Survey, busy_domu};
 use crate::core::config::plain_text::FileText;
 use crate::core::drbd::layout::ResourceLayout;
 use crate::core::drbd::testing::healthy;
-use crate::core::drbd::{Connection, Disk, DrbdVersion};
+use crate::core::drbd::{Connection, Disk, DrbdVersion, Replication, Role};
 use crate::core::storage::lvm::{LvmVolume, VolumeName};
 use crate::core::storage::superblock::Superblock;
 use crate::core::stored::status_file::{MigrationState, Moment, StateEntry};
@@ -195,6 +195,21 @@ fn no_host_is_adjusted_while_the_domu_is_busy() {
     assert_eq!(connect_tasks(&job, &survey).unwrap().len(), 1);
     survey.hosts[0].busy_domus = job.domus.clone();
     assert!(connect_tasks(&job, &survey).is_err());
+}
+
+/// As real hosts show it after the death of the home in the resync of a move.
+#[test]
+fn a_new_replica_that_stays_inconsistent_beside_a_primary_is_noticed() {
+    let lags = |replication| {
+        let mut new = healthy("web", "beta");
+        new.volumes[0].disk = Disk::Inconsistent;
+        new.peers[0].role = Role::Primary;
+        new.peers[0].volumes[0].replication = replication;
+        let source = &new.peers[0];
+        new.lagging_disk(source, &source.volumes[0]).is_some()
+    };
+    assert!(lags(Replication::Established));
+    assert!(!lags(Replication::SyncTarget));
 }
 
 #[test]

@@ -294,7 +294,10 @@ impl Replica {
             && !self.peer_is_primary();
         let lacks_writes =
             self.owes_full_resync || (own.disk.gets_no_writes() && self.is_passed_over_by(peer));
-        let is_left = is_left_consistent || (is_at_rest && lacks_writes);
+        // A resync leaves it so if the Primary has died in it, and a standby has sent the rest.
+        let is_left_inconsistent =
+            own.disk == Disk::Inconsistent && peer.is_named() && peer.role == Role::Primary;
+        let is_left = is_left_consistent || (is_at_rest && (lacks_writes || is_left_inconsistent));
         let is_peer_at_rest = volume.disk == Disk::UpToDate && volume.replication.is_established();
         (is_left && is_peer_at_rest).then_some(&own.disk)
     }
