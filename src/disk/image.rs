@@ -112,7 +112,7 @@ pub(super) fn read_superblock(
     let Some(offset) = Superblock::offset(size) else {
         return Ok(None);
     };
-    let block = system.read_part(Path::new(path), offset, 512);
+    let block = system.read_part(Path::new(path), offset, 4096);
     Ok(Superblock::parse(
         &block.map_err(|why| msg!("{}: {}", path, why))?,
     ))

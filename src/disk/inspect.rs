@@ -11,7 +11,7 @@ use crate::core::drbd::generation::{JUST_CREATED, ROLE_BIT};
 use crate::core::drbd::layout::ConfLayout;
 use crate::core::drbd::{ConfiguredVolume, Disk, DrbdVersion};
 use crate::core::storage::lvm::VolumeName;
-use crate::core::storage::superblock::AddedSpace;
+use crate::core::storage::superblock::{AddedSpace, BitmapSlots};
 use crate::core::words::message::Message;
 use crate::core::words::names::{DomuName, HostName, ResourceName, unique};
 use crate::core::words::size::Size;
@@ -68,6 +68,7 @@ pub(super) fn inspect(
         owed_verifies: names
             .filter(|name| growing_disks::owed_verify(system, name).is_some())
             .collect(),
+        bitmap_slots: None,
         last_fills: BTreeMap::new(),
         added_spaces,
         connections: BTreeMap::new(),
@@ -112,6 +113,7 @@ pub(super) fn inspect(
         host: us,
     };
     host.peers = known_hosts(system, &host);
+    host.bitmap_slots = bitmap_slots(system, &host);
     host.last_fills = fill::last_fills(system, &host.jobs);
     host.connections = verify::connections(system, &host)?;
     add_files(system, &mut host)?;
@@ -192,6 +194,18 @@ pub(super) fn device_size(system: &dyn System, minor: &str) -> Option<Size> {
     let text = system.read_text_or_empty(&format!("/sys/class/block/drbd{minor}/size"));
     let sectors: u64 = text.trim().parse().ok()?;
     (sectors > 0).then_some(Size(sectors * 512))
+}
+
+/// A superblock that cannot be read is left out, and so has no spare slot.
+fn bitmap_slots(system: &dyn System, host: &HostDisks) -> Option<BTreeMap<String, BitmapSlots>> {
+    let with_slots = |volume: &ConfiguredVolume| {
+        let device = *host.device_sizes.get(&volume.minor)?;
+        let size = host.volume(&VolumeName::of_path(&volume.disk)?)?.size;
+        let superblock = image::read_superblock(system, &volume.disk, size).ok()??;
+        Some((volume.disk.clone(), superblock.slots(device)?))
+    };
+    let volumes = host.configured.iter().flat_map(|it| &it.volumes);
+    (host.version == Some(DrbdVersion::V9)).then(|| volumes.filter_map(with_slots).collect())
 }
 
 fn known_hosts(system: &dyn System, host: &HostDisks) -> Vec<HostName> {

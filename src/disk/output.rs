@@ -6,6 +6,7 @@ use crate::core::disk::domus::{DomuPreview, disks_left_to_move, preview, without
 use crate::core::disk::edit::FileChange;
 use crate::core::disk::job::{DiskJob, DiskStep, DiskTask, DiskWork, Relocation};
 use crate::core::disk::left_volumes::{LeftVolume, LeftVolumes};
+use crate::core::disk::overlap::Overlap;
 use crate::core::disk::plan::{DiskPlan, PlannedJob};
 use crate::core::disk::survey::Survey;
 use crate::core::drbd::Replica;
@@ -59,10 +60,16 @@ pub(super) fn print_plan(context: Context<'_>, plan: &DiskPlan, survey: &Survey)
         if let DiskWork::Grow(size) = job.work {
             print_risks_of_growing(context, job, size, survey);
         }
-        if matches!(&job.work, DiskWork::Move(it) if it.is_reduction()) {
+        if matches!(&job.work, DiskWork::Move(it) if it.is_reduction()) && job.sites.len() == 2 {
             context.out(msg!("  {}", effect_on_quorum(job, survey)));
         }
-        if matches!(&job.work, DiskWork::Move(it) if it.new_host().is_some())
+        if let Some(overlap) = Overlap::of(job).filter(|it| it.has_old_host(survey)) {
+            context.out(msg!(
+                "  {} keeps its replica until {} has all of the data.",
+                overlap.old.host,
+                overlap.new.host
+            ));
+        } else if matches!(&job.work, DiskWork::Move(it) if it.new_host().is_some())
             && survey
                 .needed_staying_sites(job)
                 .iter()

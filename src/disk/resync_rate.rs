@@ -68,8 +68,7 @@ fn undecided_in_drbd_conf(system: &dyn System, job: &DiskJob) -> Result<Vec<Rate
 
 /// The statements of `drbdsetup show` that begin with this word. It leaves out the defaults.
 fn named<'s, 'a>(shown: &'s [Statement<'a>], word: &str) -> Vec<&'s Statement<'a>> {
-    let all = shown.iter().flat_map(Statement::with_descendants);
-    all.filter(|it| it.word(0) == word).collect()
+    shown.iter().flat_map(|it| it.all_named(word)).collect()
 }
 
 /// `drbdadm` would also reset the options that a migration or the operator has changed.

@@ -9,8 +9,10 @@ use super::{fill, lvm, old_hosts, resync_rate, verify};
 use crate::core::config::plain_text::FileText;
 use crate::core::disk::edit::FileChange;
 use crate::core::disk::job::{DiskJob, DiskStep, DiskWork};
+use crate::core::disk::overlap::Overlap;
 use crate::core::disk::survey::busy_domu;
 use crate::core::drbd::layout::ConfLayout;
+use crate::core::drbd::links::{DrbdLink, links};
 use crate::core::drbd::{Disk, DrbdVersion, Replica, Role};
 use crate::core::storage::lvm::{LEFT_BEHIND_TAG, VolumeName};
 use crate::core::storage::superblock::AddedSpace;
@@ -67,14 +69,27 @@ pub(super) fn perform(system: &dyn System, job: &DiskJob, step: &DiskStep) -> Re
         DiskStep::LeaveBehind(volume) => here.leave_behind(volume),
         DiskStep::WriteConf(change) => {
             old_hosts::remember(system, job, true)?;
-            // Otherwise the metadata keeps its bitmap and its vote. This needs the old drbd.conf.
             if let DiskWork::Move(relocation) = &job.work
-                && relocation.is_reduction()
+                && (relocation.is_reduction() || relocation.fills_first)
             {
-                let peer = format!("{}:{}", job.resource, relocation.from.host);
-                here.run("drbdadm", &["forget-peer", &peer])?;
+                here.forget_peer(&relocation.from.host)?;
             }
             here.write_conf(change)
+        }
+        DiskStep::Join(change) => {
+            let job = &Overlap::of(job).map_or(job.clone(), |it| it.joining);
+            old_hosts::remember(system, job, true)?;
+            JobOnHost { job, ..here }.write_conf(change)
+        }
+        DiskStep::DropHost(host, change) => {
+            let mut rest = job.clone();
+            let layouts = read_drbd(system, &here.us)?.1.resources.into_iter();
+            let sites = layouts
+                .filter(|it| it.name == job.resource)
+                .flat_map(|it| it.sites);
+            rest.sites = sites.filter(|it| it.host != *host).collect();
+            here.forget_peer(host)?;
+            JobOnHost { job: &rest, ..here }.write_conf(change)
         }
         DiskStep::WriteTable(change) => here.write_file(change),
         DiskStep::WriteRecord(domu, write) => {
@@ -227,7 +242,7 @@ impl JobOnHost<'_> {
         let (minor, path, peers) = (
             own_minor.to_string(),
             new.path(),
-            self.job.peer_count().to_string(),
+            self.job.bitmap_slots().to_string(),
         );
         // The checks fail for an image whose size they cannot tell, such as a volume of LVM.
         let mut words = vec![
@@ -312,6 +327,26 @@ impl JobOnHost<'_> {
     fn check_conf(&self) -> Result<(), Message> {
         let (_, conf) = read_drbd(self.system, &self.us)?;
         check_is_as_meant(self.job, &self.us, &conf)
+    }
+
+    /// Frees the slot and the vote that a peer has in the metadata. drbd.conf must still have it.
+    fn forget_peer(&self, peer: &HostName) -> Result<(), Message> {
+        let (drbd, _) = read_drbd(self.system, &self.us)?;
+        let configured = drbd.configured_resource(&self.job.resource);
+        if !configured.is_some_and(|it| it.has_host(peer)) {
+            return Ok(());
+        }
+        let connection = format!("{}:{peer}", self.job.resource);
+        if let Some(replica) = drbd.kernel_replica(&self.job.resource) {
+            let mut links = links(replica, configured);
+            links.retain(|it| it.leads_to(peer) && it.peer.is_some());
+            if links.iter().any(DrbdLink::is_connected) {
+                return Err(has_changed(replica));
+            } else if !links.is_empty() {
+                self.run("drbdadm", &["del-peer", &connection])?;
+            }
+        }
+        self.run("drbdadm", &["forget-peer", &connection])
     }
 
     /// The file goes first. From then on nothing can start here, whatever interrupts the step.

@@ -7,8 +7,10 @@ use super::serve::DiskOrder;
 use super::{output, refused, unchanged, verify};
 use crate::core::disk::checks::{check_can_go_on, check_nothing_differs};
 use crate::core::disk::job::{DiskJob, DiskStep, DiskTask, DiskWork, NextStep};
+use crate::core::disk::overlap::Overlap;
 use crate::core::disk::plan::{DiskPlan, PlannedJob, check_hosts_answer};
-use crate::core::disk::{cancel, next_step};
+use crate::core::disk::survey::Survey;
+use crate::core::disk::{cancel, next_step, next_step_to_fill};
 use crate::core::fleet::may_have_standstill;
 use crate::core::stored::history::Operation;
 use crate::core::words::advice::{Advice, Note};
@@ -35,9 +37,13 @@ const LONGEST_IDLE_LOGIN: Duration = Duration::from_secs(600);
 /// How often the same steps are tried if they succeed without an effect.
 const MAX_ATTEMPTS: usize = 3;
 
+type Decide = fn(&DiskJob, &Survey) -> Result<NextStep, Note>;
+
 /// Finds a wrong address or a firewall before any replica is made or given up.
 pub(super) fn probe_addresses(hosts: &DiskHosts<'_>, plan: &DiskPlan) -> CommandResult<()> {
     for PlannedJob { job, .. } in &plan.jobs {
+        let joining = Overlap::of(job).filter(|it| it.has_old_host(&hosts.survey));
+        let job = joining.as_ref().map_or(job, |it| &it.joining);
         // Where DRBD is up, it listens at that port itself.
         let mut new_sites = Vec::from_iter(job.new_sites());
         new_sites.retain(|site| {
@@ -97,10 +103,8 @@ pub(super) fn carry_out(hosts: &mut DiskHosts<'_>, plan: &DiskPlan) -> CommandRe
         await_way_on(hosts, &first.job).map_err(unchanged)?;
     }
     save_jobs(hosts, plan).map_err(unchanged)?;
-    for PlannedJob {
-        job, is_resumed, ..
-    } in &plan.jobs
-    {
+    for (position, planned) in plan.jobs.iter().enumerate() {
+        let job = &planned.job;
         let details = output::history_details(job);
         let recorders = begin_history(
             Context {
@@ -109,7 +113,8 @@ pub(super) fn carry_out(hosts: &mut DiskHosts<'_>, plan: &DiskPlan) -> CommandRe
             },
             job,
         );
-        let result = finish_job(hosts, job, *is_resumed);
+        let result = fill_first(hosts, job, &plan.jobs[position..])
+            .and_then(|()| finish_job(hosts, job, planned.is_resumed));
         for recorder in recorders {
             recorder.end(if result.is_ok() {
                 Exit::Done
@@ -194,15 +199,22 @@ fn begin_history<'a>(context: Context<'a>, job: &DiskJob) -> Vec<HistoryRecorder
     domus.iter().map(begin).collect()
 }
 
-fn finish_job(hosts: &mut DiskHosts<'_>, job: &DiskJob, is_resumed: bool) -> CommandResult<()> {
-    // The survey is still from before the job was saved.
-    if hosts.survey.has_unwatched_growing(job) {
-        hosts.survey.run_notes.presumed_verifies.insert(job.id);
+/// A standby can take over only with all disks of a domU. So the old host keeps them all, until the
+/// new one has them all.
+fn fill_first(hosts: &mut DiskHosts<'_>, job: &DiskJob, left: &[PlannedJob]) -> CommandResult<()> {
+    for other in left.iter().map(|it| &it.job).filter(|it| it.fills_first()) {
+        if other == job || other.domus.iter().any(|it| job.domus.contains(it)) {
+            do_steps(hosts, other, next_step_to_fill)?;
+        }
     }
-    // The question may have been open for long, and so may the jobs before this one.
+    Ok(())
+}
+
+fn do_steps(hosts: &mut DiskHosts<'_>, job: &DiskJob, decide: Decide) -> CommandResult<()> {
+    // The question may have been open for long, and so may the work before this.
     hosts.refresh(&job.hosts(), job.replaces_a_replica())?;
     let mut done: Vec<Vec<DiskTask>> = Vec::new();
-    while let Some(tasks) = await_tasks(hosts, job)? {
+    while let Some(tasks) = await_tasks(hosts, job, decide)? {
         if done.iter().filter(|earlier| **earlier == tasks).count() == MAX_ATTEMPTS {
             let (host, _) = &tasks[0];
             let what = msg!("The last step on {} has no effect on DRBD.", host);
@@ -212,6 +224,15 @@ fn finish_job(hosts: &mut DiskHosts<'_>, job: &DiskJob, is_resumed: bool) -> Com
         hosts.refresh(&job.hosts(), needs_domus_after(job, &tasks))?;
         done.push(tasks);
     }
+    Ok(())
+}
+
+fn finish_job(hosts: &mut DiskHosts<'_>, job: &DiskJob, is_resumed: bool) -> CommandResult<()> {
+    // The survey is still from before the job was saved.
+    if hosts.survey.has_unwatched_growing(job) {
+        hosts.survey.run_notes.presumed_verifies.insert(job.id);
+    }
+    do_steps(hosts, job, next_step)?;
     if is_resumed {
         check_nothing_differs(job, &hosts.survey)
             .map_err(|it| Failure::of_note(Exit::Failed, it))?;
@@ -254,7 +275,11 @@ pub(super) fn pause_since(context: Context<'_>, began: Duration) -> Duration {
 }
 
 /// Waits until there is something to do. `None`: the job is done.
-fn await_tasks(hosts: &mut DiskHosts<'_>, job: &DiskJob) -> CommandResult<Option<Vec<DiskTask>>> {
+fn await_tasks(
+    hosts: &mut DiskHosts<'_>,
+    job: &DiskJob,
+    decide: Decide,
+) -> CommandResult<Option<Vec<DiskTask>>> {
     let (context, system) = (hosts.context, hosts.context.system);
     let mut progress = DiskProgress::new(context, &job.resource, msg!("resync"));
     let began = system.clock();
@@ -264,7 +289,7 @@ fn await_tasks(hosts: &mut DiskHosts<'_>, job: &DiskJob) -> CommandResult<Option
     loop {
         fail_if_interrupted(context)?;
         check_hosts_answer(job, &hosts.survey)?;
-        let (obstacle, limit) = match next_step(job, &hosts.survey) {
+        let (obstacle, limit) = match decide(job, &hosts.survey) {
             Ok(NextStep::Done) => return Ok(None),
             Ok(NextStep::Do(tasks)) => return Ok(Some(tasks)),
             Ok(NextStep::Brief(tasks)) => {

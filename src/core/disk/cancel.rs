@@ -5,6 +5,7 @@ use super::checks::how_to_finish;
 use super::domus::unbriefing;
 use super::job::{DiskJob, DiskWork, Relocation};
 use super::new_replica::has_final_conf;
+use super::overlap::Overlap;
 use super::permit::has_given_up;
 use super::removal::{Removal, check_is_unused};
 use super::survey::{HostDisks, Survey, volume_names};
@@ -80,6 +81,12 @@ fn with_way_on(why: Note, job: &DiskJob, survey: &Survey) -> Note {
 }
 
 fn take_back(job: &DiskJob, removal: &mut Removal, survey: &Survey) -> Result<(), Note> {
+    let mut joined = Vec::from_iter(survey.hosts.iter().filter(|it| has_joined(job, it)));
+    joined.retain(|it| !has_cancelled(job, &it.host, survey));
+    let overlap = Overlap::of(job).filter(|_| !joined.is_empty());
+    if let Some(overlap) = &overlap {
+        overlap.check_way_back(survey)?;
+    }
     match &job.work {
         DiskWork::Add(_) => take_back_add(job, removal, survey)?,
         DiskWork::Rebuild(host) if job.follows.is_some() => {
@@ -118,10 +125,17 @@ fn take_back(job: &DiskJob, removal: &mut Removal, survey: &Survey) -> Result<()
         // These only work on a copy that does not count.
         DiskWork::Move(_) | DiskWork::Rebuild(_) => {}
     }
+    if let Some(overlap) = &overlap {
+        overlap.part(&joined, removal)?;
+    }
     for host in job.hosts().iter().filter(|it| survey.find(it).is_none()) {
         removal.repeat_when_up(host, OwnCommand::CancelDiskJob(&job.resource));
     }
     Ok(())
+}
+
+fn has_joined(job: &DiskJob, host: &HostDisks) -> bool {
+    Overlap::of(job).is_some_and(|it| it.is_joined_on(host))
 }
 
 /// Whether the old host of a move has left, the sources are dead or have lost their disks and are
@@ -208,7 +222,8 @@ fn leave_new_volumes(job: &DiskJob, removal: &mut Removal, survey: &Survey) -> R
         }
         let mut volumes = volume_names(site);
         volumes.retain(|name| host.volume(name).is_some_and(|it| it.was_made_by(job.id)));
-        removal.take_from(host, volumes, has_final_conf(job, host))?;
+        let is_defined = has_final_conf(job, host) || has_joined(job, host);
+        removal.take_from(host, volumes, is_defined)?;
     }
     Ok(())
 }

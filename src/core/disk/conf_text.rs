@@ -1,6 +1,7 @@
 //! Finds the statements in a file of drbd.conf, with their places, so that single words can be
 //! replaced. What the file means is left to `drbdadm`. `drbdsetup show` has the same syntax.
 
+use crate::core::words::names::HostName;
 use std::ops::Range;
 
 /// drbd.conf itself needs five levels.
@@ -32,6 +33,19 @@ impl<'a> Statement<'a> {
         let mut all = vec![self];
         all.extend(self.inner.iter().flat_map(Statement::with_descendants));
         all
+    }
+
+    /// Those of them that begin with this word.
+    pub(crate) fn all_named(&self, word: &str) -> Vec<&Statement<'a>> {
+        let mut all = self.with_descendants();
+        all.retain(|it| it.word(0) == word);
+        all
+    }
+
+    /// Of a resource: `on HOST { … }`.
+    pub(crate) fn section_of(&self, host: &HostName) -> Option<&Statement<'a>> {
+        let mut sections = self.inner.iter();
+        sections.find(|it| it.word(0) == "on" && it.word(1) == host.as_str())
     }
 }
 

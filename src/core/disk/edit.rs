@@ -74,8 +74,7 @@ impl FileText {
     /// The value of an option, wherever it is in the resource.
     pub(crate) fn option_of(&self, resource: &ResourceName, name: &str) -> Option<&str> {
         let definition = self.statement_of(resource)?;
-        let mut all = definition.with_descendants().into_iter();
-        Some(all.find(|it| it.word(0) == name)?.word(1))
+        Some(definition.all_named(name).first()?.word(1))
     }
 
     /// The file with this text in place of the resource, or at its end.
@@ -120,9 +119,7 @@ impl FileText {
         let has_volume_sections = all.iter().any(|it| it.word(0) == "volume");
         let mut replacements = Vec::new();
         for (old, new) in sites {
-            let mut sections = definition.inner.iter();
-            let section =
-                sections.find(|it| it.word(0) == "on" && it.word(1) == old.host.as_str())?;
+            let section = definition.section_of(&old.host)?;
             replacements.extend(section_edits(section, old, new, has_volume_sections)?);
             let mut naming = all.clone();
             naming.retain(|it| old.host != new.host && NAMING_HOSTS.contains(&it.word(0)));
@@ -133,6 +130,46 @@ impl FileText {
             }
         }
         Some(FileText(with_replacements(&self.0, replacements)))
+    }
+
+    /// The file with a section for `new` that is like that of `model`, with a free node id. `None`
+    /// unless one mesh makes all connections.
+    pub(crate) fn with_further_site(
+        &self,
+        resource: &ResourceName,
+        model: &Site,
+        new: &Site,
+    ) -> Option<FileText> {
+        let definition = self.statement_of(resource)?;
+        let [mesh] = definition.all_named("hosts")[..] else {
+            return None;
+        };
+        if self.uneditable_word(resource).is_some()
+            || !definition.all_named("connection").is_empty()
+        {
+            return None;
+        }
+        let taken = definition.all_named("node-id");
+        let id = (0..32).find(|id| taken.iter().all(|it| it.word(1).parse() != Ok(*id)))?;
+
+        let moved = self.with_sites(resource, &[(model, new)])?;
+        let moved_definition = moved.statement_of(resource)?;
+        let section = moved_definition.section_of(&new.host)?;
+        let old_id = &section.all_named("node-id").first()?.words.get(1)?.place;
+        let (head, tail) = (
+            section.place.start..old_id.start,
+            old_id.end..section.place.end,
+        );
+        let place = &definition.section_of(&model.host)?.place;
+        let indent =
+            &self.0[self.0[..place.start].trim_end_matches([' ', '\t']).len()..place.start];
+        let section = format!("\n{indent}{}{id}{}", &moved.0[head], &moved.0[tail]);
+        let mesh_end = mesh.words.last()?.place.end;
+        let additions = vec![
+            (place.end..place.end, section),
+            (mesh_end..mesh_end, format!(" {}", new.host)),
+        ];
+        Some(FileText(with_replacements(&self.0, additions)))
     }
 
     /// The file without the section and the connections of a host.
@@ -150,7 +187,7 @@ impl FileText {
             if all.iter().any(|it| is_about_it(it)) {
                 places.push(statement.place.clone());
             }
-            let meshes = all.iter().filter(|it| it.word(0) == "hosts");
+            let meshes = statement.all_named("hosts").into_iter();
             let names = meshes.flat_map(|it| &it.words[1..]);
             places.extend(
                 names
@@ -430,6 +467,28 @@ mod tests {
         assert_eq!(
             moved(before, &["/x", "/y", "/z"], &["/X", "/Y", "/Z"]),
             after
+        );
+    }
+
+    #[test]
+    fn a_further_host_gets_the_lowest_free_node_id_and_a_place_in_the_mesh() {
+        let old = site("b", "10.0.0.2:7789", &["/x"]);
+        let new = site("c", "10.0.0.3:7789", &["/y"]);
+        let joined = |rest: &str| {
+            let text = format!("resource web {{\n\ton b {{ address b; node-id 2; }}\n{rest} }}");
+            let joined = FileText(text).with_further_site(&"web".parse().unwrap(), &old, &new);
+            joined.map(|it| it.0)
+        };
+        assert_eq!(
+            joined("on a { node-id 0; } connection-mesh { hosts a b; }").unwrap(),
+            "resource web {\n\ton b { address b; node-id 2; }\n\
+            \ton c { address 10.0.0.3:7789; disk /y; node-id 1; }\n\
+            on a { node-id 0; } connection-mesh { hosts a b c; } }"
+        );
+        assert_eq!(joined("on a { node-id 0; }"), None);
+        assert_eq!(
+            joined("connection-mesh { hosts a b; } connection { host b; host d; }"),
+            None
         );
     }
 

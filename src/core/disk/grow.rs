@@ -229,7 +229,9 @@ pub(super) fn extend_tasks(
         // A larger volume may have been extended by hand, or by a job that was given up.
         let device = survey.device_size([site], site.volumes[0].number);
         let group = growing.host.group(&volume.name.group)?;
-        if volume.size <= group.size_for(device.unwrap_or(Size(0)), job.peer_count())
+        let slots = growing.host.slots_of(&site.volumes[0]);
+        let slots = slots.map_or(job.bitmap_slots(), |it| it.all);
+        if volume.size <= group.size_for(device.unwrap_or(Size(0)), slots)
             || growing.host.added_space(job).is_some()
         {
             tasks.push((site.host.clone(), DiskStep::NoteMetadata));

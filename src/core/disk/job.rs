@@ -34,6 +34,9 @@ pub(crate) struct DiskJob {
     /// For a rebuild that `disk cancel` has saved: the id of the cancelled move.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub follows: Option<u32>,
+    /// The metadata that it creates has room for one more peer, which a later move needs.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_spare_slot: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -83,9 +86,22 @@ pub(crate) struct Relocation {
     /// The leaving copy may be the newest, and the operator gives it up all the same.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub accepts_old_data: bool,
+    /// The old replica stays until the new one is filled, see [`super::overlap`].
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub fills_first: bool,
 }
 
 impl Relocation {
+    pub(crate) fn new(from: Site, to: &HostName) -> Relocation {
+        Relocation {
+            from,
+            to: to.clone(),
+            is_cleanup: false,
+            accepts_old_data: false,
+            fills_first: false,
+        }
+    }
+
     /// Whether one of three replicas is given up.
     pub(crate) fn is_reduction(&self) -> bool {
         self.to == self.from.host
@@ -137,6 +153,10 @@ pub(crate) enum DiskStep {
     },
     LeaveBehind(VolumeName),
     WriteConf(FileChange),
+    /// Write the drbd.conf that has both the old and the new replica of a move.
+    Join(FileChange),
+    /// Take that back: drop the new host from the kernel, the metadata and drbd.conf.
+    DropHost(HostName, FileChange),
     WriteTable(FileChange),
     WriteRecord(DomuName, MoveWrite),
     /// Take the resource out of drbd.conf, unless that is done, and out of the kernel.
@@ -215,6 +235,10 @@ impl DiskJob {
         matches!(&self.work, DiskWork::Move(it) if it.accepts_old_data)
     }
 
+    pub(crate) fn fills_first(&self) -> bool {
+        matches!(&self.work, DiskWork::Move(it) if it.fills_first)
+    }
+
     pub(crate) fn is_cleanup(&self) -> bool {
         matches!(&self.work, DiskWork::Move(it) if it.is_cleanup)
     }
@@ -253,7 +277,8 @@ impl DiskJob {
         self.name() == other.name() || other.new_sites().any(is_leaving)
     }
 
-    pub(crate) fn peer_count(&self) -> usize {
-        self.sites.len().saturating_sub(1)
+    /// For how many peers its metadata has room.
+    pub(crate) fn bitmap_slots(&self) -> usize {
+        self.sites.len().saturating_sub(1) + usize::from(self.has_spare_slot)
     }
 }

@@ -22,6 +22,7 @@ pub(crate) mod job;
 pub(crate) mod left_volumes;
 pub(crate) mod listing;
 mod new_replica;
+pub(crate) mod overlap;
 mod permit;
 pub(crate) mod plan;
 mod rebuild;
@@ -48,6 +49,14 @@ pub(crate) fn next_step(job: &DiskJob, survey: &Survey) -> Result<NextStep, Note
         DiskWork::Grow(size) => grow::next_step(job, *size, survey),
         DiskWork::Move(relocation) => relocate::next_step(job, relocation, survey),
         DiskWork::Rebuild(host) => rebuild::next_step(job, host, survey),
+    }
+}
+
+/// The same, but done when the old host of a move is to leave.
+pub(crate) fn next_step_to_fill(job: &DiskJob, survey: &Survey) -> Result<NextStep, Note> {
+    match &job.work {
+        DiskWork::Move(relocation) => relocate::next_step_to_fill(job, relocation, survey),
+        _ => Ok(NextStep::Done),
     }
 }
 

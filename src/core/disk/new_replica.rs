@@ -1,8 +1,10 @@
 //! The steps that `add`, `move` and `rebuild` share: making the volumes of a replica, connecting
 //! it, and waiting until it has the data.
 
+use super::edit::FileChange;
 use super::job::{AddedDisk, DiskJob, DiskStep, DiskTask, DiskWork, NextStep};
 use super::survey::{HostDisks, Survey, volume_below};
+use crate::core::config::plain_text::FileText;
 use crate::core::drbd::layout::Site;
 use crate::core::drbd::links::DrbdLink;
 use crate::core::drbd::{Replica, Replication};
@@ -38,9 +40,10 @@ fn volume_steps(job: &DiskJob, site: &Site, survey: &Survey) -> Result<Vec<DiskS
             continue;
         }
         let volume = volume_below(configured, &site.host)?;
-        let size = host
-            .group(&volume.group)?
-            .size_for(data_size(job, configured.number, survey)?, job.peer_count());
+        let size = host.group(&volume.group)?.size_for(
+            data_size(job, configured.number, survey)?,
+            job.bitmap_slots(),
+        );
         let is_rebuild = matches!(job.work, DiskWork::Rebuild(_));
         // A move that was given up has not renamed the old volume.
         let was_left = job
@@ -248,6 +251,20 @@ pub(super) fn conf_has_changed(job: &DiskJob, host: &HostDisks) -> Note {
         job.resource
     )
     .into()
+}
+
+/// The change that gives a new host the resource as this file of a peer has it.
+pub(super) fn change_to_copy(
+    job: &DiskJob,
+    text: &FileText,
+    new: &HostDisks,
+) -> Result<FileChange, Note> {
+    match text.definition_of(&job.resource) {
+        Some(definition) if new.own_layout(&job.resource).is_none() => {
+            new.change_to_define(&job.resource, definition)
+        }
+        _ => Err(conf_has_changed(job, new)),
+    }
 }
 
 /// Whether the host's drbd.conf has the resource as it is to be in the end.

@@ -6,10 +6,12 @@ use super::choose::prefer;
 use super::edit::FileChange;
 use super::job::{DiskJob, DiskTask, DiskWork, Relocation};
 use super::new_replica::volume_tasks;
+use super::overlap::Overlap;
 use super::request::{DiskRequest, DiskWish};
 use super::space::check_space;
 use super::survey::Survey;
 use super::{add, cancel, conf_changes, domus, grow, rebuild, relocate, target};
+use crate::core::drbd::DrbdVersion;
 use crate::core::drbd::layout::{ResourceLayout, Site};
 use crate::core::words::advice::{Advice, Note};
 use crate::core::words::command::OwnCommand;
@@ -360,19 +362,48 @@ impl<'a> DiskPlanner<'a> {
         };
         let jobs = self.all_jobs();
         let to = match to {
+            _ if self.keeps_joined_replica(disk, &from.host, to)? => None,
             Some(to) => Some(survey.host(to)?),
             None => target::choose_host(disk, &from.host, &jobs, survey)?,
         };
         let sites = target::choose_sites(disk, from, to, &self.request.choices, &jobs, survey)?;
-        let relocation = Relocation {
-            from: from.clone(),
-            to: to.map_or(&from.host, |it| &it.host).clone(),
-            is_cleanup: false,
-            accepts_old_data: false,
-        };
-        let mut job = self.new_job(&disk.name, sites, DiskWork::Move(relocation));
+        let relocation = Relocation::new(from.clone(), to.map_or(&from.host, |it| &it.host));
+        let overlapping = DiskWork::Move(Relocation {
+            fills_first: true,
+            ..relocation.clone()
+        });
+        let mut job = self.new_job(&disk.name, sites, overlapping);
+        if !Overlap::of(&job).is_some_and(|it| it.is_possible(survey)) {
+            job.work = DiskWork::Move(relocation);
+        }
         target::avoid_port_of_dead_host(&mut job, &jobs, survey)?;
         Ok(Some(job))
+    }
+
+    /// While an unfinished move has given the disk one replica more, that one makes up for a lost
+    /// host. Any other move would leave it over, and is refused.
+    fn keeps_joined_replica(
+        &self,
+        disk: &ResourceLayout,
+        from: &HostName,
+        to: Option<&HostName>,
+    ) -> Result<bool, Note> {
+        let survey = self.survey;
+        for job in survey
+            .jobs()
+            .into_iter()
+            .filter(|it| it.resource == disk.name)
+        {
+            let Some(overlap) = Overlap::of(job).filter(|it| it.joining.has_sites_of(disk)) else {
+                continue;
+            };
+            if survey.find(from).is_some() || to.is_some_and(|it| !it.same_host(&overlap.new.host))
+            {
+                return Err(unfinished(job, survey));
+            }
+            return Ok(true);
+        }
+        Ok(false)
     }
 
     /// For a disk that is no longer on `from`. It may have moved on from `to` since.
@@ -402,15 +433,10 @@ impl<'a> DiskPlanner<'a> {
         prefer(&mut sites, |site| {
             earlier.is_none_or(|it| !it.has_host(&site.host))
         });
+        let to = sites.last().ok_or_else(|| no_replica(disk, from))?;
         let relocation = Relocation {
-            to: sites
-                .last()
-                .ok_or_else(|| no_replica(disk, from))?
-                .host
-                .clone(),
-            from: old,
             is_cleanup: true,
-            accepts_old_data: false,
+            ..Relocation::new(old, &to.host)
         };
         let work = DiskWork::Move(relocation);
         Ok(Some(self.new_job(&disk.name, disk.sites.clone(), work)))
@@ -433,7 +459,12 @@ impl<'a> DiskPlanner<'a> {
     }
 
     fn new_job(&self, resource: &ResourceName, sites: Vec<Site>, work: DiskWork) -> DiskJob {
+        let is_drbd9 = self
+            .survey
+            .answering(&sites)
+            .any(|it| it.version == Some(DrbdVersion::V9));
         DiskJob {
+            has_spare_slot: is_drbd9 && !matches!(work, DiskWork::Grow(_)),
             id: self.run.wrapping_add(self.plan.jobs.len() as u32),
             run: self.run,
             command: self.request.command.clone(),

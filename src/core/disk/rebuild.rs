@@ -131,7 +131,7 @@ pub(super) fn rebuild_after_cancel(
         id: !job.id.wrapping_add(job.run),
         follows: Some(job.id),
         command: OwnCommand::RebuildDisk(resource.as_str(), host).to_string(),
-        sites: layout.sites.clone(),
+        sites: Vec::from_iter(layout.sites.iter().filter(|it| !job.is_new(it)).cloned()),
         work: DiskWork::Rebuild(host.clone()),
         ..job.clone()
     })

@@ -1,15 +1,17 @@
 //! `disk move`: another host takes the place of one that does not run the disk's domUs.
 //!
-//! [`PHASES`] has the order. Each phase looks at the survey for the steps that it still needs, and
-//! the first that has any is next. DRBD 9 goes the same way, with the same node id: its metadata
-//! usually has no room for one more.
+//! The lists of phases have the order. Each phase looks at the survey for the steps that it needs, and
+//! the first that has any is next. Unless the two replicas can [`Overlap`], the old one leaves
+//! first, and with DRBD 9 the new one takes its node id.
 
 use super::domus;
 use super::edit::FileChange;
 use super::job::{DiskJob, DiskStep, DiskTask, DiskWork, NextStep, Relocation};
 use super::new_replica::{
-    await_resync, check_source, conf_has_changed, connect_tasks, has_final_conf, volume_tasks,
+    await_resync, change_to_copy, check_source, conf_has_changed, connect_tasks, has_final_conf,
+    volume_tasks,
 };
+use super::overlap::Overlap;
 use super::permit::{DiskCopy, Doubt, GiveUpPermit, has_given_up, may_give_up};
 use super::survey::{HostDisks, Survey, volume_below};
 use crate::core::config::plain_text::FileText;
@@ -33,11 +35,15 @@ struct Move<'a> {
 /// [`NextStep::Done`] means that the phase is over.
 type Phase = fn(&Move<'_>) -> Result<NextStep, Note>;
 
-const PHASES: [Phase; 11] = [
+const PHASES_WITH_OLD_HOST: [Phase; 5] = [
     make_volumes,
     follow_with_home,
     brief_old_host,
     brief_new_host,
+    fill_beside_old_host,
+];
+
+const LATER_PHASES: [Phase; 7] = [
     leave_old_host,
     switch_files,
     connect,
@@ -52,6 +58,24 @@ pub(super) fn next_step(
     relocation: &Relocation,
     survey: &Survey,
 ) -> Result<NextStep, Note> {
+    let phases = [&PHASES_WITH_OLD_HOST[..], &LATER_PHASES].concat();
+    next_step_of(&phases, job, relocation, survey)
+}
+
+pub(super) fn next_step_to_fill(
+    job: &DiskJob,
+    relocation: &Relocation,
+    survey: &Survey,
+) -> Result<NextStep, Note> {
+    next_step_of(&PHASES_WITH_OLD_HOST, job, relocation, survey)
+}
+
+fn next_step_of(
+    phases: &[Phase],
+    job: &DiskJob,
+    relocation: &Relocation,
+    survey: &Survey,
+) -> Result<NextStep, Note> {
     let work = Move {
         job,
         relocation,
@@ -59,7 +83,7 @@ pub(super) fn next_step(
         survey,
         conf_changes: conf_changes(job, relocation, survey)?,
     };
-    for phase in PHASES {
+    for phase in phases {
         match phase(&work)? {
             NextStep::Done => {}
             next => return Ok(next),
@@ -112,6 +136,10 @@ fn brief_new_host(work: &Move<'_>) -> Result<NextStep, Note> {
     Ok(domus::briefing(work.job, work.survey).unwrap_or(NextStep::Done))
 }
 
+fn fill_beside_old_host(work: &Move<'_>) -> Result<NextStep, Note> {
+    Overlap::of(work.job).map_or(Ok(NextStep::Done), |it| it.next_step(work.survey))
+}
+
 fn has_sent_lists(work: &Move<'_>, to: &HostName) -> bool {
     work.survey
         .run_notes
@@ -146,12 +174,9 @@ fn switch_files(work: &Move<'_>) -> Result<NextStep, Note> {
     let permit = permit(job, work.from, survey)?;
     let mut tasks = Vec::new();
     for (name, change) in work.conf_changes.clone() {
-        if name != relocation.to {
-            tasks.extend(drop_old_peer(
-                &job.resource,
-                work.from,
-                survey.host(&name)?,
-            )?);
+        let host = survey.host(&name)?;
+        if name != relocation.to || host.replica(&job.resource).is_some() {
+            tasks.extend(drop_old_peer(&job.resource, work.from, host)?);
         }
         tasks.push((name, permit.switch(change)));
     }
@@ -420,14 +445,11 @@ pub(super) fn conf_changes(
 
     let to = relocation.new_host().map(|it| survey.host(it));
     if let Some(to) = to.transpose()?.filter(|it| !has_final_conf(job, it)) {
-        let definition = new_text
-            .definition_of(resource)
-            .filter(|_| to.own_layout(resource).is_none());
-        let definition = definition.ok_or_else(|| conf_has_changed(job, to))?;
-        changes.push((
-            relocation.to.clone(),
-            to.change_to_define(resource, definition)?,
-        ));
+        let change = match Overlap::of(job).filter(|it| it.is_joined_on(to)) {
+            Some(overlap) => overlap.change_without(&relocation.from.host, to)?,
+            None => change_to_copy(job, &new_text, to)?,
+        };
+        changes.push((relocation.to.clone(), change));
     }
 
     if let Some(host) = survey.find(&relocation.from.host)
@@ -460,6 +482,9 @@ fn change_on_staying_host(
     layout: &ResourceLayout,
     host: &HostDisks,
 ) -> Result<FileChange, Note> {
+    if let Some(overlap) = Overlap::of(job) {
+        return overlap.change_without(&relocation.from.host, host);
+    }
     let unexpected = || conf_has_changed(job, host);
     let mut sites = Vec::new();
     for new in &job.sites {

@@ -53,6 +53,7 @@ impl Removal {
             is_watched: true,
             grows_by: None,
             follows: None,
+            has_spare_slot: false,
         };
         Removal {
             headline,
@@ -111,7 +112,7 @@ impl Removal {
         }
         for (host, steps) in &self.steps {
             for step in steps {
-                if let DiskStep::WriteConf(change) = step {
+                if let DiskStep::WriteConf(change) | DiskStep::DropHost(_, change) = step {
                     changes.push((host.clone(), change.clone()));
                 }
             }

@@ -13,6 +13,7 @@ use crate::core::drbd::{
 use crate::core::inventory::ConfigSummary;
 use crate::core::lifecycle::events::replica_move::{DomuHost, DomuRecords};
 use crate::core::storage::lvm::{LvmVolume, VolumeGroup, VolumeName};
+use crate::core::storage::superblock::BitmapSlots;
 use crate::core::stored::former_replica::{FormerReplica, last_move_number, was_replaced};
 use crate::core::stored::last_primary::LastPrimaries;
 use crate::core::stored::left_behind::OldGeneration;
@@ -87,6 +88,9 @@ pub(crate) struct HostDisks {
     /// The logical sector size of each disk below DRBD in bytes, by its path in drbd.conf.
     #[serde(default)]
     pub sector_sizes: BTreeMap<String, u32>,
+    /// Of each disk below DRBD 9, likewise. `None`: the host cannot fill a new replica first.
+    #[serde(default)]
+    pub bitmap_slots: Option<BTreeMap<String, BitmapSlots>>,
     /// The last [`DiskStep::Fill`] that has ended here, by the id of its job.
     #[serde(default)]
     pub last_fills: BTreeMap<u32, DiskStep>,
@@ -259,6 +263,16 @@ impl HostDisks {
     pub(crate) fn has_brought_up(&self, resource: &ResourceName, site: &Site) -> bool {
         self.has_all_disks_attached(resource)
             || (!site.has_disks() && self.replica(resource).is_some())
+    }
+
+    pub(crate) fn slots_of(&self, volume: &ConfiguredVolume) -> Option<&BitmapSlots> {
+        self.bitmap_slots.as_ref()?.get(&volume.disk)
+    }
+
+    /// Whether the metadata of each of its volumes is seen to have room for one more peer.
+    pub(crate) fn has_spare_slots(&self, site: &Site) -> bool {
+        let has_spare = |volume| self.slots_of(volume).is_some_and(|it| it.used < it.all);
+        site.volumes.iter().all(has_spare)
     }
 
     pub(crate) fn added_space(&self, job: &DiskJob) -> Option<Range<u64>> {

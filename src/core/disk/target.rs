@@ -193,7 +193,7 @@ pub(super) fn avoid_port_of_dead_host(
     let keeps_port = present.is_some_and(|it| {
         it.sites.len() == 2 && it.has_host(&from.host) && it.ports.contains(&staying.address.port())
     });
-    if keeps_port && survey.find(&from.host).is_none() {
+    if keeps_port && !job.fills_first() && survey.find(&from.host).is_none() {
         let port = free_port(&survey.used_anywhere(other_jobs))?;
         for site in &mut job.sites {
             site.address.set_port(port);

@@ -249,12 +249,7 @@ fn a_home_does_not_leave_during_a_migration() {
         home.kept_domus = job.domus.clone();
         let records = home.domus.insert(Default::default()).entry(web.clone());
         records.or_default().state_entry = Some(StateEntry::new(web, state, &beta, Moment(0)));
-        let relocation = Relocation {
-            from: layout().sites.remove(0),
-            to: beta,
-            is_cleanup: false,
-            accepts_old_data: false,
-        };
+        let relocation = Relocation::new(layout().sites.remove(0), &beta);
         check_can_part(&job, &relocation, &survey)
             == Err(busy_domu(web, &relocation.from.host).into())
     };

@@ -3,6 +3,7 @@
 
 use crate::core::drbd::generation::ROLE_BIT;
 use crate::core::words::size::Size;
+use serde::{Deserialize, Serialize};
 use std::ops::Range;
 
 const MAGIC_OF_9: u32 = 0x8374_026d;
@@ -10,6 +11,10 @@ const MAGIC_OF_9: u32 = 0x8374_026d;
 const MAGICS: [u32; 3] = [0x8374_026b, 0x8374_026c, MAGIC_OF_9];
 
 const CONSISTENT: u32 = 1;
+
+/// DRBD 9 has an entry of 32 bytes for each of 32 node ids. These bytes say which slot it has.
+const SLOTS_OF_NODES: Range<usize> = 132..132 + 32 * 32;
+const NO_SLOT: u32 = u32::MAX;
 
 pub(crate) struct Superblock {
     device_sectors: u64,
@@ -24,9 +29,17 @@ pub(crate) struct Superblock {
 /// The metadata begins with the bitmap, which has one slot for each possible peer.
 struct BitmapLayout {
     slots: u32,
+    used_slots: usize,
     bytes_per_bit: u32,
     /// The activity log lies between the bitmap and the superblock.
     log_sectors: u32,
+}
+
+/// A peer keeps its slot until `forget-peer`, even if drbd.conf no longer has it.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct BitmapSlots {
+    pub all: usize,
+    pub used: usize,
 }
 
 /// The bytes of a volume that its device will get, and that DRBD does not touch before that.
@@ -46,8 +59,10 @@ impl Superblock {
     pub(crate) fn parse(block: &[u8]) -> Option<Superblock> {
         let u64_at = |at: usize| Some(u64::from_be_bytes(*block.get(at..)?.first_chunk()?));
         let u32_at = |at: usize| Some(u32::from_be_bytes(*block.get(at..)?.first_chunk()?));
+        let nodes = SLOTS_OF_NODES.step_by(32);
         let bitmap = BitmapLayout {
             slots: u32_at(88)?,
+            used_slots: nodes.filter(|at| u32_at(*at) != Some(NO_SLOT)).count(),
             bytes_per_bit: u32_at(80)?,
             log_sectors: u32_at(68)?.wrapping_neg(),
         };
@@ -58,6 +73,15 @@ impl Superblock {
             is_consistent: u32_at(56)? & CONSISTENT != 0,
             metadata_sectors: u32_at(64)?,
             bitmap: has_slots.then_some(bitmap),
+        })
+    }
+
+    /// `None` unless this is DRBD 9's superblock of a device of this size.
+    pub(crate) fn slots(&self, device: Size) -> Option<BitmapSlots> {
+        let layout = self.bitmap.as_ref()?;
+        (self.device_sectors == device.0 / 512).then_some(BitmapSlots {
+            all: layout.slots as usize,
+            used: layout.used_slots,
         })
     }
 

@@ -28,6 +28,9 @@ pub struct LogicalVolume {
     pub overwritten: Vec<(u64, u64)>,
     /// The size that the volume had when DRBD's metadata was put at its end.
     pub metadata_end: Option<u64>,
+    /// DRBD 9: `max-peers` of that metadata. `None`: as many as drbd.conf has.
+    #[serde(default)]
+    pub slots: Option<usize>,
     /// The size that drbd-utils have noted, by which they find the metadata.
     pub noted_end: u64,
     /// DRBD has had it.
@@ -193,14 +196,16 @@ impl Fleet {
                 .resource(resource)
                 .expect("a resource")
                 .disks_on(member);
-            sizes.extend(self.logical_volume(member, &disks[0]).map(|it| it.bytes));
+            sizes.extend(self.logical_volume(member, &disks[0]).map(|it| {
+                let slots = it.slots.unwrap_or(members.len() - 1);
+                it.bytes.saturating_sub(metadata_bytes(it.bytes, slots))
+            }));
         }
-        let volume = sizes.into_iter().min().unwrap_or(0);
-        volume.saturating_sub(metadata_bytes(volume, members.len() - 1))
+        sizes.into_iter().min().unwrap_or(0)
     }
 
     /// The resource that has this backing device.
-    fn resource_on(&self, host: &str, path: &str) -> Option<&Resource> {
+    pub(crate) fn resource_on(&self, host: &str, path: &str) -> Option<&Resource> {
         let mut own = self.resources.iter().filter(|it| it.is_in_file_of(host));
         own.find(|it| it.disks_on(host).iter().any(|disk| disk == path))
     }
@@ -209,7 +214,9 @@ impl Fleet {
     pub fn unused_part(&mut self, host: &str, path: &str) -> Option<Range<u64>> {
         let volume = self.logical_volume(host, path)?.clone();
         let resource = self.resource_on(host, path)?;
-        let peers = self.other_hosts(host, &resource.name).len();
+        let peers = volume
+            .slots
+            .unwrap_or(self.other_hosts(host, &resource.name).len());
         (volume.metadata_end == Some(volume.bytes))
             .then(|| resource.bytes..volume.bytes - metadata_bytes(volume.bytes, peers))
     }
@@ -324,7 +331,7 @@ impl Fleet {
         }
     }
 
-    /// The first sector of DRBD's superblock, if that is what is read.
+    /// DRBD's superblock, if that is what is read.
     pub fn superblock_part(&mut self, host: &str, path: &str, offset: u64) -> Option<Vec<u8>> {
         let mut volume = self.logical_volume(host, path)?.clone();
         if let VolumeKind::Snapshot(origin) = &volume.kind {
@@ -334,7 +341,7 @@ impl Fleet {
         if offset != volume.bytes - 4096 {
             return None;
         }
-        let mut sector = vec![0; 512];
+        let mut sector = vec![0; 4096];
         if volume.metadata_end != Some(volume.bytes) {
             return Some(sector);
         }

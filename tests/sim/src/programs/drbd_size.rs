@@ -156,8 +156,10 @@ const LOG_BYTES: u64 = 32 * 1024;
 fn bitmap_slots(f: &Fleet, host: &str, disk: &str) -> Option<u64> {
     let mut own = f.resources.iter().filter(|it| it.is_in_file_of(host));
     let resource = own.find(|it| it.disks_on(host).iter().any(|it| it == disk))?;
-    let slots = f.other_hosts(host, &resource.name).len() as u64;
-    (f.host(host).drbd == DrbdVersion::V9).then_some(slots)
+    let volume = f.host(host).volumes.iter().find(|it| it.path() == disk);
+    let slots = volume.and_then(|it| it.slots);
+    let slots = slots.unwrap_or(f.other_hosts(host, &resource.name).len());
+    (f.host(host).drbd == DrbdVersion::V9).then_some(slots as u64)
 }
 
 /// The pages of DRBD 9's bitmap that a device of this size does not use.
@@ -183,6 +185,10 @@ pub(crate) fn describe_bitmap(f: &Fleet, host: &str, disk: &str, sector: &mut [u
             (88, slots as u32),
         ] {
             sector[at..at + 4].copy_from_slice(&number.to_be_bytes());
+        }
+        let resource = f.resource_on(host, disk).expect("it has slots");
+        for node in resource.on[host].peers.len()..32 {
+            sector[132 + 32 * node..][..4].fill(0xff);
         }
     }
 }

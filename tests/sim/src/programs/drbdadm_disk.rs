@@ -37,7 +37,9 @@ pub fn create_md(f: &mut Fleet, host: &str, arguments: &Arguments<'_>, name: &st
     f.replica_mut(host, name)
         .expect("just seen")
         .create_meta_data();
-    f.change_volumes(host, name, |it| it.metadata_end = Some(it.bytes));
+    f.change_volumes(host, name, |it| {
+        (it.metadata_end, it.slots) = (Some(it.bytes), None)
+    });
     f.log(format!("{host}: {name} has new meta data"));
     printed
 }

@@ -45,7 +45,8 @@ pub(super) fn run(ctx: &Ctx<'_>, name: &str, args: &[&str]) -> Option<Printed> {
                 it.tags.push(tag.to_string());
                 String::new()
             }),
-            ("drbdmeta", ["--force", "--ignore-sanity-checks", _, _, volume, "internal", "create-md", ..]) => lvm.overwrite(volume).map(|it| {
+            ("drbdmeta", ["--force", "--ignore-sanity-checks", _, _, volume, "internal", "create-md", slots @ ..]) => lvm.overwrite(volume).map(|it| {
+                it.slots = slots.first().and_then(|it| it.parse().ok());
                 it.metadata_end = Some(it.bytes);
                 String::new()
             }),

@@ -52,6 +52,13 @@ pub(super) fn apply(lab: &Lab, words: &[&str]) -> Result<bool, String> {
             })
             .ok_or("no such group")?;
         }
+        ["spare-slot", resource] => lab.with(|fleet| {
+            let hosts = fleet.resource(resource).expect("a resource").on.keys();
+            for host in Vec::from_iter(hosts.filter(|it| fleet.is_v9(it)).cloned()) {
+                let slots = fleet.other_hosts(&host, resource).len() + 1;
+                fleet.change_volumes(&host, resource, |it| it.slots = Some(slots));
+            }
+        }),
         ["raid", resource, host] => {
             lab.with(|fleet| fleet.change_volumes(host, resource, |it| it.kind = VolumeKind::Raid))
         }
