@@ -60,12 +60,9 @@ pub(super) fn run(
     // Each start has probed the dead hosts. Without one, the operator may have taken long to answer.
     let may_be_back = starts.result.exit_of_starts() != Exit::Done
         || (starts.result.domus.is_empty() && !was_confirmed);
-    let after_starts = PartRunner {
-        fleet: starts.last_look.as_ref().unwrap_or(&fleet),
-        ..runner
-    };
+    let now = starts.last_look.as_ref().unwrap_or(&fleet);
     let is_declared =
-        job.is_dry_run || has_responder || after_starts.declare(&plan, may_be_back, result);
+        job.is_dry_run || has_responder || runner.declare(&plan, now, may_be_back, result);
     report::report_outcome(&runner, &plan, starts, is_declared, result);
     if !job.is_for_fleet() {
         report::report_on_this_host(context, job, result);

@@ -309,6 +309,7 @@ impl PartRunner<'_> {
     pub(super) fn declare(
         &self,
         plan: &Plan<'_>,
+        now: &Fleet,
         may_be_back: bool,
         result: &mut FailoverResult,
     ) -> bool {
@@ -320,8 +321,8 @@ impl PartRunner<'_> {
         if is_told && (!may_be_back || survey::may_still_be_dead(context, &plan.declaration.hosts))
         {
             // Like a part, it covers the domUs that run by now.
-            let declaration = job.plan(context, self.fleet).declaration;
-            declaration::declare_and_repair(context, job, self.fleet, &declaration, result);
+            let declaration = job.plan(context, now).declaration;
+            declaration::declare_and_repair(context, job, now, &declaration, result);
         }
         true
     }
