@@ -11,8 +11,8 @@
 use super::job::{Job, Voucher};
 use super::parts::PartRunner;
 use super::{declaration, report, survey};
-use crate::core::failover::{Consent, Plan, may_be_orphan};
-use crate::core::fleet::{Domu, Fleet, RoomPlan};
+use crate::core::failover::{Plan, may_be_orphan};
+use crate::core::fleet::{Consent, Domu, Fleet, RoomPlan};
 use crate::core::stored::failover_result::{DomuOutcome, FailoverResult};
 use crate::core::words::exit::{CommandResult, Exit, Failure};
 use crate::core::words::names::{DomuName, HostName, join};

@@ -5,8 +5,7 @@
 
 use super::{driver, report, tell_cluster};
 use crate::core::cluster::attributes::NodeAttributes;
-use crate::core::failover::Consent;
-use crate::core::fleet::Fleet;
+use crate::core::fleet::{Consent, Fleet};
 use crate::core::power::{Power, TrustedWays, Way, WayReading, has_power};
 use crate::core::stored::failover_result::DomuOutcome;
 use crate::core::stored::failover_result::FailoverResult;

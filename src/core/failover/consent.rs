@@ -7,34 +7,8 @@ use crate::core::fleet::{AskedFor, DiskOnHost, DomuOnHost};
 use crate::core::replication::absent_host::NewerData;
 use crate::core::start::{DiskDoubt, Permit};
 use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, HostName, ResourceName, add_missing};
+use crate::core::words::names::{HostName, ResourceName};
 use crate::msg;
-
-/// The domUs that may start on old or doubtful data.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Consent {
-    /// `--accept-old-data`.
-    All,
-    /// Those that a question has named, and to which a person has said yes.
-    Named(Vec<DomuName>),
-}
-
-impl Consent {
-    pub(crate) const NONE: Consent = Consent::Named(Vec::new());
-
-    pub(crate) fn covers(&self, domu: &DomuName) -> bool {
-        match self {
-            Consent::All => true,
-            Consent::Named(domus) => domus.contains(domu),
-        }
-    }
-
-    pub(crate) fn add(&mut self, more: &[DomuName]) {
-        if let Consent::Named(domus) = self {
-            add_missing(domus, more.iter().cloned());
-        }
-    }
-}
 
 /// Why the start needs consent. Empty if it needs none.
 pub(super) fn reasons(facts: &FailoverFacts<'_>, permit: &Permit) -> Vec<Message> {

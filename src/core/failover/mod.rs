@@ -25,7 +25,6 @@ mod refusal;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use consent::Consent;
 pub(crate) use dead_hosts::{check_host_is_down, witness_doubts};
 pub(crate) use declaration::Declaration;
 pub use disks::LocalFacts;
@@ -85,7 +84,7 @@ pub struct FailoverPlan {
     pub returns_from: Option<HostName>,
     /// What could not be checked, and what may be lost.
     pub warnings: Vec<Message>,
-    /// Why the start needs the operator's [`Consent`]. Empty if it needs none.
+    /// Why the start needs the operator's consent. Empty if it needs none.
     pub needs_consent_for: Vec<Message>,
 }
 

@@ -3,8 +3,8 @@
 //! The *orphans* are the domUs that the dead hosts leave down. The plan permits nothing: each start
 //! is decided again on its own host.
 
-use super::{Consent, Declaration};
-use crate::core::fleet::{Domu, Fleet, Orphans, PlanLimits, RoomPlan};
+use super::Declaration;
+use crate::core::fleet::{Consent, Domu, Fleet, Orphans, PlanLimits, RoomPlan};
 use crate::core::standby::selection::SkipReason;
 use crate::core::words::advice::{Advice, Note};
 use crate::core::words::names::{DomuName, HostName};

@@ -9,7 +9,6 @@ use crate::core::placement::Placement;
 use crate::core::snapshot::DomainNameKind;
 use crate::core::start::{PeerAnswers, StartCause, StartFacts, may_start};
 use crate::core::stored::status_file::MigrationState;
-use crate::core::words::names::join;
 use FailoverRefusal as Refusal;
 
 /// What the host that decides makes of its own DRBD.

@@ -107,7 +107,7 @@ pub(crate) use location::Location;
 pub use namesakes::Namesake;
 pub(crate) use on_host::{Activity, DiskOnHost, DomuOnHost, is_useless_migration_domain};
 pub use orphans::Orphan;
-pub(crate) use orphans::{AskedFor, Orphans, PlanLimits, RoomPlan};
+pub(crate) use orphans::{AskedFor, Consent, Orphans, PlanLimits, RoomPlan};
 pub(crate) use problem::DomuProblem;
 pub use problem::Problem;
 pub(crate) use problem_traits::{InCheck, Trait};

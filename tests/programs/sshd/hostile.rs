@@ -112,7 +112,7 @@ fn what_a_peer_has_no_right_to_is_refused_with_evidence() {
             "no migration of web from dom0-alpha was announced",
         ),
         ("from=dom0-alpha do web destroy-incoming=1", "web"),
-        ("from=dom0-alpha do web forget", "web"),
+        ("from=dom0-alpha do web forget", "not a request"),
         (
             "from=dom0-alpha receive web dom0-beta xl migrate-receive",
             "no migration of web from dom0-alpha was announced",

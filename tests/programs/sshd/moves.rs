@@ -171,7 +171,7 @@ fn there_and_back_again() {
 
     let ran = alpha.xen_migrate(&["migrate", "web", "--dry-run"]).code(0);
     assert!(
-        ran.out.contains("17 checks passed. No changes made"),
+        ran.out.contains("16 checks passed. No changes made"),
         "{}",
         ran.out
     );

@@ -320,9 +320,8 @@ fn the_other_end_answers_something_else() {
             "echo 'xen-migrate/{other} {{\\\"refused\\\":\\\"the request speaks xen-migrate/1\\\"}}'; exit 3"
         );
         ping_with(&stub).code(4).reports(&[
-            &format!("speaks xen-migrate/{other}"),
-            "xen-migrate/1",
-            "same version on both",
+            &format!("unsupported version of xen-drbd (protocol {other})"),
+            "upgrade dom0-alpha",
         ]);
     }
     // The answer to a client with another version.

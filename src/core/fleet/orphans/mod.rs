@@ -15,12 +15,14 @@
 //! either, but they may still be running domUs.
 
 mod case;
+mod consent;
 mod cut_off;
 mod lists;
 mod plan;
 mod room;
 mod start_host;
 
+pub(crate) use consent::Consent;
 pub(crate) use cut_off::AskedFor;
 pub(crate) use plan::PlanLimits;
 pub(crate) use room::RoomPlan;

@@ -4,11 +4,10 @@
 //! A host may get an orphan only if its own `failover ALL` would start it. Apart from
 //! [`PlanLimits::commanded_from`], the plan does not depend on the host that makes it.
 
-use super::Orphans;
 use super::room::{FreeMemory, RoomPlan, RoomRequest};
 use super::start_host::oldest_state;
+use super::{Consent, Orphans};
 
-use crate::core::failover::Consent;
 use crate::core::fleet::{Activity, DiskOnHost, Domu, DomuOnHost, Fleet};
 use crate::core::inventory::capacity::DomuStartNeeds;
 use crate::core::standby::selection::{SkipReason, start_order_on};
