@@ -254,7 +254,7 @@ story_what_symlinks_sh_has_put_is_no_conffile() {
 
 story_both_ways_of_installing_give_the_same() {
 	install now
-	dpkg -L xen-drbd | grep -E '^/usr/(bin|lib/systemd/system/xen-drbd-|share/(man|zsh|fish|bash-completion))' | while read -r file; do
+	dpkg -L xen-drbd | grep -E '^/usr/(bin|lib/(systemd/system/xen-drbd-|modprobe.d|xen-drbd)|share/(man|zsh|fish|bash-completion))' | while read -r file; do
 		if [ ! -d "$file" ] || [ -L "$file" ]; then echo "$file"; fi
 	done | sed 's/\.gz$//' | sort >/tmp/packaged
 	mkdir -p /tmp/share /tmp/root/etc/xen
@@ -305,7 +305,7 @@ story_drbd_disks_have_their_script_with_every_drbd_utils() {
 	"$script" --version | grep -q ^block-drbd || fail "there is one with drbd-utils 9.31"
 	install next
 	grep -q /usr/bin/xen-drbd "$script" || fail "it runs the new version"
-	[ ! -e /usr/lib/xen-drbd ] || fail "an upgrade leaves no copy"
+	[ ! -e /usr/lib/xen-drbd/xen-drbd ] || fail "an upgrade leaves no copy"
 	dpkg -P xen-drbd-lab xen-drbd
 	"$script" --version | grep -q ^block-drbd || fail "a domU that runs needs it to reboot"
 	nothing_was_called
