@@ -27,6 +27,8 @@ survey
 fails_over c 'xen-migrate failover dom0-a --reason burnt --yes --accept-old-data'
 gives 0
 runs_only_on c
-on c 'xen-migrate check --sync-only'
+# The timer of the host that misses the writes has its disk resynced.
+on b 'xen-migrate check --sync-only'
+until_on b 'drbdadm dstate r0 | grep -q ^UpToDate' || fail "the disk of dom0-b was not resynced"
 drbd_settles
 replicates r0 c b || fail "dom0-b does not get the writes of dom0-c"
