@@ -5,9 +5,9 @@
 use super::inspect::{busy_domus, read_drbd};
 use super::steps::{change, query};
 use crate::core::config::plain_text::FileText;
-use crate::core::disk::conf_text::{Statement, statements};
 use crate::core::disk::job::DiskJob;
 use crate::core::disk::resync::{RateOption, undecided_options};
+use crate::core::drbd::conf_text::{Statement, statements};
 use crate::core::drbd::{ConfiguredVolume, DrbdVersion};
 use crate::core::words::message::Message;
 use crate::core::words::names::ResourceName;

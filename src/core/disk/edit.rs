@@ -1,9 +1,9 @@
 //! Changes to the operator's files. Everything but the words in question stays as it is.
 
-use super::conf_text::{Statement, statements, with_replacements, without_secrets};
 use crate::core::config::file_error::printable;
 use crate::core::config::plain_text::FileText;
 use crate::core::config::{migrate_tab, plain_text};
+use crate::core::drbd::conf_text::{Statement, statements, with_replacements, without_secrets};
 use crate::core::drbd::layout::Site;
 use crate::core::stored::domu_list::ListedEntry;
 use crate::core::words::advice::{Advice, Note};

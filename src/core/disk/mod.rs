@@ -14,7 +14,6 @@ pub(crate) mod cancel;
 mod cancel_move;
 pub(crate) mod checks;
 pub(crate) mod choose;
-pub(crate) mod conf_text;
 pub(crate) mod domus;
 pub(crate) mod edit;
 pub(crate) mod grow;

@@ -1,10 +1,10 @@
 //! What the hosts show of their disks.
 
 use super::choose::prefer;
-use super::conf_text::statements;
 use super::edit::FileChange;
 use super::job::{DiskJob, DiskStep};
 use crate::core::config::plain_text::FileText;
+use crate::core::drbd::conf_text::statements;
 use crate::core::drbd::layout::{ConfLayout, ResourceLayout, Site};
 use crate::core::drbd::links::{DrbdLink, links, resource_connected_to};
 use crate::core::drbd::{

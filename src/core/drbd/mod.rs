@@ -6,6 +6,7 @@
 //!
 //! The enums for DRBD's own words, such as [`Role`] and [`Disk`], are in `states`.
 
+pub(crate) mod conf_text;
 pub mod generation;
 pub(crate) mod layout;
 pub mod links;
