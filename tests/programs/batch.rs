@@ -533,7 +533,7 @@ fn the_lab_makes_a_fleet_where_there_is_none() {
         command
             .args(["--tool", TOOL, "--dir"])
             .arg(dir)
-            .args(["run", A, "hostname"])
+            .args(["--no-sandbox", "run", A, "hostname"])
             .env("XEN_DRBD_LAB", temp.path().join("home"));
         let output = command.stdin(Stdio::null()).output().unwrap();
         (

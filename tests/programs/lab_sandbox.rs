@@ -96,22 +96,57 @@ fn the_real_system_cannot_be_written_to() {
         pair.lab(&["run", "alpha", &read_only]);
     }
     pair.lab(&["run", "alpha", "test -z \"$(find /dev -type b)\""]);
+    let network = std::fs::read_link("/proc/self/ns/net").unwrap();
+    let inside = pair.lab(&["run", "alpha", "readlink /proc/self/ns/net"]);
+    assert!(inside.contains("net:") && !inside.contains(network.to_str().unwrap()));
     let status = pair.lab(&["run", "alpha", "cat /proc/self/status"]);
     assert!(status.contains("CapEff:\t0000000000000000"), "{status}");
 }
 
 #[test]
-fn without_namespaces_the_lab_warns_and_works() {
+fn without_namespaces_the_lab_runs_a_command_only_if_it_is_told_to() {
     let pair = Pair::new();
     let unshare = pair.temp.path().join("unshare");
     std::os::unix::fs::symlink("/bin/false", unshare).unwrap();
     let path = format!("{}:/usr/bin:/bin", pair.temp.path().display());
-    let mut command = lab(&pair.temp);
-    command.env("PATH", path).args(["run", "alpha", "hostname"]);
-    let output = succeeds(&mut command);
+    for verb in [&["run", "alpha", "hostname"][..], &["shell", "alpha"]] {
+        let output = lab(&pair.temp)
+            .env("PATH", &path)
+            .args(verb)
+            .output()
+            .unwrap();
+        assert!(
+            !output.status.success() && output.stdout.is_empty(),
+            "{output:?}"
+        );
+        assert!(String::from_utf8_lossy(&output.stderr).contains("--no-sandbox"));
+    }
+    let told = ["--no-sandbox", "run", "alpha", "hostname"];
+    let output = succeeds(lab(&pair.temp).env("PATH", &path).args(told));
     assert_eq!(output.stdout, b"dom0-alpha\n");
-    let warning = String::from_utf8_lossy(&output.stderr);
-    assert!(warning.contains("warning: no sandbox"), "{warning}");
+    succeeds(lab(&pair.temp).args(["power", "off", "alpha"]));
+    let output = succeeds(
+        lab(&pair.temp)
+            .env("PATH", &path)
+            .args(["power", "on", "alpha"]),
+    );
+    assert!(!String::from_utf8_lossy(&output.stderr).contains("sandbox"));
+}
+
+#[test]
+fn a_fence_agent_of_this_machine_is_never_run() {
+    let pair = Pair::new();
+    let agent = pair.temp.path().join("fence_real");
+    std::os::unix::fs::symlink("/bin/true", agent).unwrap();
+    let path = format!("{}:/usr/bin:/bin", pair.temp.path().display());
+    let words = ["--no-sandbox", "run", "alpha", "fence_real"];
+    let output = lab(&pair.temp)
+        .env("PATH", path)
+        .args(words)
+        .output()
+        .unwrap();
+    assert!(!output.status.success());
+    assert!(String::from_utf8_lossy(&output.stderr).contains("no real fence agent"));
 }
 
 #[test]

@@ -615,7 +615,9 @@ fn the_lab_is_worked_by_hand() {
         ran.said
     };
     assert!(lab(&["status"]).contains("Promises broken so far: none"));
-    assert!(lab(&["run", "beta", "hostname", "-f"]).contains("dom0-beta.example.org"));
+    assert!(
+        lab(&["--no-sandbox", "run", "beta", "hostname", "-f"]).contains("dom0-beta.example.org")
+    );
     lab(&["cut", "alpha", "beta", "60"]);
     assert!(lab(&["status"]).contains("dom0-alpha and dom0-beta: everything, for 60 s more"));
     hosts.ends(A, "xen-migrate migrate web", 4);
@@ -715,7 +717,7 @@ fn a_shell_on_a_dom0_has_its_programs() {
     let temp = tempfile::tempdir().unwrap();
     let mut command = Command::new(Programs::lab_beside_test().unwrap());
     command
-        .args(["--tool", TOOL, "shell", "alpha"])
+        .args(["--tool", TOOL, "--no-sandbox", "shell", "alpha"])
         .env("LC_ALL", "C")
         .env("XEN_DRBD_LAB", temp.path());
     // There are no hosts yet, so they are created.

@@ -51,7 +51,7 @@ pub fn run_service(
     if sandbox == Sandbox::Off {
         command.arg("--no-sandbox");
     }
-    command.args(["run", host, "xen-drbd-auto", "start"]);
+    command.args(["--boot-service", "run", host, "xen-drbd-auto", "start"]);
     as_fault(command.stdin(Stdio::null()).status())?;
     Ok(())
 }

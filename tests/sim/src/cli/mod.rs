@@ -40,6 +40,9 @@ struct Cli {
     /// This process was started in new namespaces, to enter the sandbox
     #[arg(long, hide = true)]
     in_namespaces: bool,
+    /// The command is the boot service of a host
+    #[arg(long, hide = true)]
+    boot_service: bool,
     #[command(subcommand)]
     verb: Option<Verb>,
 }
@@ -50,8 +53,10 @@ impl Cli {
             Sandbox::Off
         } else if self.in_namespaces {
             Sandbox::Enter
-        } else {
+        } else if self.boot_service {
             Sandbox::IfPossible
+        } else {
+            Sandbox::Required
         }
     }
 

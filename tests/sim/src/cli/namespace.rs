@@ -39,7 +39,8 @@ impl UserNamespace {
         Ok(UserNamespace::New)
     }
 
-    /// A command that runs `program` as root of the user namespace, in a new mount namespace.
+    /// A command that runs `program` as root of the user namespace, with mounts of its own and
+    /// without a network.
     #[expect(
         clippy::disallowed_methods,
         reason = "without `unsafe`, only a program can create a namespace"
@@ -49,7 +50,7 @@ impl UserNamespace {
         if let UserNamespace::New = self {
             command.args(["--user", "--map-root-user"]);
         }
-        command.args(["--mount", "--"]).arg(program);
+        command.args(["--mount", "--net", "--"]).arg(program);
         command
     }
 }

@@ -12,7 +12,9 @@ use std::process::{Command, Stdio};
 /// What to do about the sandbox.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Sandbox {
-    /// Use it if this machine allows that, and warn otherwise.
+    /// Refuse to run anything if this machine does not allow it.
+    Required,
+    /// For the boot service, which runs only xen-drbd and simulated programs.
     IfPossible,
     /// Enter it: this process has the namespaces for it.
     Enter,
@@ -30,7 +32,7 @@ pub struct Login {
 
 const IN_SANDBOX: &str = "\
 It has its own /etc/xen, /etc/default, /root, /tmp and /var.
-Everything else is your machine, read-only.";
+Everything else is your machine, read-only and without a network.";
 
 const WITHOUT_SANDBOX: &str = "\
 Everything else is your machine: rm /etc/hosts deletes YOUR file.
@@ -54,7 +56,7 @@ impl Login {
             eprintln!("{host} has its own xen-migrate, xl, drbdadm, ssh, reboot and poweroff.");
             match self.sandbox {
                 Sandbox::Enter => eprintln!("{IN_SANDBOX}"),
-                Sandbox::IfPossible | Sandbox::Off => eprintln!("{WITHOUT_SANDBOX}"),
+                _ => eprintln!("{WITHOUT_SANDBOX}"),
             }
         }
         let mut command = self.command(argv);
@@ -88,14 +90,12 @@ impl Login {
         match self.sandbox {
             Sandbox::Off => Ok(()),
             Sandbox::Enter => as_fault(sandbox::enter(&self.folder, &self.host, &self.programs)),
-            Sandbox::IfPossible => match self.try_sandbox() {
+            Sandbox::Required | Sandbox::IfPossible => match self.try_sandbox() {
                 Ok(namespace) => Err(format!("unshare: {}", self.again(namespace, verb).exec())),
-                Err(why) => {
-                    eprintln!(
-                        "lab: warning: no sandbox, so commands can change your real files\n  ({why})"
-                    );
-                    Ok(())
-                }
+                Err(_) if self.sandbox == Sandbox::IfPossible => Ok(()),
+                Err(why) => Err(format!(
+                    "there is no sandbox on this machine ({why})\n  To run commands that can change your real files, add --no-sandbox"
+                )),
             },
         }
     }

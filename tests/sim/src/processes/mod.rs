@@ -58,6 +58,26 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::SystemTime;
 
+/// The fence agents of this machine. A host's own folder hides them, because with a copied
+/// power-tab.txt they would switch off real servers.
+fn real_fence_agents() -> Vec<String> {
+    let path = std::env::var_os("PATH").unwrap_or_default();
+    let for_root = ["/usr/local/sbin", "/usr/sbin", "/sbin"].map(PathBuf::from);
+    let mut names = Vec::new();
+    for folder in std::env::split_paths(&path).chain(for_root) {
+        for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
+            names.extend(
+                entry
+                    .file_name()
+                    .into_string()
+                    .ok()
+                    .filter(|it| it.starts_with("fence_")),
+            );
+        }
+    }
+    names
+}
+
 /// The programs that are simulated on every host.
 pub const SIMULATED: [&str; 28] = [
     "drbdmeta",
@@ -286,6 +306,7 @@ impl Folder {
     fn link(&self, fleet: &Fleet, programs: &Programs) -> io::Result<()> {
         let absolute = |path: &Path| path.canonicalize();
         let (lab, tool) = (absolute(&programs.lab)?, absolute(&programs.tool)?);
+        let real_agents = real_fence_agents();
         for host in fleet.hosts.values() {
             let bin = self.bin(&host.name);
             fs::create_dir_all(&bin)?;
@@ -301,6 +322,9 @@ impl Folder {
                 }
             }
             simulated.extend(host_commands::names());
+            for agent in &real_agents {
+                replace_link(&lab, &bin.join(agent))?;
+            }
             let ours = xen_drbd::applets::NAMES
                 .iter()
                 .chain(&["xen-drbd"])

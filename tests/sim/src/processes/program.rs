@@ -29,6 +29,10 @@ pub fn main(argv: &[OsString]) -> Option<ExitCode> {
     let name = argv0.rsplit('/').next()?.to_string();
     let simulated =
         SIMULATED.contains(&name.as_str()) || host_commands::names().any(|ours| ours == name);
+    if !simulated && name.starts_with("fence_") {
+        eprintln!("lab: {name} is not simulated, and the lab runs no real fence agent");
+        return Some(ExitCode::FAILURE);
+    }
     if !simulated && !matches!(name.as_str(), "xl" | "xm" | "xend") {
         return None;
     }
