@@ -11,6 +11,7 @@ NAMES="xen-migrate xen-drbd-auto migrate2"
 INIT=xen-drbd-auto
 EVACUATE=xen-drbd-evacuate
 UNITS="$INIT.service $EVACUATE.service xen-drbd-return.service xen-drbd-metrics.service xen-drbd-metrics.timer xen-drbd-sync.service xen-drbd-sync.timer"
+UNITS="$UNITS xen-drbd-shutdown.service xen-drbd-no-restore.service"
 SCRIPT=/etc/xen/scripts/block-drbd
 SCRIPT_MARK="# block-drbd of xen-drbd."
 HELPER_PARAMETER=/sys/module/drbd/parameters/usermode_helper
@@ -20,7 +21,7 @@ usage() {
 	cat <<END
 Usage: [DESTDIR=DIR] [PREFIX=DIR] $0 install|uninstall [--from BINARY] [--share DIR]
 
-  install    copy the executable, make its links, its units and init scripts (not enabled)
+  install    copy the executable, make its links, its units and init scripts; start the timer
   uninstall  remove what is ours
   status     say what is there (in a clone: ./symlinks.sh status)
 
@@ -338,6 +339,21 @@ add_helper() {
 	activate_helper
 }
 
+runs_systemd() {
+	[ -z "$DESTDIR" ] && [ -d /run/systemd/system ] && [ -e /proc/xen/capabilities ]
+}
+
+# These start no domU, so they need not wait for the operator.
+start_safeguards() {
+	runs_systemd || return 0
+	if systemctl enable "$units/xen-drbd-no-restore.service" "$units/xen-drbd-shutdown.service" "$units/xen-drbd-sync.timer" &&
+		systemctl start xen-drbd-shutdown.service xen-drbd-sync.timer; then
+		say "started    xen-drbd-shutdown.service and xen-drbd-sync.timer"
+	else
+		complain "xen-drbd-shutdown.service and xen-drbd-sync.timer could not be started"
+	fi
+}
+
 install_all() {
 	if ! has_our_mark "$from" || ! unit "$INIT.service" 2>/dev/null | grep -q ExecStart; then
 		complain "$from is not the executable xen-drbd: build it (cargo build --release), or say --from BINARY"
@@ -368,6 +384,7 @@ install_all() {
 	if [ -d "$DESTDIR/etc/systemd/system" ] && [ -n "$(find "$DESTDIR/etc/rc2.d" -name "S??$INIT" 2>/dev/null)" ] && ! is_there "$DESTDIR$wanted"; then
 		put "$wanted" link "$unit"
 	fi
+	start_safeguards
 	say "To start domUs at boot:  systemctl enable $unit"
 	say "  without systemd:       update-rc.d $INIT defaults"
 	say "    and in /etc/crontab: * * * * * root $PREFIX/bin/xen-migrate check --sync-only"
@@ -412,7 +429,10 @@ uninstall_all() {
 	each remove
 	# One that is left is the package's, and so are the folder and what starts it at boot.
 	if is_there "$DESTDIR/etc/init.d/$INIT"; then packaged=yes; else packaged=; fi
-	if [ -z "$packaged" ]; then disable_units; fi
+	if [ -z "$packaged" ]; then
+		disable_units
+		if runs_systemd; then systemctl stop xen-drbd-shutdown.service xen-drbd-sync.timer || true; fi
+	fi
 	if [ -d "$DESTDIR$PREFIX/share" ]; then
 		find "$DESTDIR$PREFIX/share/" -type f \( -name '*xen-*' -o -name 'migrate*' \) | while IFS= read -r page; do
 			if has_our_mark "$page"; then remove "${page#"$DESTDIR"}" page; fi

@@ -13,6 +13,8 @@ pub(super) fn unit_text(name: Option<&str>) -> Option<String> {
         "xen-drbd-auto.service" => include_str!("../../debian/xen-drbd-auto.service"),
         "xen-drbd-evacuate.service" => include_str!("../../debian/xen-drbd-evacuate.service"),
         "xen-drbd-return.service" => include_str!("../../debian/xen-drbd-return.service"),
+        "xen-drbd-shutdown.service" => include_str!("../../debian/xen-drbd-shutdown.service"),
+        "xen-drbd-no-restore.service" => include_str!("../../debian/xen-drbd-no-restore.service"),
         "xen-drbd-metrics.service" => include_str!("../../debian/xen-drbd-metrics.service"),
         "xen-drbd-metrics.timer" => include_str!("../../debian/xen-drbd-metrics.timer"),
         "xen-drbd-sync.service" => include_str!("../../debian/xen-drbd-sync.service"),

@@ -2,7 +2,7 @@
 
 use crate::applets::{lock_keeper, lsb_header};
 use crate::autostart::round::RoundTrigger;
-use crate::autostart::{metrics, poll, service, status};
+use crate::autostart::{metrics, no_saving, poll, service, status};
 use crate::cli::xen_drbd_auto::XenDrbdAutoVerb;
 use crate::core::start::StartCause;
 use crate::core::words::exit::CommandResult;
@@ -51,6 +51,8 @@ fn run_verb(context: Context<'_>, verb: &XenDrbdAutoVerb) -> CommandResult<i32> 
         }
         XenDrbdAutoVerb::Explain { domu } => status::explain(context, domu),
         XenDrbdAutoVerb::Daemon { start, options } => poll::run(context, start.then_some(*options)),
+        XenDrbdAutoVerb::ShutDownDomus => no_saving::shut_down_domus(context),
+        XenDrbdAutoVerb::SetImagesAside => no_saving::set_images_aside(context),
         // `Keep` and `Bound` are hidden verbs, with which this program wraps others that it runs.
         // `words` are such a program and its arguments.
         XenDrbdAutoVerb::Keep { limit, words } => Ok(lock_keeper::run_holding_lock(

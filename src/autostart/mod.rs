@@ -2,6 +2,7 @@
 //! yet.
 
 pub(crate) mod metrics;
+pub(crate) mod no_saving;
 pub(crate) mod pause;
 pub mod poll;
 pub(crate) mod round;

@@ -2,6 +2,10 @@
 //!
 //! In `migrate web dom0-gamma`, the host is parsed here as one more domU. `applets/migrate.rs` then
 //! turns it into `--to`, because it takes the table to tell a host from a domU.
+//!
+//! A new option is a field of [`MigrateFlags`]. The compiler then leads to `arguments`,
+//! `repeated_in_advice` and `of_request` in `migration/peer_options.rs`, so keep `..` out of these.
+//! One that a table entry may have too is also read in `core/config/migrate_options.rs`.
 
 use crate::cli::common::{
     BadValue, Verbosity, WireFlags, check_all_or_names, domu, expected, host, jobs, reason, time,

@@ -174,6 +174,12 @@ pub enum XenDrbdAutoVerb {
         #[command(flatten)]
         options: StartOptions,
     },
+    /// Shut down the domUs on DRBD: what xen-drbd-shutdown.service runs when the host goes down
+    #[command(hide = true)]
+    ShutDownDomus,
+    /// Hide their saved images from xendomains: what xen-drbd-no-restore.service runs at boot
+    #[command(hide = true)]
+    SetImagesAside,
     // Holds a domU's lock while its `xl create` runs, even if the process that starts it is killed.
     /// Runs a program with the lock that our caller handed to us, and without handing it on: see [`crate::applets::lock_keeper`]
     #[command(hide = true)]

@@ -82,7 +82,7 @@ fn print(context: Context<'_>, listing: &DiskListing) {
             TableCell::or_dash((!disk.domus.is_empty()).then(|| join(&disk.domus, ","))),
             TableCell::or_dash(disk.bytes),
             TableCell::plain(join(disk.replicas.iter().map(|it| &it.host), ",")),
-            state(disk),
+            state(disk, listing),
         ]);
     }
     console.print_table(&rows, colors, true);
@@ -120,7 +120,7 @@ fn print(context: Context<'_>, listing: &DiskListing) {
     }
 }
 
-fn state(disk: &ListedDisk) -> TableCell {
+fn state(disk: &ListedDisk, listing: &DiskListing) -> TableCell {
     if let Some(percent) = disk.resync_percent {
         return TableCell {
             percent: Some(percent.into()),
@@ -132,9 +132,17 @@ fn state(disk: &ListedDisk) -> TableCell {
             return Color::Red.cell(msg!("{} on {}", state, replica.host));
         }
     }
+    let is_unreachable = |host| listing.unreachable.iter().any(|(it, _)| it == host);
     match &disk.replicas[..] {
         [] => TableCell::plain("-"),
         replicas if replicas.iter().all(|it| it.connected) => Color::Green.cell(msg!("ok")),
+        replicas
+            if replicas
+                .iter()
+                .all(|it| it.connected || is_unreachable(&it.host)) =>
+        {
+            Color::Yellow.cell(msg!("unknown"))
+        }
         _ => Color::Yellow.cell(msg!("not connected")),
     }
 }

@@ -11,6 +11,38 @@ use crate::system::{Call, CallError, System};
 use std::collections::BTreeMap;
 use std::path::Path;
 
+const BLOCK_DEVICES: &str = "/sys/class/block";
+
+/// Keeps a command of LVM off the disks of guests. A volume group there may have the name of one of
+/// ours, and a suspended disk would hang the scan. The option replaces the operator's own
+/// `global_filter`, so it repeats that.
+pub(super) fn without_drbd_devices(system: &dyn System, mut call: Call) -> Call {
+    let mut patterns = Vec::new();
+    for device in system.list(Path::new(BLOCK_DEVICES)).unwrap_or_default() {
+        // A shared resource has active volumes on it.
+        let holders = || system.list(Path::new(&format!("{BLOCK_DEVICES}/{device}/holders")));
+        if device.starts_with("drbd") && holders().is_ok_and(|it| !it.is_empty()) {
+            patterns.push(format!(r#""a|^/dev/{device}$|""#));
+        }
+    }
+    patterns.push(r#""r|^/dev/drbd|""#.to_string());
+    patterns.extend(own_filter(system));
+    let filter = format!("devices{{global_filter=[{}]}}", patterns.join(","));
+    call.args.extend(["--config".to_string(), filter]);
+    call
+}
+
+/// The patterns of the operator's `global_filter`, with their quotes and commas.
+fn own_filter(system: &dyn System) -> Option<String> {
+    system.access(Path::new("/etc/lvm/lvm.conf")).ok()?;
+    let setting = Call::new("lvmconfig", ["devices/global_filter"]).stdout_on(system)?;
+    let patterns = setting
+        .trim()
+        .strip_prefix("global_filter=")?
+        .trim_matches(['[', ']']);
+    (!patterns.is_empty()).then(|| patterns.to_string())
+}
+
 /// The program and the words for a step that takes space. The rehearsal has the same.
 pub(super) fn command_for(job: &DiskJob, step: &DiskStep) -> Option<(&'static str, Vec<String>)> {
     let (program, words): (_, &[&str]) = match step {
@@ -63,18 +95,26 @@ pub(super) fn groups(
     let below_drbd = Vec::from_iter(below_drbd.iter().map(|path| resolved(path)));
     let mut groups = BTreeMap::new();
     for (group, disk) in rows {
-        let group = groups.entry(group.name.clone()).or_insert(group);
+        // The rows of one group agree in these two. A guest's group may have the same name.
+        let group = groups
+            .entry((group.name.clone(), group.free))
+            .or_insert(group);
         let Some(disk) = disk else {
             continue;
         };
-        group.is_on_drbd |= lies_on_drbd(system, &disk) || below_drbd.contains(&resolved(&disk));
+        group.is_on_drbd |= disk.starts_with("/dev/drbd")
+            || lies_on_drbd(system, &disk)
+            || below_drbd.contains(&resolved(&disk));
         match sector_size(system, &disk) {
             None => group.unread_disk = Some(disk),
             Some(size) if !group.sector_sizes.contains(&size) => group.sector_sizes.push(size),
             Some(_) => {}
         }
     }
-    Ok(groups.into_values().collect())
+    let mut groups = Vec::from_iter(groups.into_values());
+    groups.sort_by_key(|it| (it.name.clone(), it.is_on_drbd));
+    groups.dedup_by_key(|it| it.name.clone());
+    Ok(groups)
 }
 
 /// A field that may be empty.
@@ -137,7 +177,7 @@ fn report<T>(
         "-o",
         columns,
     ];
-    let call = Call::new(program, options);
+    let call = without_drbd_devices(system, Call::new(program, options));
     let text = match system.run(&call) {
         Err(CallError::NotFound(_)) => return Ok(Vec::new()),
         output => output_of(&call, output?)?,

@@ -60,6 +60,7 @@ pub(super) fn rehearse(system: &dyn System, job: &DiskJob, step: &DiskStep) -> R
     if let Some((program, words)) = lvm::command_for(job, step) {
         let words = words.iter().map(String::as_str);
         let call = Call::new("lvm", [program, "--test"].into_iter().chain(words));
+        let call = lvm::without_drbd_devices(system, call);
         let mut output = system.run(&call)?;
         let lines = output.stderr.lines().filter(|it| !it.contains("TEST MODE"));
         output.stderr = Vec::from_iter(lines).join("\n");

@@ -14,7 +14,7 @@ use crate::core::words::names::{HostName, has_host, join};
 use crate::core::words::similar::did_you_mean;
 use crate::core::words::size::{MIB, Size};
 use crate::msg;
-use crate::system::{System, quoted};
+use crate::system::quoted;
 
 pub(super) fn consent(verb: &DiskVerb) -> DiskConsent {
     match verb {
@@ -181,7 +181,7 @@ fn wish_to_add(add: &DiskAddArgs, hosts: &DiskHosts<'_>) -> CommandResult<DiskWi
     let mut disk = AddedDisk {
         size: add.size.unwrap_or(Size(MIB)),
         image: None,
-        secret: Some(new_secret(hosts.context.system)),
+        secret: Some(crate::drbd::new_secret(hosts.context.system)),
     };
     if let Some(path) = &add.image {
         let copied = begun.and_then(|job| copied_image(job, &hosts.survey));
@@ -204,11 +204,6 @@ fn wish_to_add(add: &DiskAddArgs, hosts: &DiskHosts<'_>) -> CommandResult<DiskWi
         disk.image = Some(image);
     }
     Ok(DiskWish::Add { hosts: on, disk })
-}
-
-fn new_secret(system: &dyn System) -> String {
-    let [high, low] = [(); 2].map(|()| system.random_below(u64::MAX));
-    format!("{high:016x}{low:016x}")
 }
 
 /// An image that is gone is no longer needed. Another one in its place is what the operator means.

@@ -307,11 +307,8 @@ impl JobOnHost<'_> {
     /// A job may change a file twice, or two files of one name.
     fn keep_copy(&self, path: &str, text: &[u8]) -> Result<(), Message> {
         let name = path.rsplit('/').next().unwrap_or_default();
-        let mut copy = format!("{COPIES_FOLDER}/{name}.{:08x}", self.job.id);
-        while read(self.system, &copy)?.is_some_and(|earlier| earlier != text) {
-            copy.push('+');
-        }
-        write(self.system, &copy, text)
+        let copy = format!("{COPIES_FOLDER}/{name}.{:08x}", self.job.id);
+        crate::host::act::services::keep_copy(self.system, copy, text).map(drop)
     }
 
     /// Takes the change back unless `drbdadm` reads it as it was meant.
@@ -519,11 +516,14 @@ pub(super) fn change(
     program: &str,
     words: &[&str],
 ) -> Result<(), Message> {
-    let call = Call::new(program, words.iter().copied())
+    let mut call = Call::new(program, words.iter().copied())
         .with_time_limit(TIME_LIMIT)
         .marked_as_change();
     if program != "dd" {
         system.log(&format!("disk {}: {call}", job.resource));
+    }
+    if program.starts_with("lv") {
+        call = lvm::without_drbd_devices(system, call);
     }
     output_of(&call, system.run(&call)?).map(drop)
 }

@@ -36,7 +36,10 @@ pub(crate) use crate::drbd::events2::Events2State;
 pub use crate::drbd::show::ShowOutput;
 
 use crate::core::drbd::policies::SplitBrainPolicies;
-use crate::core::drbd::{ConfiguredVolume, DrbdVersion, Options, Peer, Replica, ResourceConfig};
+use crate::core::drbd::terms::{HMAC_ALGORITHM, HMAC_OPTION, SECRET_OPTION};
+use crate::core::drbd::{
+    ConfiguredVolume, Disk, DrbdVersion, Options, Peer, Replica, ResourceConfig,
+};
 use crate::core::replication::connect::ConnectPermit;
 use crate::core::snapshot::OptionChange;
 use crate::core::words::names::ResourceName;
@@ -44,6 +47,7 @@ use crate::drbd::argv::{CHANGE_TIMEOUT, QUERY_TIMEOUT, ROLE_CHANGE_TIMEOUT};
 use crate::system::{Call, CallError, Output, System};
 use std::collections::BTreeMap;
 use std::io;
+use std::ops::Range;
 use std::time::Duration;
 use thiserror::Error;
 
@@ -262,6 +266,33 @@ fn options_in(shown: &ShowOutput, configured: &ResourceConfig) -> Option<Running
     })
 }
 
+/// A `shared-secret` of 128 bits.
+pub(crate) fn new_secret(system: &dyn System) -> String {
+    let [high, low] = [(); 2].map(|()| system.random_below(u64::MAX));
+    format!("{high:016x}{low:016x}")
+}
+
+/// Gives the connections of a resource a secret for their next handshake. The error does not quote
+/// the command, which has the secret.
+pub(crate) fn set_secret(
+    system: &dyn System,
+    resource: &ResourceName,
+    secret: &str,
+) -> Result<(), DrbdError> {
+    let algorithm = format!("--{HMAC_OPTION}={HMAC_ALGORITHM}");
+    let secret = format!("--{SECRET_OPTION}={secret}");
+    let call = argv::change(
+        &["net-options", &algorithm, &secret, resource.as_str()],
+        CHANGE_TIMEOUT,
+    );
+    let why = match system.run(&call) {
+        Ok(output) if output.is_success() => return Ok(()),
+        Ok(output) => messages::lines(&output.stderr).join("; "),
+        Err(_) => "no answer".to_string(),
+    };
+    Err(DrbdError(format!("drbdadm net-options {resource}: {why}")))
+}
+
 /// Makes this host Primary. Succeeds also when it is Primary already.
 pub fn promote(system: &dyn System, resource: &ResourceName) -> Result<(), DrbdCommandError> {
     run_drbdadm(system, &["primary", resource.as_str()], ROLE_CHANGE_TIMEOUT)
@@ -472,7 +503,26 @@ pub(crate) fn invalidate(
     system: &dyn System,
     resource: &ResourceName,
 ) -> Result<(), DrbdCommandError> {
-    run_drbdadm(system, &["invalidate", resource.as_str()], CHANGE_TIMEOUT)
+    run_invalidate(system, resource, resource.as_str())
+}
+
+/// drbdadm gives up after five seconds, while the kernel may still be writing the bitmap. So after a
+/// failure the state of the disk tells whether it has worked.
+fn run_invalidate(
+    system: &dyn System,
+    resource: &ResourceName,
+    operand: &str,
+) -> Result<(), DrbdCommandError> {
+    let is_invalid = || {
+        replica_of(system, resource.as_str()).is_some_and(|replica| {
+            let mut volumes = replica.volumes.iter();
+            replica.is_up() && volumes.all(|it| it.disk == Disk::Inconsistent)
+        })
+    };
+    match run_drbdadm(system, &["invalidate", operand], CHANGE_TIMEOUT) {
+        Err(_) if is_invalid() => Ok(()),
+        ended => ended,
+    }
 }
 
 /// One connection of a resource.
@@ -499,14 +549,17 @@ impl PeerConnection<'_> {
 
     /// Disconnects from the peer. On 8.4 that fails if it is StandAlone already.
     pub(crate) fn disconnect(&self, system: &dyn System) -> Result<(), DrbdCommandError> {
-        // A disconnect must not end the other connections. So it names this one whenever that has a
-        // name, even with `floating` sections, where a connect names only the resource.
-        let target = if self.peer.is_named() {
+        run_drbdadm(system, &["disconnect", &self.operand()], CHANGE_TIMEOUT)
+    }
+
+    /// Names this connection alone whenever it has a name, even with `floating` sections, where a
+    /// connect names only the resource.
+    fn operand(&self) -> String {
+        if self.peer.is_named() {
             self.configured.resource_and_host_operand(&self.peer.name)
         } else {
             self.configured.resource.to_string()
-        };
-        run_drbdadm(system, &["disconnect", &target], CHANGE_TIMEOUT)
+        }
     }
 
     /// Like a lost link (DRBD 9). A Primary with fencing does not let a peer without a disk leave.
@@ -528,7 +581,23 @@ impl PeerConnection<'_> {
     /// Overwrites the whole disk here with the peer's (DRBD 9).
     pub(crate) fn invalidate(&self, system: &dyn System) -> Result<(), DrbdCommandError> {
         let target = self.configured.resource_and_host_operand(&self.peer.name);
-        run_drbdadm(system, &["invalidate", &target], CHANGE_TIMEOUT)
+        run_invalidate(system, &self.configured.resource, &target)
+    }
+
+    /// Begins to compare these sectors of a volume with the peer's (DRBD 8.4 and 9).
+    pub(crate) fn verify(
+        &self,
+        system: &dyn System,
+        volume: &ConfiguredVolume,
+        sectors: &Range<u64>,
+    ) -> Result<(), DrbdCommandError> {
+        let mut target = self.operand();
+        if !volume.implicit {
+            target += &format!("/{}", volume.number);
+        }
+        let start = format!("--setup-option=--start={}", sectors.start);
+        let stop = format!("--setup-option=--stop={}", sectors.end);
+        run_drbdadm(system, &["verify", &start, &stop, &target], CHANGE_TIMEOUT)
     }
 
     /// Connects with `--discard-my-data`: if DRBD finds a split brain, it overwrites what was

@@ -187,7 +187,6 @@ impl SilenceCheck {
         drbd.replicas.iter().any(|replica| {
             let name = &replica.resource;
             replica.role == Role::Primary
-                && !replica.has_given_up
                 && !already_primary.contains(name)
                 && is_standalone(drbd, name)
                 && !is_standalone(&self.drbd_at_plan, name)

@@ -1,6 +1,6 @@
 //! Our additions to the systemd units of the cluster, which carry it through upgrades of its packages.
 
-use crate::core::cluster::watchdog::START_DELAY_SECONDS;
+use crate::core::cluster::watchdog::{MODULES_FILE, START_DELAY_SECONDS};
 use crate::core::words::message::Message;
 use crate::host::act::services::{read, run, write_unit_file};
 use crate::host::observe::cluster_daemons::{self, QdeviceDaemon};
@@ -22,9 +22,13 @@ After=corosync-qdevice.service
 ";
 
 /// sbd's delay counts towards systemd's limit. The mark turns it off until the next boot.
+/// `modprobe` also loads a driver that is blacklisted, which systemd would skip at the boot.
 pub(crate) fn sbd_text() -> String {
     let limit = 2 * START_DELAY_SECONDS;
-    format!("[Service]\nTimeoutStartSec={limit}\nEnvironmentFile=-{JOINED_MARK}\n")
+    format!(
+        "[Service]\nTimeoutStartSec={limit}\nEnvironmentFile=-{JOINED_MARK}\n\
+         ExecStartPre=-/bin/sh -c 'grep -v ^# {MODULES_FILE} | xargs -r modprobe -a'\n"
+    )
 }
 
 /// For the monitor, so that a cluster of an older release needs no new set-up.

@@ -27,6 +27,7 @@ use crate::drbd::get_gi::ReadAhead;
 use crate::fleet::memory;
 use crate::host::act::connections::resume::resume_dark_links;
 use crate::host::act::connections::{joined_sides, stuck};
+use crate::host::act::routine_verify;
 use crate::host::context::Context;
 use crate::host::cut_links;
 use crate::host::left_behind::{self, Disks, own_notes};
@@ -141,6 +142,7 @@ fn derive_and_send(context: Context<'_>, cause: &SyncCause) -> Result<(), Messag
     if *cause == SyncCause::Timer {
         let told = sync_with_lost_peers(system, &host_state);
         stuck::end_where_writes_are_missed(context, &host_state);
+        system.log_error(routine_verify::go_on(system, &host_state));
         told?;
     }
     sent

@@ -109,6 +109,9 @@ story_installed_nothing_runs() {
 	# For the next boot.
 	[ -L /etc/systemd/system/multi-user.target.wants/xen-drbd-auto.service ] || fail "the unit is enabled"
 	[ -L /etc/systemd/system/timers.target.wants/xen-drbd-sync.timer ] || fail "the standbys get the list of domUs"
+	for unit in xen-drbd-shutdown xen-drbd-no-restore; do
+		[ -L "/etc/systemd/system/multi-user.target.wants/$unit.service" ] || fail "$unit.service is enabled"
+	done
 	[ ! -e /etc/systemd/system/timers.target.wants/xen-drbd-metrics.timer ] || fail "the timer is the operator's choice"
 	# And so is what happens to his domUs when the Dom0 goes down.
 	for unit in xen-drbd-evacuate xen-drbd-return; do
@@ -199,11 +202,13 @@ story_a_record_that_knows_where_a_domu_is_is_kept() {
 	grep -q '^ web' /etc/xen/migrate-status.txt || fail "it is kept with a blank before it"
 }
 
-story_systemd_is_asked_to_start_and_to_restart_nothing() {
+story_systemd_is_asked_to_start_only_the_safeguards() {
 	pretend_systemd
 	install now
 	install next
-	! grep -Eq '(^| )(re)?start|try-restart|reload-or|(^| )stop' /asked || fail "neither started nor stopped: $(cat /asked)"
+	grep -q 'start xen-drbd-shutdown.service xen-drbd-sync.timer$' /asked || fail "the safeguards are started: $(cat /asked)"
+	! grep -v 'start xen-drbd-shutdown.service xen-drbd-sync.timer$' /asked | grep -Eq '(^| )(re)?start|try-restart|reload-or|(^| )stop' ||
+		fail "nothing else is started or stopped: $(cat /asked)"
 	grep -q daemon-reload /asked || fail "the units are made known"
 	dpkg -r xen-drbd-lab xen-drbd
 	grep -q 'stop.*xen-drbd-auto.service' /asked || fail "a removal ends it: $(cat /asked)"

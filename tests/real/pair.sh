@@ -59,11 +59,16 @@ start_pair() { # [--fresh]
 	for host in a b; do watch_beats "$host"; done
 }
 
+IDLE_TIMER=/etc/systemd/system/xen-drbd-sync.service.d/idle.conf
+
 install_program() { # a|b
 	# A run that ended in the middle of the packages' story has left one.
 	dom0 "$1" 'if [ -e /usr/bin/xen-drbd ]; then dpkg -P xen-drbd; fi' </dev/null || return 1
 	dom0 "$1" 'mkdir -p /root/checkout/target/release && cat >/root/checkout/target/release/xen-drbd && chmod 755 /root/checkout/target/release/xen-drbd' <"$binary" || return 1
 	dom0 "$1" 'cat >/root/checkout/symlinks.sh' <"$top/symlinks.sh" || return 1
+	# The stories decide when a sync happens. The timer does its work only where they have started xen-drbd-auto.service.
+	printf '[Service]\nExecCondition=/bin/systemctl -q is-active xen-drbd-auto.service\n' |
+		dom0 "$1" "mkdir -p ${IDLE_TIMER%/*} && cat >$IDLE_TIMER" || return 1
 	on "$1" 'sh /root/checkout/symlinks.sh && xen-drbd replace-block-drbd'
 	[ "$rc" = 0 ] || return 1
 	keys_name "$1" /usr/local
@@ -169,10 +174,12 @@ rest() {
 			sed -i "s/allow-two-primaries.*/allow-two-primaries no;/; /fencing/d; s/192.0.2.3:/192.0.2.2:/" /etc/drbd.d/r[01].res
 			for r in r0 r1; do drbdadm secondary $r; drbdadm adjust $r; done
 			# Started by a boot it counts as active until it is stopped, also when it has long ended.
-			systemctl stop xen-drbd-auto.service xen-drbd-sync.timer
+			systemctl stop xen-drbd-auto.service xen-drbd-sync.service
+			rm -f /run/xen-migrate/sync-timer
 			# This reloads systemd several times, which takes most of a minute here.
-			if compgen -G "/etc/rc2.d/S*drbd*" || compgen -G "/etc/systemd/system/*.wants/*drbd*"; then
+			if compgen -G "/etc/rc2.d/S*drbd*" || ls /etc/systemd/system/*.wants | grep -xE "(drbd|xen-drbd-auto).service"; then
 				systemctl -q disable drbd.service xen-drbd-auto.service
+				systemctl -q enable --now /usr/local/lib/systemd/system/xen-drbd-sync.timer
 			fi
 		} >/dev/null 2>&1
 		xl list | tail -n +3'

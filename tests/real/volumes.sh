@@ -5,7 +5,7 @@
 START_STORAGE='modprobe dm-mod && { [ -d /run/systemd/system ] || /lib/systemd/systemd-udevd --daemon >/dev/null 2>&1; } && vgchange -ay'
 
 volume_groups() {
-	everywhere "echo 'devices { global_filter = [ \"a|^/dev/vd[bc]\$|\", \"r|.*|\" ] }' >/etc/lvm/lvmlocal.conf && $START_STORAGE &&
+	everywhere "rm -f /etc/lvm/lvmlocal.conf && $START_STORAGE &&
 		tr '\\0' x </dev/zero | head -c 16M | tee /dev/vdb >/dev/vdc && vgcreate --yes -s 1M vg0 /dev/vdb /dev/vdc"
 }
 

@@ -6,9 +6,9 @@
 use std::collections::BTreeMap;
 
 use super::admit::AdmittedHost;
-use super::cluster;
 use super::retired::Retirement;
 use super::steps::{self, SetupStep, StepReport};
+use super::{cluster, harden};
 use crate::cli::xen_migrate::SetupArgs;
 use crate::core::config::migrate_tab;
 use crate::core::login::AUTHORIZED_KEYS;
@@ -43,6 +43,8 @@ pub(super) struct FoundHost<'a> {
     login: Option<RootLogin<'a>>,
     /// The path of `xen-migrate` there.
     program: String,
+    /// Its answer to the first step.
+    description: StepReport,
 }
 
 pub(super) struct FleetSetup<'a> {
@@ -93,6 +95,9 @@ pub(super) fn run(context: Context<'_>, args: &SetupArgs) -> CommandResult {
         .lost_members
         .iter()
         .any(|it| !retirement.hosts.contains(it));
+    if !args.install {
+        harden::print_plan(&setup);
+    }
     if args.cluster {
         return cluster::set_up(&mut setup, args, &mut retirement);
     }
@@ -170,6 +175,10 @@ impl<'a> FleetSetup<'a> {
         self.hosts.iter().map(|found| found.host.clone()).collect()
     }
 
+    pub(super) fn descriptions(&self) -> impl Iterator<Item = (&HostName, &StepReport)> {
+        self.hosts.iter().map(|it| (&it.host, &it.description))
+    }
+
     /// Leaves all other hosts out of the next steps.
     pub(super) fn keep_only(&mut self, hosts: &[HostName]) {
         self.hosts.retain(|found| hosts.contains(&found.host));
@@ -194,6 +203,7 @@ impl<'a> FleetSetup<'a> {
             names: vec![us],
             login: None,
             program: program.cloned().unwrap_or_else(program_here),
+            description: report.clone(),
         });
 
         let (mut names, mut former) = (report.peers, report.former_hosts);
@@ -308,13 +318,15 @@ impl<'a> FleetSetup<'a> {
             host,
             login: Some(contact.login),
             program: contact.program,
+            description: report.clone(),
         };
         Ok((found, report))
     }
 
-    /// Creates the keys, installs each on all other hosts, and tests them. Where a login is denied,
-    /// the line gets the present addresses, and is tested again.
+    /// Makes the settings safe, creates the keys, installs each on all other hosts, and tests them.
+    /// Where a login is denied, the line gets the present addresses, and is tested again.
     pub(super) fn connect(&mut self, key_type: &str) {
+        harden::install(self);
         let admitted = self.prepare(key_type);
         self.on_each_host(|target| SetupStep::Admit {
             program: target.program.clone(),

@@ -11,6 +11,9 @@
 mod admit;
 mod all_hosts;
 pub(super) mod cluster;
+mod defaults;
+mod drbd_files;
+mod harden;
 mod key;
 mod on_peer;
 mod retired;

@@ -14,7 +14,7 @@ use std::net::IpAddr;
 use serde::{Deserialize, Serialize};
 
 use super::admit::{AdmittedHost, admit};
-use super::{key, retired};
+use super::{defaults, drbd_files, harden, key, retired};
 use crate::cli::common::Verbosity;
 use crate::core::cluster::qdevice::Guest;
 use crate::core::cluster::readiness::Readiness;
@@ -24,7 +24,7 @@ use crate::core::words::advice::Note;
 use crate::core::words::command::OwnCommand;
 use crate::core::words::exit::{CommandResult, Exit, failed};
 use crate::core::words::message::{Message, ToMessage};
-use crate::core::words::names::{HostName, has_host, unique};
+use crate::core::words::names::{HostName, ResourceName, has_host, unique};
 use crate::core::words::stored_note::StoredNote;
 use crate::fleet;
 use crate::fleet::{FleetRequest, WithoutKey};
@@ -47,6 +47,10 @@ const MAX_STEP_BYTES: usize = 1024 * 1024;
 pub(super) enum SetupStep {
     /// Report the name of this host, and its peers.
     Describe,
+    /// Replace the dangerous defaults, and give these disks these secrets.
+    Harden {
+        secrets: Vec<(ResourceName, String)>,
+    },
     /// Create the migration key, and report it with the addresses from which it comes to `hosts`.
     Prepare {
         key_type: String,
@@ -83,6 +87,11 @@ pub(super) struct StepReport {
     pub members: Vec<HostName>,
     /// The hosts from which `disk move` has taken a replica, and that were not dropped.
     pub former_hosts: Vec<HostName>,
+    /// What the step `Harden` would change on this host by itself.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub pending_changes: Vec<Message>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub own_disks: Vec<drbd_files::OwnDisk>,
     pub public_key: String,
     pub host_keys: Vec<String>,
     pub sources: BTreeMap<HostName, Vec<IpAddr>>,
@@ -137,6 +146,10 @@ fn try_step(
     let context = Context { console, ..context };
     match step {
         SetupStep::Describe => describe(system, &us, report),
+        SetupStep::Harden { secrets } => {
+            harden::here(system, &us, secrets, report);
+            Ok(())
+        }
         SetupStep::Prepare { key_type, hosts } => prepare(context, &us, key_type, hosts, report),
         SetupStep::Admit { program, hosts } => {
             let program = xen_migrate::program(program).map_err(|BadValue(why)| why)?;
@@ -177,6 +190,11 @@ fn describe(system: &dyn System, us: &HostName, report: &mut StepReport) -> Resu
         report.peers.extend(entry.hosts);
     }
     report.members = remembered_fleet::members(system);
+    report.pending_changes = defaults::pending(system, us)
+        .iter()
+        .map(|it| it.describe())
+        .collect();
+    report.own_disks = drbd_files::own_disks(system, &drbd);
     report.former_hosts = retired::former_hosts(system);
     report.peers = unique(mem::take(&mut report.peers));
     Ok(())

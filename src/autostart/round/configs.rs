@@ -131,8 +131,8 @@ impl<'a> ConfigChecker<'a> {
         };
         if let Some(id) = conflicts::pacemaker_resource_of(system, &planned.domu) {
             let what = msg!("Pacemaker runs it (resource {})", id);
-            let folder = autostart_files::FOLDER;
-            let fix = Advice::Fix(format!("mv -i {folder}/{file} /etc/xen/"));
+            let path = format!("{}/{file}", autostart_files::FOLDER);
+            let fix = Advice::Fix(format!("mv -i {} /etc/xen/", crate::system::quoted(&path)));
             let fault = Decision::Fault(Note::new(what, [fix]).to_message());
             return Err(StartOutcome::Decided(fault));
         }

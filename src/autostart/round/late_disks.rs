@@ -86,7 +86,9 @@ fn was_to_come_up(system: &dyn System, configured: &ResourceConfig) -> bool {
 /// `drbd.service`, so that its peers and the advice see what it lacks.
 fn awaits_bring_up(system: &dyn System, configured: &ResourceConfig) -> bool {
     let name = &configured.resource;
-    if !disks_of(configured).any(|it| is_unwritten(system, it)) {
+    // A tiebreaker has no disk that could show an earlier attach.
+    let has_disks = disks_of(configured).next().is_some();
+    if has_disks && !disks_of(configured).any(|it| is_unwritten(system, it)) {
         return false;
     }
     // That DRBD may overwrite the side without a quorum is so at every boot, and no reason to stay down.

@@ -25,6 +25,9 @@ const LONGEST_PAUSE_BETWEEN_STARTS: Duration = Duration::from_secs(300);
 /// overflow the clock.
 pub(crate) const LONGEST_TIME: Duration = Duration::from_secs(10_000 * 365 * 86_400);
 
+/// Further faults of one file are not reported. Its valid lines still count.
+const MAX_FAULTS: usize = 100;
+
 // The settings by which the operator accepts a risk.
 pub(crate) const ACCEPT_LOW_MEMORY: &str = "ACCEPT_LOW_MEMORY";
 pub(crate) const ACCEPT_BMC_ONLY: &str = "ACCEPT_BMC_ONLY";
@@ -49,6 +52,8 @@ pub(crate) struct HostSettings {
     pub wire: WireOptions,
     /// The limit for the guest's pause at the handover of a migration, as with `--max-pause`.
     pub max_pause: Option<MaxPause>,
+    /// The timer does not compare the replicas.
+    pub skips_verifies: bool,
     /// The operator accepts that, if a host dies, the others lack the memory for all its domUs.
     pub accepts_low_memory: bool,
     /// Likewise, that no switch confirms a power failure.
@@ -93,6 +98,7 @@ impl SettingsFile {
                 "BWLIMIT",
                 "COMPRESS",
                 "MAX_PAUSE",
+                "VERIFY",
                 ACCEPT_LOW_MEMORY,
                 ACCEPT_BMC_ONLY,
                 ACCEPT_ONE_NETWORK,
@@ -108,7 +114,9 @@ impl SettingsFile {
         let mut settings = HostSettings::default();
         let mut faults = Vec::new();
         for (line, number) in text.lines().zip(1..) {
-            if let Err(fault) = self.read_line(line, number, &mut settings) {
+            if let Err(fault) = self.read_line(line, number, &mut settings)
+                && faults.len() < MAX_FAULTS
+            {
                 faults.push(fault);
             }
         }
@@ -164,6 +172,7 @@ impl HostSettings {
             "COMPRESS" => self.wire.compress = Some(value.parse()?),
             "MAX_PAUSE" if value.is_empty() => self.max_pause = None,
             "MAX_PAUSE" => self.max_pause = Some(value.parse()?),
+            "VERIFY" => self.skips_verifies = !value.is_empty() && !yes_or_no(value)?,
             ACCEPT_LOW_MEMORY => self.accepts_low_memory = yes_or_no(value)?,
             ACCEPT_BMC_ONLY => self.accepts_bmc_only = yes_or_no(value)?,
             ACCEPT_ONE_NETWORK => self.accepts_one_network = yes_or_no(value)?,
@@ -304,6 +313,14 @@ mod tests {
     }
 
     #[test]
+    fn a_file_of_faults_is_reported_in_part_and_read_to_its_end() {
+        let text = "nonsense\n".repeat(10 * MAX_FAULTS) + "VERIFY=no";
+        let (settings, faults) = read(SettingsFile::Migrate, &text);
+        assert_eq!(faults.len(), MAX_FAULTS);
+        assert!(settings.skips_verifies);
+    }
+
+    #[test]
     fn an_empty_value_is_the_default() {
         let text = "BWLIMIT=5M\nBWLIMIT=\nCOMPRESS=\"\"\n";
         let nothing = (HostSettings::default(), vec![]);
@@ -322,7 +339,7 @@ mod tests {
             faults,
             [
                 "1:11: BWLIMIT is `50`, expected e.g. 50M or 400Mbit",
-                "2:3: unknown setting `bwlimt`, expected BWLIMIT or COMPRESS or MAX_PAUSE or \
+                "2:3: unknown setting `bwlimt`, expected BWLIMIT or COMPRESS or MAX_PAUSE or VERIFY or \
                  ACCEPT_LOW_MEMORY or ACCEPT_BMC_ONLY or ACCEPT_ONE_NETWORK",
                 "4:1: PAUSE belongs in /etc/default/xen-drbd-auto",
             ]

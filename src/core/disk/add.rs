@@ -8,11 +8,13 @@ use super::new_replica::{
 };
 use super::resync::undecided_options;
 use super::survey::{HostDisks, Survey};
+use crate::core::drbd::conf_text::head_of_our_resource;
 use crate::core::drbd::layout::Site;
+use crate::core::drbd::terms::{HMAC_ALGORITHM, HMAC_OPTION, SECRET_OPTION};
 use crate::core::drbd::{ConfiguredVolume, DrbdVersion, Fencing};
 use crate::core::storage::lvm::VolumeName;
 use crate::core::words::advice::{Advice, Note};
-use crate::core::words::names::{HostName, ResourceName, join};
+use crate::core::words::names::{HostName, ResourceName, join, unique};
 use crate::msg;
 use std::net::SocketAddr;
 
@@ -125,49 +127,37 @@ pub(super) fn conf_changes(
 /// The section, name and value of an option.
 type ConfOption = (&'static str, &'static str, String);
 
-/// The options by which the peers authenticate each other, if other resources of these hosts do
-/// that, and `common` does not see to it.
+/// The options by which the peers authenticate each other, unless `common` sees to that alike on
+/// all hosts.
 fn authentication(job: &DiskJob, survey: &Survey) -> Vec<ConfOption> {
-    const ALGORITHM: &str = "cram-hmac-alg";
-    const SECRET: &str = "shared-secret";
     let hosts = Vec::from_iter(survey.answering(&job.sites));
-    let options = |algorithm: Option<String>, secret: Option<String>| {
-        let algorithm = algorithm.map(|it| ("net", ALGORITHM, format!("\"{it}\"")));
-        let secret = secret.map(|it| ("net", SECRET, format!("\"{it}\"")));
-        Vec::from_iter(algorithm.into_iter().chain(secret))
-    };
-    // An interrupted run has decided it.
-    if let Some(host) = hosts
+    let begun = hosts
         .iter()
-        .find(|it| it.any_layout(&job.resource).is_some())
-    {
-        let option = |name| host.option_of(&job.resource, name);
-        return options(option(ALGORITHM), option(SECRET));
-    }
-    let DiskWork::Add(disk) = &job.work else {
-        return Vec::new();
+        .find(|it| it.any_layout(&job.resource).is_some());
+    let new_secret = match &job.work {
+        DiskWork::Add(disk) => disk.secret.clone(),
+        _ => None,
     };
-    for host in hosts {
-        let is_common = |name| host.conf.common.contains_key(name);
-        for other in host.own_layouts() {
-            let algorithm = host.option_of(&other.name, ALGORITHM);
-            let has_secret = host.option_of(&other.name, SECRET).is_some();
-            if (algorithm.is_some() || is_common(ALGORITHM)) && (has_secret || is_common(SECRET)) {
-                return options(
-                    algorithm.filter(|_| !is_common(ALGORITHM)),
-                    disk.secret.clone().filter(|_| !is_common(SECRET)),
-                );
-            }
-        }
+    let mut options = Vec::new();
+    for (name, ours) in [
+        (HMAC_OPTION, Some(HMAC_ALGORITHM.to_string())),
+        (SECRET_OPTION, new_secret),
+    ] {
+        let in_common = unique(hosts.iter().map(|it| it.conf.common.get(name)));
+        let value = match begun {
+            // An interrupted run has decided it.
+            Some(host) => host.option_of(&job.resource, name),
+            None if matches!(in_common[..], [Some(_)]) => None,
+            None => ours,
+        };
+        options.extend(value.map(|it| ("net", name, format!("\"{it}\""))));
     }
-    Vec::new()
+    options
 }
 
 fn definition(job: &DiskJob, host: &HostDisks, authentication: Vec<ConfOption>) -> String {
     let is_drbd9 = host.version == Some(DrbdVersion::V9);
-    let mut text = format!("resource \"{}\" {{\n", job.resource);
-    text += &format!("    device {};\n", job.sites[0].volumes[0].device);
-    text += "    meta-disk internal;\n";
+    let mut text = head_of_our_resource(&job.resource, &job.sites[0].volumes[0].device);
     let options = [options(host), authentication].concat();
     for section in ["startup", "disk", "net", "handlers"] {
         let own = options.iter().filter(|(place, ..)| *place == section);
@@ -226,6 +216,17 @@ fn options(host: &HostDisks) -> Vec<ConfOption> {
     }
     if common("allow-two-primaries").is_some() {
         options.push(("net", "allow-two-primaries", "no".to_string()));
+    }
+    // With any other value, DRBD would discard the data of one side by itself.
+    for policy in [
+        "after-sb-0pri",
+        "after-sb-1pri",
+        "after-sb-2pri",
+        "rr-conflict",
+    ] {
+        if common(policy).is_some() {
+            options.push(("net", policy, "disconnect".to_string()));
+        }
     }
     if let Some(program) = &host.handler_program {
         options.push((fencing_section, "fencing", Fencing::Stonith.to_string()));

@@ -53,7 +53,7 @@ pub(crate) struct AddedDisk {
     pub size: Size,
     /// It is on the first host.
     pub image: Option<DiskImage>,
-    /// It is used if the other resources have a `shared-secret`.
+    /// It is used unless `common` has a `shared-secret`.
     #[serde(default)]
     pub secret: Option<String>,
 }

@@ -204,7 +204,8 @@ pub(super) fn connect_tasks(job: &DiskJob, survey: &Survey) -> Result<Vec<DiskTa
     let resource = &job.resource;
     let is_apart = |host: &HostDisks| {
         let mut links = host.links(resource).into_iter();
-        links.any(|link| link.peer.is_none() || link.is_standalone())
+        let has_given_up = host.replica(resource).is_some_and(|it| it.has_given_up);
+        has_given_up || links.any(|link| link.peer.is_none() || link.is_standalone())
     };
     let mut tasks = Vec::new();
     let mut may_have_changes = false;

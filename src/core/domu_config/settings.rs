@@ -64,6 +64,11 @@ impl Settings {
         self.0.get("memory")?.parse().ok()
     }
 
+    /// `pv`, `pvh` or `hvm`.
+    pub(crate) fn guest_type(&self) -> Option<&str> {
+        self.0.get("type").map(String::as_str)
+    }
+
     /// Whether a disk of an `xl` config has this target, which is the first field of its value.
     pub(crate) fn has_disk(&self, target: &str) -> bool {
         let mut disks = self.0.iter().filter(|(key, _)| key.starts_with("disk "));

@@ -1,7 +1,7 @@
 //! Finds the statements in a file of drbd.conf, with their places, so that single words can be
 //! replaced. What the file means is left to `drbdadm`. `drbdsetup show` has the same syntax.
 
-use crate::core::words::names::HostName;
+use crate::core::words::names::{HostName, ResourceName};
 use std::ops::Range;
 
 /// drbd.conf itself needs five levels.
@@ -136,6 +136,42 @@ pub(crate) fn with_replacements(
     result + &text[copied..]
 }
 
+/// The text in which a section of `outer` has this option. It replaces the option where that is in
+/// the section, and adds the section if need be.
+pub(crate) fn with_option(
+    text: &str,
+    outer: &Statement<'_>,
+    section: &str,
+    name: &str,
+    value: &str,
+) -> String {
+    let option = format!("{name} {value};");
+    let replacement = match outer.inner.iter().find(|it| it.word(0) == section) {
+        None => {
+            let end = outer.place.end - 1;
+            (
+                end..end,
+                format!("    {section} {{\n        {option}\n    }}\n"),
+            )
+        }
+        Some(section) => match section.inner.iter().find(|it| it.word(0) == name) {
+            Some(old) => (old.place.clone(), option),
+            None => {
+                let end = section.place.end - 1;
+                // The closing brace keeps its indentation.
+                let indent = &text[text[..end].trim_end_matches([' ', '\t']).len()..end];
+                (end..end, format!("{indent}{option}\n{indent}"))
+            }
+        },
+    };
+    with_replacements(text, vec![replacement])
+}
+
+/// How `disk add` begins a resource. `setup` tells by it which resources are ours to edit.
+pub(crate) fn head_of_our_resource(resource: &ResourceName, device: &str) -> String {
+    format!("resource \"{resource}\" {{\n    device {device};\n    meta-disk internal;\n")
+}
+
 /// The text as it may be printed. Old secrets are often kept in comments, so those count too.
 pub(crate) fn without_secrets(text: &str) -> String {
     const OPTION: &str = "shared-secret";
@@ -165,6 +201,27 @@ mod tests {
         assert_eq!(resource.word(1), "web");
         assert_eq!(resource.place.end, text.len());
         assert_eq!(resource.with_descendants().len(), 3);
+    }
+
+    #[test]
+    fn an_option_is_added_or_replaced() {
+        for (before, after) in [
+            (
+                "common {\n}",
+                "common {\n    net {\n        protocol C;\n    }\n}",
+            ),
+            (
+                "common {\n\tnet {\n\t\t# protocol }\n\t}\n}",
+                "common {\n\tnet {\n\t\t# protocol }\n\t\tprotocol C;\n\t}\n}",
+            ),
+            (
+                "common { net { protocol A; } }",
+                "common { net { protocol C; } }",
+            ),
+        ] {
+            let common = &statements(before).unwrap()[0];
+            assert_eq!(with_option(before, common, "net", "protocol", "C"), after);
+        }
     }
 
     #[test]

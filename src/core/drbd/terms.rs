@@ -8,6 +8,11 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use std::collections::BTreeMap;
 
+// The net options by which the two ends authenticate each other, and our choice for the first.
+pub(crate) const HMAC_OPTION: &str = "cram-hmac-alg";
+pub(crate) const SECRET_OPTION: &str = "shared-secret";
+pub(crate) const HMAC_ALGORITHM: &str = "sha256";
+
 /// The net options in which the two ends must agree, apart from the protocol and the secret.
 /// `allow-two-primaries` and the `after-sb` options have checks of their own.
 pub(crate) const ALGORITHMS: [&str; 4] = [

@@ -15,6 +15,7 @@ pub(crate) mod forgotten_writes;
 pub(crate) mod lone_writes;
 pub(crate) mod mismatch;
 mod missing_in_kernel;
+pub(crate) mod routine_verify;
 pub(crate) mod shared;
 pub(crate) mod thirds;
 pub(crate) mod verify;

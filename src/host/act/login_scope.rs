@@ -16,9 +16,10 @@ use crate::xen;
 use std::time::Duration;
 
 /// The units that move or stop domUs at a shutdown. systemd stops the new scope after them.
-const STOPPED_FIRST: [&str; 4] = [
+const STOPPED_FIRST: [&str; 5] = [
     "xen-drbd-evacuate.service",
     "xen-drbd-auto.service",
+    "xen-drbd-shutdown.service",
     "xendomains.service",
     "pacemaker.service",
 ];
@@ -162,8 +163,8 @@ mod tests {
         let call = new_scope_call(&[71, 72], "domU web").to_string();
         assert!(call.ends_with(
             "xen-drbd-domu-71.scope fail 3 Description s 'domU web' PIDs au 2 71 72 \
-             Before as 4 xen-drbd-evacuate.service xen-drbd-auto.service xendomains.service \
-             pacemaker.service 0"
+             Before as 5 xen-drbd-evacuate.service xen-drbd-auto.service \
+             xen-drbd-shutdown.service xendomains.service pacemaker.service 0"
         ));
     }
 }

@@ -8,6 +8,7 @@ pub(crate) mod connections;
 pub(crate) mod hotplug_tasks;
 pub(crate) mod login_scope;
 pub(crate) mod outdate;
+pub(crate) mod routine_verify;
 pub(crate) mod services;
 pub(crate) mod shutdown;
 pub(crate) mod stalls;

@@ -40,6 +40,20 @@ pub(crate) fn write(system: &dyn System, path: &str, bytes: &[u8]) -> Result<(),
         .map_err(file_error(path))
 }
 
+/// Saves the earlier text of a file as `copy`, or with a longer name if that has another text.
+/// Returns the path.
+pub(crate) fn keep_copy(
+    system: &dyn System,
+    mut copy: String,
+    text: &[u8],
+) -> Result<String, Message> {
+    while read(system, &copy)?.is_some_and(|earlier| earlier != text) {
+        copy.push('+');
+    }
+    write(system, &copy, text)?;
+    Ok(copy)
+}
+
 pub(crate) fn delete(system: &dyn System, path: &str) -> Result<(), Message> {
     system.remove(Path::new(path)).map_err(file_error(path))
 }

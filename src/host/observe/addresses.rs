@@ -11,6 +11,8 @@ const QUERY_TIMEOUT: Duration = Duration::from_secs(10);
 pub(super) struct AddressHolder {
     pub index: u32,
     pub name: String,
+    /// False for an IPv6 address that is tentative, as without a carrier, or a duplicate.
+    pub can_bind: bool,
 }
 
 /// The interface of each address. `None`: that cannot be read.
@@ -27,7 +29,15 @@ fn parse_address(line: &str) -> Option<(IpAddr, AddressHolder)> {
     let index = words.next()?.strip_suffix(':')?.parse().ok()?;
     let name = words.next()?.to_string();
     let address = words.nth(1)?.split('/').next()?.parse().ok()?;
-    Some((address, AddressHolder { index, name }))
+    let can_bind = !words.any(|flag| ["tentative", "dadfailed"].contains(&flag));
+    Some((
+        address,
+        AddressHolder {
+            index,
+            name,
+            can_bind,
+        },
+    ))
 }
 
 /// What a program says about the network.

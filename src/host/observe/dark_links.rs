@@ -1,8 +1,8 @@
 //! Finds the resources that lack their address, and the links that DRBD 8.4 has given up for that.
 //!
 //! DRBD 9 keeps trying without its address. The timer does that in the place of DRBD 8.4, see
-//! `act/connections/resume.rs`. So while the address is missing, such a link is no different from a
-//! cut one. With fencing, it is shown as `Connecting` to everything that decides.
+//! `act/connections/resume.rs`. So such a link is no different from a cut one, whether the address
+//! is missing or back, and it is shown as `Connecting` to everything that decides.
 
 use super::addresses;
 use super::inspect::DrbdState;
@@ -26,18 +26,7 @@ impl DrbdState {
         if self.major_version == Some(DrbdVersion::V84) {
             mark_given_up(system, replicas);
         }
-        let missing = self.missing_addresses(system, replicas);
-        for replica in replicas.iter_mut().filter(|it| it.has_given_up) {
-            let configured = self.configured_resource(&replica.resource);
-            if missing.contains_key(&replica.resource)
-                && configured.is_some_and(|it| it.has_fencing())
-            {
-                for peer in &mut replica.peers {
-                    peer.connection = Connection::Connecting;
-                }
-            }
-        }
-        missing
+        self.missing_addresses(system, replicas)
     }
 
     fn missing_addresses(
@@ -52,7 +41,9 @@ impl DrbdState {
         for (name, needed) in &self.conf.own_addresses {
             if !at_work.contains(name)
                 && let Some(present) = &*present
-                && let Some(address) = needed.iter().find(|it| !present.contains_key(it))
+                && let Some(address) = needed
+                    .iter()
+                    .find(|it| present.get(it).is_none_or(|it| !it.can_bind))
             {
                 missing.insert(name.clone(), *address);
             }
@@ -69,5 +60,10 @@ fn mark_given_up(system: &dyn System, replicas: &mut [Replica]) {
             Some(lacked_address) => *lacked_address,
             None => noted.contains(&replica.resource),
         };
+        if replica.has_given_up {
+            for peer in &mut replica.peers {
+                peer.connection = Connection::Connecting;
+            }
+        }
     }
 }

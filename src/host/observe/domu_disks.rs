@@ -161,6 +161,14 @@ impl HostState {
                 obstacles.push(format!("there is no {path}"));
             }
         }
+        if let (Some(kind), Some(info)) = (config.settings.guest_type(), self.info.get())
+            && !crate::xen::is_arm(system)
+            && !info.can_run(kind)
+        {
+            obstacles.push(format!(
+                "its Xen cannot run {kind} guests (virt_caps in xl info)"
+            ));
+        }
         ConfigRequirements {
             disks: self.disks_of_config(system, &config.disks),
             other_replicas: Vec::new(),

@@ -83,7 +83,7 @@ pub(crate) fn parse_drbd_conf(
     }
 }
 
-fn uptime(system: &dyn System) -> Option<Duration> {
+pub(super) fn uptime(system: &dyn System) -> Option<Duration> {
     let text = system.read_text("/proc/uptime").ok()?;
     let seconds = text.split(['.', ' ']).next()?.parse().ok()?;
     Some(Duration::from_secs(seconds))

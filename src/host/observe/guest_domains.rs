@@ -12,6 +12,19 @@ impl HostState {
         let state = self;
         domain.id != 0 && !is_service_domain(domain, &ThisHost { system, state })
     }
+
+    /// Whether the domain has a disk on DRBD, by its config or as it runs.
+    pub(crate) fn is_on_drbd(&self, system: &dyn System, domain: &Domain) -> bool {
+        let mut running = self.domains_with_disks(system);
+        self.has_config_on_drbd(system, &domain.name)
+            || running
+                .any(|(it, disks)| it.id == domain.id && disks.iter().any(DiskSnapshot::is_on_drbd))
+    }
+
+    pub(crate) fn has_config_on_drbd(&self, system: &dyn System, name: &str) -> bool {
+        let mut configs = self.all_configs(system).iter();
+        configs.any(|it| it.domu.as_str() == name && it.all_resources().next().is_some())
+    }
 }
 
 struct ThisHost<'a> {
@@ -33,11 +46,7 @@ impl ServiceFacts for ThisHost<'_> {
     }
 
     fn is_on_drbd(&self, domain: &Domain) -> bool {
-        let mut configs = self.state.all_configs(self.system).iter();
-        let mut running = self.state.domains_with_disks(self.system);
-        configs.any(|it| it.domu.as_str() == domain.name && it.all_resources().next().is_some())
-            || running
-                .any(|(it, disks)| it.id == domain.id && disks.iter().any(DiskSnapshot::is_on_drbd))
+        self.state.is_on_drbd(self.system, domain)
     }
 
     fn is_driver_domain(&self, domain: &Domain) -> bool {

@@ -1,11 +1,11 @@
 //! Finds out whether anything shuts the domUs down when this host shuts down, so that `check` can
-//! warn if nothing does. Normally that is the job of xendomains.
+//! warn if nothing does. Without our systemd unit, that is the job of xendomains.
 
 use crate::core::config::settings::shell_value;
 use crate::core::inventory::xendomains::{
     NoShutdownReason, OPENRC_LOCAL, SHUTDOWN_ALL_SETTING, StopSettings,
 };
-use crate::host::observe::conflicts::starts_at_boot;
+use crate::host::observe::conflicts::{shuts_domus_down, starts_at_boot};
 use crate::host::observe::xendomains::SETTINGS_FILES;
 use crate::system::System;
 use std::path::Path;
@@ -18,7 +18,7 @@ const DEBIAN_HELPER: &str = "xen-init-list";
 /// Why nothing shuts the domUs down. `None`: something does, or it cannot be told.
 pub(super) fn why_no_shutdown(system: &dyn System) -> Option<NoShutdownReason> {
     // Pacemaker stops its own domUs.
-    if starts_at_boot(system, &["pacemaker"]) == Some(true) {
+    if shuts_domus_down(system) || starts_at_boot(system, &["pacemaker"]) == Some(true) {
         return None;
     }
     let script = system.read_text_or_empty("/etc/init.d/xendomains");

@@ -20,7 +20,7 @@ use std::path::Path;
 use std::time::Duration;
 
 /// A boolean parameter of the module: `Y` or `N`.
-const DISABLE_SENDPAGE_PARAMETER: &str = "/sys/module/drbd/parameters/disable_sendpage";
+pub(crate) const DISABLE_SENDPAGE_PARAMETER: &str = "/sys/module/drbd/parameters/disable_sendpage";
 
 const USERMODE_HELPER_PARAMETER: &str = "/sys/module/drbd/parameters/usermode_helper";
 
@@ -94,9 +94,7 @@ pub(super) fn inspect(
         carrier_problems: carrier::carrier_problems(system, &drbd.conf),
         is_etc_xen_read_only: is_read_only(system, "/etc/xen"),
         is_etc_xen_full: is_full(system, "/etc/xen"),
-        // Pacemaker and LINSTOR count too, because they bring up the resources themselves.
-        drbd_disabled: conflicts::starts_at_boot(system, &conflicts::DRBD_BOOT_SERVICES)
-            == Some(false),
+        drbd_disabled: conflicts::is_drbd_left_down(system),
         // Only DRBD's own service makes the boot wait for the peers.
         waits_at_boot: conflicts::starts_at_boot(system, &["drbd.service"]) == Some(true)
             && drbd.conf.waits_at_boot,

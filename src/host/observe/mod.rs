@@ -39,4 +39,4 @@ pub(crate) mod placement;
 pub(crate) mod readiness;
 pub(crate) mod renames;
 mod shared_resources;
-mod xendomains;
+pub(crate) mod xendomains;

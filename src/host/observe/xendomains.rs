@@ -12,11 +12,14 @@ use crate::core::inventory::xendomains::{
     AUTO_SETTING, AutoFolderFix, SAVE_SETTING, USUAL_AUTO_FOLDER, XendomainsSnapshot,
 };
 use crate::host::observe::config_search::is_named_after;
-use crate::host::observe::guest_shutdown;
+use crate::host::observe::{conflicts, guest_shutdown};
 use crate::system::{System, quoted};
 use std::path::Path;
 
-pub(super) const SETTINGS_FILES: [&str; 2] =
+/// Where Xen and Debian have xendomains keep the memory images.
+pub(crate) const USUAL_SAVE_FOLDER: &str = "/var/lib/xen/save";
+
+pub(crate) const SETTINGS_FILES: [&str; 2] =
     ["/etc/default/xendomains", "/etc/sysconfig/xendomains"];
 
 /// The settings of xendomains, and the files that it acts on at boot.
@@ -48,7 +51,7 @@ impl Xendomains {
         let restores =
             setting(system, "XENDOMAINS_RESTORE").is_none_or(|setting| !setting.value.is_empty());
         let images = if restores {
-            files_in(system, save_setting.as_ref(), "/var/lib/xen/save")
+            files_in(system, save_setting.as_ref(), USUAL_SAVE_FOLDER)
         } else {
             Vec::new()
         };
@@ -69,7 +72,7 @@ impl Xendomains {
         let save = self
             .save_setting
             .as_ref()
-            .filter(|setting| !setting.value.is_empty());
+            .filter(|setting| !setting.value.is_empty() && !conflicts::shuts_domus_down(system));
         let mut observed = XendomainsSnapshot {
             saving_set_in: save.map(|setting| setting.file.to_string()),
             no_shutdown: guest_shutdown::why_no_shutdown(system),
@@ -107,6 +110,19 @@ impl Xendomains {
         let boot = boot.map(|path| ConfigFile::at(system, path));
         AutoFolderFix::Command(command_to_take_out(&auto, boot.as_ref()))
     }
+}
+
+/// The memory images that xendomains would restore.
+pub(crate) fn saved_images(system: &dyn System) -> Vec<String> {
+    Xendomains::inspect(system).images
+}
+
+/// How many seconds xendomains is to wait for a domU that shuts down.
+pub(crate) fn shutdown_wait(system: &dyn System) -> Option<u64> {
+    setting(system, "XENDOMAINS_STOP_MAXWAIT")?
+        .value
+        .parse()
+        .ok()
 }
 
 /// The settings file that makes xendomains run a plain `xl migrate` at shutdown.
@@ -211,13 +227,15 @@ fn files_in(system: &dyn System, setting: Option<&Setting>, usual: &str) -> Vec<
         return Vec::new();
     }
     let names = system.list(Path::new(folder)).unwrap_or_default();
+    // The pattern of its script matches no hidden file.
     names
         .iter()
+        .filter(|name| !name.starts_with('.'))
         .map(|name| format!("{folder}/{name}"))
         .collect()
 }
 
-pub(super) fn file_name(path: &str) -> &str {
+pub(crate) fn file_name(path: &str) -> &str {
     path.rsplit('/').next().unwrap_or(path)
 }
 

@@ -2,6 +2,7 @@
 
 use crate::core::cluster::failed_fence::FailedFence;
 use crate::core::inventory::damage::OwnFile;
+use crate::core::replication::routine_verify::VerifySchedule;
 use crate::core::stored::former_replica::FormerReplica;
 use crate::core::stored::last_primary::{LastPrimaries, LastWriters};
 use crate::core::stored::lost_replicas::LostReplicas;
@@ -28,6 +29,15 @@ pub(crate) const GIVEN_UP: Record<BTreeSet<ResourceName>> = Record::new(
     "/run/xen-migrate/given-up.json",
     Rules {
         if_full: IfFull::RemoveOld,
+        ..Rules::CACHE
+    },
+);
+
+/// When each disk is to be compared with its replicas, and how far that has got.
+pub(crate) const VERIFIES: Record<VerifySchedule> = Record::new(
+    "/var/lib/xen-migrate/verifies.json",
+    Rules {
+        if_full: IfFull::SpareFile,
         ..Rules::CACHE
     },
 );

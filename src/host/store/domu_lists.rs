@@ -37,7 +37,7 @@ const TIMER_PATH: &str = "/run/xen-migrate/sync-timer";
 const FAILURE_PATH: &str = "/run/xen-migrate/sync-failure";
 
 /// Within so many seconds of its last run, the timer counts as running.
-const TIMER_RUNS_WITHIN_SECONDS: u64 = 10 * 60;
+pub(crate) const TIMER_RUNS_WITHIN_SECONDS: u64 = 10 * 60;
 
 /// Reads a JSON file. `None` if it is missing or damaged.
 fn read<T: DeserializeOwned>(system: &dyn System, path: &str) -> Option<T> {
@@ -107,6 +107,11 @@ pub(crate) fn problems(system: &dyn System) -> Vec<HostProblem> {
     let mut problems = read_own(system).problems();
     problems.extend(read(system, FAILURE_PATH).map(|why: String| timer_problem(&why)));
     problems
+}
+
+/// Whether the timer has run since the boot.
+pub(crate) fn has_timer_run(system: &dyn System) -> bool {
+    system.access(Path::new(TIMER_PATH)).is_ok()
 }
 
 pub(crate) fn is_timer_running(system: &dyn System) -> bool {

@@ -15,7 +15,7 @@ use std::io;
 use std::path::Path;
 
 /// How many wrong settings get a warning. More would hide the output of the command, and `check`
-/// lists them all.
+/// lists more.
 const MAX_WARNINGS: usize = 3;
 
 /// Reads the settings of a file. An error is only a warning: it must not stop an evacuation, or the

@@ -19,6 +19,22 @@ pub struct XenInfo {
     pub total_memory_mib: Option<u64>,
 }
 
+impl XenInfo {
+    /// Whether an x86 host can run this type of guest. PVH needs VT-x or AMD-V, as HVM does.
+    pub(crate) fn can_run(&self, guest_type: &str) -> bool {
+        let has = |name: &str| {
+            self.virt_caps
+                .as_ref()
+                .is_none_or(|caps| caps.iter().any(|it| it == name))
+        };
+        match guest_type {
+            // Older versions always can, and do not say so.
+            "pv" => has("pv") || crate::core::words::xen::is_older_xen(&self.xen_version, "4.13"),
+            _ => has("hvm"),
+        }
+    }
+}
+
 /// Reads `xl info` (`%-22s : %s`) or `xm info` (`%-23s: %s`).
 ///
 /// `xl info` exits 0 even if it cannot reach the hypervisor. Then `xen_major` is missing, which is

@@ -35,7 +35,7 @@ say "ours: $ours KiB/s, DRBD's defaults: $rate KiB/s, ratio $(awk "BEGIN { print
 
 say "--- a host with sectors of 4 KiB, and a backup's snapshot, are refused"
 # shellcheck disable=SC2016
-on c 'modprobe loop && truncate -s 400M /root/pv && sed -i "s,\[ ,[ \"a|^/dev/loop|\"\, ," /etc/lvm/lvmlocal.conf &&
+on c 'modprobe loop && truncate -s 400M /root/pv &&
 	vgcreate vg4k $(losetup -f --show --sector-size 4096 /root/pv)'
 gives 0
 is_refused_unchanged a 'xen-migrate disk move web --from dom0-b --to dom0-c --vg vg4k --yes' 4096

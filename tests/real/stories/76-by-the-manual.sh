@@ -8,10 +8,9 @@ empty_hosts
 
 say "--- both hosts are prepared"
 for host in a b; do
-	block_of first-migration.md XENDOMAINS_SAVE | dom0 $host 'cat >>/etc/default/xendomains'
 	# An emulated Dom0 may miss DRBD's usual half second for a ping.
-	block_of first-migration.md usage-count | sed 's/protocol C;/& ping-timeout 100;/' | dom0 $host 'cat >/etc/drbd.d/global_common.conf'
-	types_block $host first-migration.md 'systemctl enable drbd'
+	dom0 $host 'cat >/etc/drbd.d/global_common.conf' <<<"global { usage-count no; } common { startup { wfc-timeout 60; } disk { fencing resource-only; } net { protocol C; ping-timeout 100; } }"
+	on $host 'systemctl enable drbd'
 done
 
 say "--- Debian is installed"

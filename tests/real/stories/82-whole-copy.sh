@@ -15,10 +15,9 @@ install_small_kernel || fail "the Dom0s do not take the small kernel"
 : >"$JOURNAL"
 for host in a b; do
 	listen_to $host
-	block_of first-migration.md XENDOMAINS_SAVE | dom0 $host 'cat >>/etc/default/xendomains'
 	# An emulated Dom0 may miss DRBD's usual half second for a ping.
-	block_of first-migration.md usage-count | sed 's/protocol C;/& ping-timeout 100;/' | dom0 $host 'cat >/etc/drbd.d/global_common.conf'
-	types_block $host first-migration.md 'systemctl enable drbd'
+	dom0 $host 'cat >/etc/drbd.d/global_common.conf' <<<"global { usage-count no; } common { startup { wfc-timeout 60; } disk { fencing resource-only; } net { protocol C; ping-timeout 100; } }"
+	on $host 'systemctl enable drbd'
 done
 boots_by_itself a b
 on a 'truncate -s 3M /root/web.img && echo the end of the image >>/root/web.img &&

@@ -31,8 +31,7 @@ install_small_kernel || fail "the Dom0s do not take the small kernel"
 : >"$JOURNAL"
 for host in a b; do
 	listen_to $host
-	block_of first-migration.md XENDOMAINS_SAVE | dom0 $host 'cat >>/etc/default/xendomains'
-	block_of first-migration.md usage-count | dom0 $host 'cat >/etc/drbd.d/global_common.conf'
+	dom0 $host 'cat >/etc/drbd.d/global_common.conf' <<<"global { usage-count no; } common { startup { wfc-timeout 60; } disk { fencing resource-only; } net { protocol C; } }"
 	printf '[Match]\nName=drbd\n\n[Network]\nAddress=198.51.100.%s/24\n' "$(number_of $host)" | dom0 $host 'cat >/etc/systemd/network/drbd.network'
 done
 everywhere "sed -i '/^exit 0/i ip link add drbd mtu 9000 type veth peer name cable mtu 9000; ip link set cable master xenbr0 up' /usr/local/sbin/identity &&
@@ -49,7 +48,7 @@ lines=$(sed -n '/^  disk { fencing/,/^  }/p' <<<"$out")
 for host in a b; do
 	dom0 $host 'cat >/etc/drbd.d/global_common.conf' <<<"global { usage-count no; } common { $lines net { ping-timeout 100; } startup { wfc-timeout 10; } }"
 done
-everywhere 'sed -i "s/fencing resource-only;//" /etc/drbd.d/*.res && drbdadm adjust all && systemctl start xen-drbd-sync.timer && sync'
+everywhere 'sed -i "s/fencing resource-only;//" /etc/drbd.d/*.res && drbdadm adjust all && rm '"$IDLE_TIMER"' && systemctl daemon-reload && sync'
 cluster_is_ready a
 writes_on a
 

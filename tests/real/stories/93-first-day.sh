@@ -13,6 +13,9 @@ everywhere 'pkill -x watch; pkill -x tail; drbdadm down all && wipefs -aq /dev/v
 	sed -i /pam_systemd/d /etc/pam.d/common-session && sed -i /dom0-/d /etc/hosts'
 # The images have the page's other packages, and no boot loader: tests/package/first-day tries those blocks.
 from_the_package
+# DRBD's files are as drbd-utils ship them.
+everywhere 'xen-drbd restore-block-drbd && systemctl disable drbd && systemctl enable xendomains && sed -i /disable_sendpage/d /etc/modprobe.d/*.conf &&
+	printf "global {\n\tusage-count no;\n}\ncommon {\n\tnet {\n\t}\n}\n" >/etc/drbd.d/global_common.conf'
 download_for a ifupdown ifupdown cpio
 for host in a b; do send_folder $host ifupdown; done
 # eth1 is the page's first card, and a VLAN on it the second. The burn-in's guest reaches this machine through eth0.
@@ -22,29 +25,32 @@ everywhere 'dpkg -i /srv/ifupdown/*.deb && ln -s /root/domu/vmlinuz /boot/vmlinu
 		-e "/^ip link set lo up/a ip link add guestbr address $(cat /sys/class/net/eth0/address) up type bridge; ip link set eth0 master guestbr; ip addr flush eth0" \
 		-e "/^exit 0/i ip link set eth1 mtu 9000 up; ip link add link eth1 name eno2 type vlan id 20" /usr/local/sbin/identity &&
 	ip link del xenbr0 && identity'
-everywhere "echo 'devices { global_filter = [ \"a|^/dev/vd[bc]\$|\", \"r|.*|\" ] }' >/etc/lvm/lvmlocal.conf && $START_STORAGE"
+everywhere "rm /etc/lvm/lvmlocal.conf && $START_STORAGE"
 
 say "--- both hosts are prepared"
 for host in a b; do
-	block_of $page XENDOMAINS_SAVE | dom0 $host 'cat >>/etc/default/xendomains'
-	block_of $page usage-count | sed 's/protocol C;/& ping-timeout 100;/' | dom0 $host 'cat >/etc/drbd.d/global_common.conf'
 	block_of $page bridge_ports | sed "s/eno1/eth1/; s,1/24,$(number_of $host)/24," | dom0 $host 'cat >>/etc/network/interfaces'
 	block_of $page '192.0.2.2 dom0-beta' | dom0 $host 'cat >>/etc/hosts'
 done
-everywhere "set -e; $(block_of $page 'systemctl enable drbd'); $(block_of $page vgcreate | sed s/sdb/vdb/)"
+everywhere "set -e; $(block_of $page vgcreate | sed s/sdb/vdb/)"
 for host in a b; do
 	types_block $host $page ssh-keygen
 	dom0 "$(other $host)" 'cat >>/root/.ssh/authorized_keys' <<<"${out##*$'\n'}"
 done
 # In place of the reboot. The burn-in has several.
-everywhere 'ifup -a && modprobe -r drbd && modprobe drbd && systemctl start drbd xen-drbd-auto xen-drbd-sync.timer && sync'
+everywhere 'ifup -a && modprobe -r drbd && systemctl start xen-drbd-auto && sync'
 
 say "--- a guest migrates"
 # Story 76 installs the page's Debian, which takes an hour here.
 on a 'lvcreate --yes --size 16M --name web-plain vg0 && dd if=/root/domu/boot.img of=/dev/vg0/web-plain bs=1M conv=fsync'
 gives 0
 block_of $page pygrub | sed 's/= 512/= 192/' | dom0 a 'cat >/etc/xen/drbd-auto/web.cfg'
-for words in 'setup ALL' 'disk add' 'init --write' 'check --sync' 'migrate web'; do types_block a $page "$words"; done
+types_block a $page 'setup ALL'
+out=$(tr -s ' \n' ' ' <<<"$out")
+gives 0 'done: replace /etc/xen/scripts/block-drbd' 'done: start DRBD at boot' 'done: set disable_sendpage=1' 'fencing resource-only'
+# An emulated Dom0 may miss DRBD's usual half second for a ping.
+everywhere 'sed -i "s/protocol C;/& ping-timeout 100;/" /etc/drbd.d/global_common.conf && grep -qx Y /sys/module/drbd/parameters/disable_sendpage'
+for words in 'disk add' 'init --write' 'check --sync' 'migrate web'; do types_block a $page "$words"; done
 gives 0 'web is now running on dom0-b' 'web is now running on dom0-a'
 
 say "--- the cluster is set up, and the guest removed"

@@ -172,8 +172,7 @@ impl<'a> Domu<'a> {
     ) -> Option<Problem> {
         // An unfinished migration and a StandAlone shared resource are problems of their own.
         let is_reported_otherwise = on.has_migration_in_flight() || disk.is_shared();
-        // A link that DRBD has given up shows no more of the other host than a cut one.
-        if on.running_domain().is_none() || is_reported_otherwise || disk.replica.has_given_up {
+        if on.running_domain().is_none() || is_reported_otherwise {
             return None;
         }
         let link = disk

@@ -12,6 +12,7 @@ use crate::core::login;
 use crate::core::words::advice::{Advice, Note};
 use crate::core::words::command::OwnCommand;
 use crate::core::words::names::{HostName, join};
+use crate::core::words::xen::is_older_xen;
 use crate::msg;
 
 /// By how many seconds the clocks of two hosts may differ. With more, their logs are hard to
@@ -174,7 +175,7 @@ fn check_same_software(
         let advice = Advice::Do(msg!("Use the same toolstack on both hosts."));
         add(Level::Fault, what, advice);
     }
-    if health.xen != health_here.xen {
+    if is_older_xen(&health.xen, &health_here.xen) || is_older_xen(&health_here.xen, &health.xen) {
         let what = msg!(
             "Xen {}, here {}: no migration to the older one",
             health.xen,

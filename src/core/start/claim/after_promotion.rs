@@ -113,7 +113,7 @@ pub(crate) fn check_no_peer_turned_away(before: &Replica, after: &Replica) -> Re
     let is_standalone = |peer: &&Peer| peer.connection == Connection::StandAlone;
     for peer in after.peers.iter().filter(is_standalone) {
         let mut known = before.peers.iter().filter(is_standalone);
-        if !after.has_given_up && !known.any(|it| it.name == peer.name) {
+        if !known.any(|it| it.name == peer.name) {
             return Err(msg!("DRBD {} is StandAlone", after.resource));
         }
     }

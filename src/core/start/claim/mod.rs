@@ -196,11 +196,10 @@ mod tests {
             replica.peers[0].connection = connection;
             replica
         };
-        let (waiting, mut alone) = (with(Connection::Connecting), with(Connection::StandAlone));
+        let (waiting, alone) = (with(Connection::Connecting), with(Connection::StandAlone));
         assert!(check_no_peer_turned_away(&waiting, &alone).is_err());
         assert!(check_no_peer_turned_away(&alone, &alone).is_ok());
-        alone.has_given_up = true;
-        assert!(check_no_peer_turned_away(&waiting, &alone).is_ok());
+        assert!(check_no_peer_turned_away(&waiting, &waiting).is_ok());
     }
 
     #[test]

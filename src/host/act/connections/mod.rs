@@ -140,7 +140,9 @@ fn connect(
     resource: &ResourceSnapshot,
     peer: &Peer,
 ) -> Result<(), Message> {
-    if peer.connection != Connection::StandAlone {
+    // A link that DRBD has given up is shown as Connecting, and can connect once it has its address.
+    let can_resume = resource.replica.has_given_up && resource.configured.missing_address.is_none();
+    if peer.connection != Connection::StandAlone && !can_resume {
         return Ok(());
     }
     // A third that the migration has disconnected only goes back to how it was before. While it is
@@ -178,7 +180,7 @@ pub(super) fn take_data_of(
     )?;
     let connection = connection(&snapshot, peer);
     // `--discard-my-data` is an option of a new connect, so the present attempt is ended first.
-    if peer.connection != Connection::StandAlone {
+    if peer.connection != Connection::StandAlone && !snapshot.replica.has_given_up {
         connection.disconnect(system)?;
     }
     Ok(connection.connect_and_discard(system, version, permit)?)

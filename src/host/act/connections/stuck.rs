@@ -206,6 +206,9 @@ fn end_one(
     system.log(&text.english());
     context.warn_asker(text);
     result.has_reconnected = true;
+    if link.near.configured.has_three_disks() {
+        crate::host::act::routine_verify::owe(system, name);
+    }
 
     let connection = PeerConnection {
         configured: link.near.configured,

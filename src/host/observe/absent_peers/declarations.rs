@@ -40,11 +40,10 @@ impl DrbdState {
     /// A resource of the declaration whose handshake with the dead host has failed, which shows
     /// that the host was up. DRBD leaves such a link StandAlone.
     ///
-    /// A link can be StandAlone for three other reasons, which must not count:
+    /// A link can be StandAlone for two other reasons, which must not count:
     ///
     /// * A Secondary is StandAlone for a moment when it goes up or down. So only a Primary counts.
     /// * A migration disconnects an absent host while it lasts. So nothing counts during one.
-    /// * DRBD 8.4 has given up for want of its address.
     fn failed_handshake<'a>(
         &self,
         system: &dyn System,
@@ -54,7 +53,7 @@ impl DrbdState {
             |link: &DrbdLink<'_>| link.is_standalone() && link.leads_to(&dead.host);
         let name = dead.disks.keys().find(|name| {
             self.kernel_replica(name)
-                .is_some_and(|replica| replica.role == Role::Primary && !replica.has_given_up)
+                .is_some_and(|replica| replica.role == Role::Primary)
                 && self.absent_links(name).iter().any(is_standalone_to_it)
         })?;
         // The state file names domUs and not resources, so any unfinished migration counts.

@@ -2,7 +2,7 @@
 
 use crate::core::drbd::ResourceConfig;
 use crate::core::words::names::ResourceName;
-use crate::host::observe::cluster_status;
+use crate::host::observe::{cib, cluster_status};
 use crate::system::System;
 use std::path::Path;
 
@@ -11,9 +11,6 @@ const SYSTEMD_WANTS_FOLDER: &str = "/etc/systemd/system/multi-user.target.wants"
 
 /// Newer drbd-utils enable `drbd@NAME.target` here instead.
 const DRBD_WANTS_FOLDER: &str = "/etc/systemd/system/drbd-configured.target.wants";
-
-/// The services that bring up DRBD resources at boot, by the beginning of their names.
-pub(crate) const DRBD_BOOT_SERVICES: [&str; 3] = ["drbd", "pacemaker", "linstor"];
 
 /// Whether systemd starts a service at boot whose name begins with one of these. `None` without
 /// systemd.
@@ -31,6 +28,30 @@ fn enabled_units(system: &dyn System) -> Vec<String> {
     enabled
 }
 
+/// Whether nothing brings up DRBD's resources at boot. Without systemd that cannot be told.
+pub(crate) fn is_drbd_left_down(system: &dyn System) -> bool {
+    let has_own_units = || {
+        enabled_units(system)
+            .iter()
+            .any(|it| it.starts_with("drbd@"))
+    };
+    system.list(Path::new(SYSTEMD_WANTS_FOLDER)).is_ok()
+        && !has_drbd_service(system)
+        && !has_own_units()
+        && !has_other_manager(system)
+}
+
+/// Whether LINSTOR or a cluster brings up the resources. Our own cluster leaves that to the boot,
+/// and Debian enables even a Pacemaker that has nothing to manage.
+pub(crate) fn has_other_manager(system: &dyn System) -> bool {
+    let is_enabled = |service| starts_at_boot(system, &[service]) == Some(true);
+    let has_resources = || !cib::resource_ids(system).is_ok_and(|ids| ids.is_empty());
+    is_enabled("linstor")
+        || (is_enabled("pacemaker")
+            && cluster_status::our_config(system).is_none()
+            && has_resources())
+}
+
 /// The unit that brings up only this resource, if it is enabled.
 pub(crate) fn own_unit(system: &dyn System, resource: &ResourceName) -> Option<String> {
     Some(unit_of(resource)).filter(|unit| enabled_units(system).contains(unit))
@@ -42,10 +63,10 @@ pub(super) fn resources_without_unit<'a>(
     resources: &'a [ResourceConfig],
 ) -> Vec<(&'a ResourceName, String)> {
     let enabled = enabled_units(system);
-    let has = |start: &str| enabled.iter().any(|unit| unit.starts_with(start));
-    // Our own cluster leaves DRBD to the boot.
-    let has_other_cluster = || has("pacemaker") && cluster_status::our_config(system).is_none();
-    if !has("drbd@") || has("drbd.service") || has("linstor") || has_other_cluster() {
+    if !enabled.iter().any(|it| it.starts_with("drbd@"))
+        || has_drbd_service(system)
+        || has_other_manager(system)
+    {
         return Vec::new();
     }
     let with_unit = |it: &'a ResourceConfig| (&it.resource, unit_of(&it.resource));
@@ -68,6 +89,11 @@ fn unit_of(resource: &ResourceName) -> String {
 
 pub(crate) fn evacuates_at_shutdown(system: &dyn System) -> bool {
     is_enabled(system, "xen-drbd-evacuate")
+}
+
+/// Whether our unit shuts the domUs on DRBD down, before xendomains could save them.
+pub(crate) fn shuts_domus_down(system: &dyn System) -> bool {
+    is_enabled(system, "xen-drbd-shutdown")
 }
 
 /// Whether the service is enabled that brings up all resources.

@@ -1,14 +1,17 @@
 //! Ordinary mistakes in the set-up of a host. `check` and `status` both report them.
 
 use super::boot_services::resources_without_unit;
+use crate::core::drbd::NO_DISK;
 use crate::core::inventory::HostProblem;
 use crate::core::storage::DiskKind;
 use crate::core::words::advice::Advice;
 use crate::core::words::names::{ResourceName, join};
+use crate::host::observe::drbd_state::uptime;
 use crate::host::observe::inspect::HostState;
-use crate::host::observe::xendomains::{self, resolved};
+use crate::host::observe::xendomains::{self, file_name, resolved};
+use crate::host::store::domu_lists;
 use crate::msg;
-use crate::system::{System, quoted};
+use crate::system::{Call, System, quoted};
 use std::cell::LazyCell;
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -16,6 +19,8 @@ use std::path::Path;
 impl HostState {
     pub(crate) fn setup_mistakes(&self, system: &dyn System) -> Vec<HostProblem> {
         let mut problems = self.guests_below_drbd(system);
+        problems.extend(self.renamed_volumes(system));
+        problems.extend(stopped_timer(system));
         if let Some(file) = xendomains::migration_set_in(system) {
             let what = msg!(
                 "with XENDOMAINS_MIGRATE, a shutdown migrates the domUs without checking DRBD"
@@ -38,6 +43,29 @@ impl HostState {
                 dangling.missing
             );
             problems.push(HostProblem::new(what, None));
+        }
+        problems
+    }
+
+    /// The volumes that DRBD has attached, and that the path in drbd.conf no longer leads to.
+    fn renamed_volumes(&self, system: &dyn System) -> Vec<HostProblem> {
+        let mut problems = Vec::new();
+        for configured in &self.drbd.conf.resources {
+            for volume in configured.volumes.iter().filter(|it| it.disk != NO_DISK) {
+                let slaves = format!("/sys/class/block/drbd{}/slaves", volume.minor);
+                let attached = system.list(Path::new(&slaves)).unwrap_or_default();
+                let is_named = |device: &String| {
+                    device == file_name(&resolved(system, Path::new(&volume.disk)))
+                };
+                if !attached.is_empty() && !attached.iter().any(is_named) {
+                    let what = msg!(
+                        "{} is not the volume that DRBD {} has attached, which the next boot would not find; give the volume its name back, or correct drbd.conf",
+                        volume.disk,
+                        configured.resource
+                    );
+                    problems.push(HostProblem::new(what, None));
+                }
+            }
         }
         problems
     }
@@ -98,4 +126,42 @@ impl HostState {
             format!("drbdadm invalidate-remote {name}"),
         ))
     }
+}
+
+/// Without the timer, no standby hears of a new domU, and no link or resync is mended.
+fn stopped_timer(system: &dyn System) -> Option<HostProblem> {
+    const TIMER: &str = "xen-drbd-sync.timer";
+    if domu_lists::is_timer_running(system) {
+        return None;
+    }
+    let is_first_run_to_come = !domu_lists::has_timer_run(system);
+    if system.list(Path::new("/run/systemd/system")).is_ok() {
+        let is_active = || {
+            Call::new("systemctl", ["is-active", TIMER])
+                .stdout_on(system)
+                .is_some()
+        };
+        if is_first_run_to_come && is_active() {
+            return None;
+        }
+        let what = msg!(
+            "{} does not run, so the standbys are not kept ready for a failover",
+            TIMER
+        );
+        let fix = Advice::Fix(format!(
+            "systemctl enable {TIMER} && systemctl restart {TIMER}"
+        ));
+        return Some(HostProblem::new(what, Some(fix)));
+    }
+    let has_just_booted =
+        uptime(system).is_none_or(|it| it.as_secs() < domu_lists::TIMER_RUNS_WITHIN_SECONDS);
+    if system.access(Path::new("/etc/crontab")).is_err()
+        || (is_first_run_to_come && has_just_booted)
+    {
+        return None;
+    }
+    let what = msg!(
+        "cron does not run the sync every minute, so the standbys are not kept ready for a failover; see \"Without systemd\" in docs/install.md"
+    );
+    Some(HostProblem::new(what, None))
 }

@@ -14,7 +14,8 @@ mod mistakes;
 mod warnings;
 
 pub(crate) use boot_services::{
-    DRBD_BOOT_SERVICES, evacuates_at_shutdown, has_drbd_service, own_unit, starts_at_boot,
+    evacuates_at_shutdown, has_drbd_service, has_other_manager, is_drbd_left_down, own_unit,
+    shuts_domus_down, starts_at_boot,
 };
 pub(crate) use warnings::ConflictingServices;
 

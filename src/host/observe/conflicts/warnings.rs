@@ -3,7 +3,7 @@
 //! * xendomains, Pacemaker or libvirt-guests starts domUs too, and not by our rules;
 //! * DRBD's own service keeps all domUs from starting at boot.
 
-use super::boot_services::{DRBD_BOOT_SERVICES, starts_at_boot};
+use super::boot_services::{is_drbd_left_down, starts_at_boot};
 use super::unreadable_cib;
 use crate::core::words::advice::{Advice, Note};
 use crate::core::words::message::Message;
@@ -158,7 +158,7 @@ fn notes_on_boot(system: &dyn System) -> Vec<Note> {
         // The advice has no `--now`, which would stop the domUs.
         notes.push(note_with_fix(what, "systemctl disable libvirt-guests"));
     }
-    if starts_at_boot(system, &DRBD_BOOT_SERVICES) == Some(false) {
+    if is_drbd_left_down(system) {
         let what = msg!("DRBD is not started at boot, so no domU on it is");
         notes.push(note_with_fix(what, "systemctl enable drbd"));
     }

@@ -300,10 +300,41 @@ impl Fleet {
                 format!("{sector_bytes}\n"),
             ));
         }
+        files.extend(self.attached_volume_files(host));
         for (_, name, was_attached) in self.detached_devices(host) {
             let (folder, writes) = (format!("/sys/class/block/{name}"), u8::from(was_attached));
             files.push((format!("{folder}/stat"), format!("0 0 0 0 0 0 {writes}\n")));
             files.push((format!("{folder}/size"), "2048\n".to_string()));
+        }
+        files
+    }
+
+    /// The link from each DRBD device to its volume. The model knows a volume only by its name, so
+    /// one that was renamed is a device that no path leads to.
+    fn attached_volume_files(&self, host: &str) -> Vec<(String, String)> {
+        let devices = self.storage_devices(host);
+        let mut files = Vec::new();
+        for resource in self
+            .resources
+            .iter()
+            .filter(|it| self.has_storage && it.is_in_file_of(host))
+        {
+            let replica = &resource.on[host];
+            let volumes = resource
+                .volumes_on(host)
+                .into_iter()
+                .zip(resource.disks_on(host));
+            for ((volume, path), _) in volumes
+                .zip(&replica.disks)
+                .filter(|(_, disk)| replica.up && **disk != Disk::Diskless)
+            {
+                let device = devices.iter().find(|(known, ..)| *known == path);
+                let name = device.map_or("dm-999", |(_, name, _)| name);
+                files.push((
+                    format!("/sys/class/block/drbd{}/slaves/{name}", volume.minor),
+                    String::new(),
+                ));
+            }
         }
         files
     }

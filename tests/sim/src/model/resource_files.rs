@@ -2,7 +2,7 @@
 //! all hosts of a resource have the same drbd.conf, which is only in the model.
 //!
 //! The files decide on the hosts, their addresses and their disks. Of the options, `fencing`,
-//! `quorum`, `verify-alg` and those of the resync's rate are read, when the file changes.
+//! `quorum`, `verify-alg`, the secret and those of the resync's rate are read, when the file changes.
 
 use crate::model::lvm::{EXTENT_BYTES, Group, LogicalVolume};
 use crate::model::{Conf, Files, Fleet, PeerLink, Replica, Resource, VolumeConf};
@@ -320,6 +320,14 @@ impl Fleet {
             conf.rates = file.options.clone();
             conf.rates
                 .retain(|name, _| name.starts_with("c-") || name == "max-buffers");
+            for name in ["cram-hmac-alg", "shared-secret"] {
+                match file.options.get(name) {
+                    Some(value) => conf
+                        .other_net_options
+                        .insert(name.to_string(), value.trim_matches('"').to_string()),
+                    None => conf.other_net_options.remove(name),
+                };
+            }
             conf.verifies |= file.options.contains_key("verify-alg");
         }
         replica.file = Some(file.clone());

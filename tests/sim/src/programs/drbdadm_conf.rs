@@ -194,9 +194,8 @@ pub fn dump_xml(ctx: &Ctx<'_>, arguments: &Arguments<'_>, all: bool) -> Printed 
             } else {
                 ""
             };
-            out += &format!(
-                "<config file=\"/etc/drbd.conf\">\n    <common{protocol}>\n    </common>\n"
-            );
+            let policies = common_policies(f, ctx.host);
+out += &format!("<config file=\"/etc/drbd.conf\">\n    <common{protocol}>\n{policies}    </common>\n");
         }
         for resource in arguments
             .targets
@@ -218,6 +217,24 @@ pub fn dump_xml(ctx: &Ctx<'_>, arguments: &Arguments<'_>, all: bool) -> Printed 
             ..Printed::ok(out)
         }
     })
+}
+
+/// The `after-sb` options in global_common.conf. They are only shown, and have no effect.
+fn common_policies(f: &Fleet, host: &str) -> String {
+    let text = f
+        .host(host)
+        .files
+        .text("/etc/drbd.d/global_common.conf")
+        .unwrap_or_default();
+    let words = Vec::from_iter(text.split([' ', '\n', ';']));
+    let mut options = String::new();
+    for pair in words.windows(2).filter(|it| it[0].starts_with("after-sb-")) {
+        options += &format!("<option name=\"{}\" value=\"{}\"/>", pair[0], pair[1]);
+    }
+    if options.is_empty() {
+        return options;
+    }
+    format!("        <section name=\"net\">{options}</section>\n")
 }
 
 /// `drbdadm -c - dump-xml`.

@@ -11,6 +11,12 @@ const TEST_MODE: &str =
 
 /// `None`: it is none of these programs, or not about such a volume.
 pub(super) fn run(ctx: &Ctx<'_>, name: &str, args: &[&str]) -> Option<Printed> {
+    // The filter keeps LVM off the DRBD devices, which have no volume group of a guest here.
+    if let [rest @ .., "--config", filter] = args
+        && filter.starts_with("devices{global_filter=")
+    {
+        return run(ctx, name, rest);
+    }
     if let Some(speed) = ctx
         .lab
         .with(|fleet| fleet.disk_speed)

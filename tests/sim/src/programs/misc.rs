@@ -1,6 +1,7 @@
 //! Small programs (`hostname`, `ip`, `ssh-keygen` and so on), and the files in `/proc` and `/sys`.
 
 use crate::Lab;
+use crate::hotplug::{OUR_SCRIPT, SCRIPT_PATH};
 use crate::model::Fleet;
 use crate::programs::{Ctx, Printed, drbd_text, pacemaker};
 use xen_drbd::core::drbd::DrbdVersion;
@@ -67,6 +68,20 @@ pub fn run(ctx: &Ctx<'_>, name: &str, args: &[&str]) -> Option<Printed> {
         ("ssh-keygen", ["-F", host, "-f", path]) => super::host_keys::find(ctx, host, path),
         ("ssh-keygen", args) => keygen(ctx, args),
         ("brctl" | "bridge", _) => Printed::ok(""),
+        ("env", [_, _, "replace-block-drbd"]) => {
+            let printed = copy(ctx, SCRIPT_PATH, &format!("{SCRIPT_PATH}.before-xen-drbd"));
+            ctx.lab.put(ctx.host, SCRIPT_PATH, OUR_SCRIPT);
+            printed
+        }
+        ("modprobe", ["drbd"]) => Printed::ok(""),
+        ("systemctl", ["enable", "drbd"]) => {
+            ctx.lab.put(
+                ctx.host,
+                "/etc/systemd/system/multi-user.target.wants/drbd.service",
+                "",
+            );
+            Printed::ok("")
+        }
         ("env", [file, "crm_attribute", "-n", option, "-v", value]) => {
             pacemaker::set_stored_option(ctx, file.strip_prefix("CIB_file=")?, option, value)
         }

@@ -1,0 +1,113 @@
+//! The part of `setup ALL` that changes the hosts' settings: those of [`defaults`] on each host by
+//! itself, and the secret of a disk on all of its hosts together.
+
+use super::all_hosts::FleetSetup;
+use super::defaults;
+use super::drbd_files;
+use super::steps::{SetupStep, StepReport};
+use crate::core::words::message::Message;
+use crate::core::words::names::{HostName, ResourceName, join, unique};
+use crate::system::System;
+use crate::{drbd, msg};
+
+/// Prints what `--install` would change.
+pub(super) fn print_plan(setup: &FleetSetup<'_>) {
+    let without_secret = disks_without_secret(setup);
+    for (host, report) in setup.descriptions() {
+        let secrets = own_among(report, &without_secret).map(describe_secret);
+        for change in report.pending_changes.iter().cloned().chain(secrets) {
+            setup
+                .context
+                .out(msg!("{}: {}", host, msg!("to do: {}", change)));
+        }
+    }
+}
+
+/// Only a host that has reported something to change is asked.
+pub(super) fn install(setup: &mut FleetSetup<'_>) {
+    let without_secret = disks_without_secret(setup);
+    let secrets = Vec::from_iter(
+        without_secret
+            .iter()
+            .map(|_| drbd::new_secret(setup.context.system)),
+    );
+    let reports = Vec::from_iter(setup.descriptions().map(|(_, it)| it.clone()));
+    for (position, report) in reports.iter().enumerate() {
+        let mut own = Vec::from_iter(without_secret.iter().cloned().zip(secrets.iter().cloned()));
+        own.retain(|(resource, _)| has_disk(report, resource));
+        if !report.pending_changes.is_empty() || !own.is_empty() {
+            setup.on_host(position, || SetupStep::Harden {
+                secrets: own.clone(),
+            });
+        }
+    }
+}
+
+/// The disks that lack a secret on some host. One with a host that is left out has to wait, because
+/// that host could no longer connect.
+fn disks_without_secret(setup: &FleetSetup<'_>) -> Vec<ResourceName> {
+    let (mut found, mut waiting) = (Vec::new(), Vec::new());
+    for disk in setup.descriptions().flat_map(|(_, it)| &it.own_disks) {
+        let takes_part = |name: &String| {
+            setup.descriptions().any(|(host, report)| {
+                name.parse().is_ok_and(|it: HostName| it.same_host(host))
+                    && has_disk(report, &disk.resource)
+            })
+        };
+        if disk.has_secret {
+            continue;
+        }
+        if disk.other_hosts.iter().all(takes_part) {
+            found.push(disk.resource.clone());
+        } else {
+            waiting.push(&disk.resource);
+        }
+    }
+    if !waiting.is_empty() {
+        setup.context.err(msg!(
+            "Warning: these disks get a shared-secret when all their hosts take part: {}",
+            join(unique(waiting), ", ")
+        ));
+    }
+    unique(found)
+}
+
+fn has_disk(report: &StepReport, resource: &ResourceName) -> bool {
+    report.own_disks.iter().any(|it| it.resource == *resource)
+}
+
+fn own_among<'a>(
+    report: &'a StepReport,
+    resources: &'a [ResourceName],
+) -> impl Iterator<Item = &'a ResourceName> {
+    resources.iter().filter(|it| has_disk(report, it))
+}
+
+fn describe_secret(resource: &ResourceName) -> Message {
+    msg!("give DRBD {} a shared-secret", resource)
+}
+
+/// The step on one host. A change that fails does not keep the others from being made.
+pub(super) fn here(
+    system: &dyn System,
+    us: &HostName,
+    secrets: &[(ResourceName, String)],
+    report: &mut StepReport,
+) {
+    let mut note = |change: Message, kept: Result<Option<String>, Message>| match kept {
+        Ok(None) => report.notes.push(msg!("done: {}", change)),
+        Ok(Some(path)) => report
+            .notes
+            .push(msg!("done: {} (the old file is {})", change, path)),
+        Err(why) => report.problems.push(msg!("could not {}: {}", change, why)),
+    };
+    for (resource, secret) in secrets {
+        note(
+            describe_secret(resource),
+            drbd_files::set_secret(system, us, resource, secret).map(Some),
+        );
+    }
+    for change in defaults::pending(system, us) {
+        note(change.describe(), change.make(system, us));
+    }
+}

@@ -1,0 +1,160 @@
+//! Keeps xendomains from saving and restoring the domUs on DRBD. A guest's old memory would ruin a
+//! disk that another host has written to meanwhile, and DRBD's roles do not show that.
+//!
+//! `xen-drbd-shutdown.service` runs [`shut_down_domus`] before xendomains stops, and
+//! `xen-drbd-no-restore.service` runs [`set_images_aside`] before it starts.
+
+use crate::core::words::exit::{CommandResult, failed};
+use crate::core::words::message::Message;
+use crate::core::words::xen::{Domain, Toolstack};
+use crate::host::act::{cap, services};
+use crate::host::context::Context;
+use crate::host::demotion;
+use crate::host::observe::inspect::{HostState, host_state};
+use crate::host::observe::xendomains;
+use crate::host::store::shutdown_mark;
+use crate::system::System;
+use crate::{msg, xen};
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::time::Duration;
+
+/// How long the guests get unless xendomains has a setting for that. It is its default.
+const USUAL_WAIT_SECONDS: u64 = 300;
+
+/// Below the limit of the unit.
+const LONGEST_WAIT_SECONDS: u64 = 20 * 60;
+
+/// Shuts all domUs on DRBD down at once, and destroys those that have not ended in time.
+pub(crate) fn shut_down_domus(context: Context<'_>) -> CommandResult<i32> {
+    let system = context.system;
+    shutdown_mark::mark_shutting_down(system, context.console);
+    demotion::before_end_of_host(system);
+    let here = host_state(system, None).map_err(failed)?;
+    let names = names_on_drbd(system, &here);
+    let wait = xendomains::shutdown_wait(system).filter(|it| *it > 0);
+    let wait = wait.unwrap_or(USUAL_WAIT_SECONDS).min(LONGEST_WAIT_SECONDS);
+    let until = system.clock() + Duration::from_secs(wait);
+
+    let mut asked = BTreeSet::new();
+    loop {
+        // A guest that reboots has no domain for a moment, and then one that has not been asked.
+        let is_any_rebooting = names.iter().any(|name| xen::is_restarting(system, name));
+        let mut left = xen::domains(system, here.toolstack).map_err(failed)?;
+        left.retain(|domain| names.contains(&domain.name));
+        for domain in &left {
+            if domain.state.is_executing() && asked.insert(domain.id) {
+                context.out(msg!("Shutting down {} ...", domain.name));
+                if let Err(why) = ask_to_shut_down(system, here.toolstack, domain) {
+                    context.err(why);
+                }
+            }
+        }
+        // A paused domain may be one half of a migration, so it is never unpaused to be asked.
+        let is_any_ending = left.iter().any(|domain| !domain.state.paused);
+        if !(is_any_ending || is_any_rebooting) || system.clock() >= until {
+            return Ok(destroy(context, here.toolstack, &left));
+        }
+        system.sleep_uninterrupted(Duration::from_secs(1));
+    }
+}
+
+/// If DRBD cannot be read, any guest may be on it.
+fn names_on_drbd(system: &dyn System, here: &HostState) -> BTreeSet<String> {
+    let is_drbd_unknown = !here.drbd.read_errors.is_empty();
+    let mut names = BTreeSet::new();
+    for domain in &here.domains {
+        if here.is_guest(system, domain) && (is_drbd_unknown || here.is_on_drbd(system, domain)) {
+            // A domU that is just arriving is about to get its plain name.
+            names.extend(crate::core::inventory::domu_of(&domain.name).map(|it| it.to_string()));
+            names.insert(domain.name.clone());
+        }
+    }
+    for config in here.all_configs(system) {
+        if config.all_resources().next().is_some() {
+            names.insert(config.domu.to_string());
+        }
+    }
+    names
+}
+
+fn ask_to_shut_down(
+    system: &dyn System,
+    toolstack: Toolstack,
+    domain: &Domain,
+) -> Result<(), Message> {
+    // With a cap that a migration has left, the shutdown might take for ever.
+    if let Ok(domu) = domain.name.parse() {
+        system.log_error(cap::lift_leftover_cap(system, &domu).map(drop));
+    }
+    Ok(xen::shut_down(system, toolstack, domain.id, &domain.name)?)
+}
+
+/// Returns the exit code, which is 1 if a guest has lost its power.
+fn destroy(context: Context<'_>, toolstack: Toolstack, domains: &[Domain]) -> i32 {
+    for domain in domains {
+        context.err(msg!("{} has not shut down, and is destroyed.", domain.name));
+        if let Err(why) = xen::destroy(context.system, toolstack, domain.id, &domain.name) {
+            context.err(why.into());
+        }
+    }
+    i32::from(!domains.is_empty())
+}
+
+/// Hides the saved images of the domUs on DRBD from xendomains. They boot afresh instead.
+pub(crate) fn set_images_aside(context: Context<'_>) -> CommandResult<i32> {
+    let system = context.system;
+    let images = xendomains::saved_images(system);
+    if images.is_empty() {
+        return Ok(0);
+    }
+    let here = host_state(system, None)
+        .ok()
+        .filter(|it| it.drbd.read_errors.is_empty());
+    let mut code = 0;
+    for image in images {
+        // xendomains names an image after its domU. One that cannot be judged is not restored.
+        let name = xendomains::file_name(&image);
+        let is_on_drbd = here
+            .as_ref()
+            .is_none_or(|it| it.has_config_on_drbd(system, name));
+        if !is_on_drbd && !names_drbd_disk(system, &image) {
+            continue;
+        }
+        let hidden = format!("{}/.{name}.not-restored", services::folder_of(&image));
+        match services::run(
+            system,
+            "mv",
+            &[&system.real_path(&image), &system.real_path(&hidden)],
+        ) {
+            Ok(()) => context.out(msg!(
+                "{} is not restored, because its disks may have changed. You can delete {}.",
+                name,
+                hidden
+            )),
+            Err(why) => {
+                context.err(why);
+                code = 1;
+            }
+        }
+    }
+    Ok(code)
+}
+
+/// Whether the config in an image of `xl save` has a disk on DRBD. Its length is in the header, and
+/// the config follows that (`save_file_header` in xl).
+fn names_drbd_disk(system: &dyn System, image: &str) -> bool {
+    const LENGTH_OFFSET: u64 = 44;
+    const LONGEST_CONFIG: u32 = 1 << 20;
+    let read = |offset, length| {
+        system
+            .read_part(Path::new(image), offset, length)
+            .unwrap_or_default()
+    };
+    let Ok(length) = read(LENGTH_OFFSET, 4).try_into().map(u32::from_ne_bytes) else {
+        return false;
+    };
+    let config = read(LENGTH_OFFSET + 4, length.min(LONGEST_CONFIG) as usize);
+    let config = String::from_utf8_lossy(&config);
+    config.contains("/dev/drbd") || config.contains("block-drbd")
+}

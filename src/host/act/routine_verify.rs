@@ -1,0 +1,81 @@
+//! The timer's part of the verifies that nobody asks for. `status` reports what they find.
+
+use crate::core::config::settings::SettingsFile;
+use crate::core::drbd::{ConfiguredVolume, DrbdVersion};
+use crate::core::inventory::unfinished_move;
+use crate::core::replication::routine_verify::DiskToVerify;
+use crate::core::stored::status_file::Moment;
+use crate::core::words::message::Message;
+use crate::core::words::names::ResourceName;
+use crate::drbd::PeerConnection;
+use crate::host::observe::block_layers::sectors_of;
+use crate::host::observe::inspect::HostState;
+use crate::host::store::declared::VERIFIES;
+use crate::host::store::growing_disks::{self, BOOT_ID};
+use crate::host::store::{disk_jobs, domu_lists, settings};
+use crate::system::System;
+
+/// Begins the next slice, if one is due.
+pub(crate) fn go_on(system: &dyn System, here: &HostState) -> Result<(), Message> {
+    let is_off = settings::read_without_warnings(system, SettingsFile::Migrate).skips_verifies;
+    // DRBD 8.3 cannot stop at a sector.
+    if is_off
+        || here.drbd.major_version == Some(DrbdVersion::V83)
+        || !here.drbd.read_errors.is_empty()
+    {
+        return Ok(());
+    }
+    let disks = disks_of_guests(system, here);
+    let now = Moment::from(system.now()).0;
+    let before = VERIFIES.known_entries(system);
+    let mut schedule = before.clone();
+    schedule.keep_only(|name| here.drbd.configured_resource(name).is_some());
+    let size_of = |volume: &ConfiguredVolume| sectors_of(system, &volume.device);
+    for name in schedule.update(&disks, &system.read_text_or_empty(BOOT_ID), now, size_of) {
+        system.log(&format!("{name}: the verify has ended"));
+    }
+    if let Some(slice) = schedule.next_slice(&disks, &here.host, now) {
+        let (configured, name) = (slice.configured, &slice.configured.resource);
+        let verify =
+            |peer| PeerConnection { configured, peer }.verify(system, slice.volume, &slice.sectors);
+        match slice.peers.iter().copied().try_for_each(verify) {
+            Ok(()) => schedule.note_begun(name),
+            Err(why) => {
+                system.log(&format!("{name}: cannot verify: {why}"));
+                schedule.put_off(name, now);
+            }
+        }
+    }
+    if schedule == before {
+        return Ok(());
+    }
+    VERIFIES.save(system, &schedule)
+}
+
+/// Has the disk here compared from its beginning, as soon as that is possible.
+pub(crate) fn owe(system: &dyn System, resource: &ResourceName) {
+    let mut schedule = VERIFIES.known_entries(system);
+    schedule.owe(resource);
+    system.log_error(VERIFIES.save(system, &schedule));
+}
+
+/// Leaves out those that `disk` is working on.
+fn disks_of_guests<'a>(system: &dyn System, here: &'a HostState) -> Vec<DiskToVerify<'a>> {
+    let jobs = disk_jobs::read_all(system);
+    let mut disks = Vec::new();
+    for (_, names) in domu_lists::domus_on(system, here.drbd.replicas.iter()) {
+        for name in &names {
+            if let Some(replica) = here.drbd.kernel_replica(name)
+                && let Some(configured) = here.drbd.configured_resource(name)
+                && !growing_disks::is_growing(system, name)
+                && unfinished_move(&jobs, name).is_none()
+            {
+                disks.push(DiskToVerify {
+                    replica,
+                    configured,
+                });
+            }
+        }
+    }
+    disks
+}
