@@ -340,7 +340,7 @@ add_helper() {
 }
 
 runs_systemd() {
-	[ -z "$DESTDIR" ] && [ -d /run/systemd/system ] && [ -e /proc/xen/capabilities ]
+	[ -z "$DESTDIR" ] && [ -d /run/systemd/system ]
 }
 
 # These start no domU, so they need not wait for the operator.

@@ -15,7 +15,7 @@ use crate::host::observe::xendomains;
 use crate::host::store::shutdown_mark;
 use crate::system::System;
 use crate::{msg, xen};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::time::Duration;
 
@@ -25,25 +25,33 @@ const USUAL_WAIT_SECONDS: u64 = 300;
 /// Below the limit of the unit.
 const LONGEST_WAIT_SECONDS: u64 = 20 * 60;
 
+/// A request can fail, and Windows may take the first press of the button only to wake up.
+const ASK_AGAIN_AFTER: Duration = Duration::from_secs(30);
+
 /// Shuts all domUs on DRBD down at once, and destroys those that have not ended in time.
 pub(crate) fn shut_down_domus(context: Context<'_>) -> CommandResult<i32> {
     let system = context.system;
     shutdown_mark::mark_shutting_down(system, context.console);
     demotion::before_end_of_host(system);
-    let here = host_state(system, None).map_err(failed)?;
+    let here = with_patience(system, || host_state(system, None)).map_err(failed)?;
     let names = names_on_drbd(system, &here);
     let wait = xendomains::shutdown_wait(system).filter(|it| *it > 0);
     let wait = wait.unwrap_or(USUAL_WAIT_SECONDS).min(LONGEST_WAIT_SECONDS);
     let until = system.clock() + Duration::from_secs(wait);
 
-    let mut asked = BTreeSet::new();
+    let mut asked_at = BTreeMap::new();
     loop {
         // A guest that reboots has no domain for a moment, and then one that has not been asked.
         let is_any_rebooting = names.iter().any(|name| xen::is_restarting(system, name));
-        let mut left = xen::domains(system, here.toolstack).map_err(failed)?;
+        let mut left =
+            with_patience(system, || xen::domains(system, here.toolstack)).map_err(failed)?;
         left.retain(|domain| names.contains(&domain.name));
         for domain in &left {
-            if domain.state.is_executing() && asked.insert(domain.id) {
+            let is_due = asked_at
+                .get(&domain.id)
+                .is_none_or(|it| system.clock() >= *it + ASK_AGAIN_AFTER);
+            if domain.state.is_executing() && is_due {
+                asked_at.insert(domain.id, system.clock());
                 context.out(msg!("Shutting down {} ...", domain.name));
                 if let Err(why) = ask_to_shut_down(system, here.toolstack, domain) {
                     context.err(why);
@@ -56,6 +64,17 @@ pub(crate) fn shut_down_domus(context: Context<'_>) -> CommandResult<i32> {
             return Ok(destroy(context, here.toolstack, &left));
         }
         system.sleep_uninterrupted(Duration::from_secs(1));
+    }
+}
+
+/// Repeats a query for up to a minute. There is no later chance for these guests.
+fn with_patience<T, E>(system: &dyn System, query: impl Fn() -> Result<T, E>) -> Result<T, E> {
+    let until = system.clock() + Duration::from_secs(60);
+    loop {
+        match query() {
+            Err(_) if system.clock() < until => system.sleep_uninterrupted(Duration::from_secs(2)),
+            answer => return answer,
+        }
     }
 }
 

@@ -426,6 +426,7 @@ impl From<Migrate2Cli> for XenMigrateCli {
 const SETUP_HELP: &str = "\
 ALL connects every host to every other, over root's own ssh from this one.
 Each host may then start, stop, migrate and fail over the domUs of all others.
+ALL also replaces the defaults of Xen and DRBD that endanger a domU.
 The key for a single HOST allows only what a migration needs.
 
 Examples:

@@ -40,6 +40,11 @@ fn own_filter(system: &dyn System) -> Option<String> {
         .trim()
         .strip_prefix("global_filter=")?
         .trim_matches(['[', ']']);
+    // A final pattern for all devices changes nothing there, but would accept a DRBD device by its other names.
+    let patterns = patterns
+        .trim_end_matches(r#""a|.*|""#)
+        .trim_end_matches(r#""a/.*/""#)
+        .trim_end_matches(',');
     (!patterns.is_empty()).then(|| patterns.to_string())
 }
 

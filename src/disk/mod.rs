@@ -78,6 +78,9 @@ fn change(context: Context<'_>, args: &DiskArgs, verb: &DiskVerb) -> CommandResu
 
 fn do_jobs(hosts: &mut DiskHosts<'_>, verb: &DiskVerb, consent: DiskConsent) -> CommandResult {
     let context = hosts.context;
+    if let DiskVerb::Grow { name, .. } = verb {
+        verify::await_routine_verify(hosts, name).map_err(unchanged)?;
+    }
     let plan = checked_plan(hosts, verb).map_err(unchanged)?;
     output::print_plan(context, &plan, &hosts.survey);
     for warning in trial::warnings(hosts, &plan) {

@@ -13,6 +13,7 @@ use crate::core::words::advice::Note;
 use crate::core::words::command::OwnCommand;
 use crate::core::words::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::words::message::Message;
+use crate::core::words::names::ResourceName;
 use crate::host::act::services::read;
 use crate::host::observe::hostname;
 use crate::host::store::growing_disks;
@@ -53,6 +54,42 @@ pub(super) fn watch_again(
 ) -> Result<(), Message> {
     if growing_disks::is_growing(system, &job.resource) {
         watch(system, job, is_owed)?;
+    }
+    Ok(())
+}
+
+/// DRBD cannot grow a disk during a verify. One that a job has begun is left to that job.
+pub(super) fn await_routine_verify(
+    hosts: &mut DiskHosts<'_>,
+    resource: &ResourceName,
+) -> CommandResult<()> {
+    let context = hosts.context;
+    let verifying = |hosts: &DiskHosts<'_>| {
+        Vec::from_iter(
+            hosts
+                .survey
+                .hosts
+                .iter()
+                .filter(|it| it.is_verifying(resource))
+                .map(|it| it.host.clone()),
+        )
+    };
+    let ends = verifying(hosts);
+    if ends.is_empty()
+        || hosts
+            .survey
+            .jobs()
+            .iter()
+            .any(|it| it.resource == *resource)
+    {
+        return Ok(());
+    }
+    context.warn(msg!("Waiting for the verify of {} ...", resource));
+    let began = context.system.clock();
+    while !verifying(hosts).is_empty() {
+        fail_if_interrupted(context)?;
+        context.sleep(pause_since(context, began));
+        hosts.refresh(&ends, true)?;
     }
     Ok(())
 }

@@ -519,8 +519,9 @@ fn run_invalidate(
             replica.is_up() && volumes.all(|it| it.disk == Disk::Inconsistent)
         })
     };
+    let was_invalid = is_invalid();
     match run_drbdadm(system, &["invalidate", operand], CHANGE_TIMEOUT) {
-        Err(_) if is_invalid() => Ok(()),
+        Err(_) if !was_invalid && is_invalid() => Ok(()),
         ended => ended,
     }
 }

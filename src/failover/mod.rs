@@ -38,6 +38,7 @@ use crate::core::words::advice::Advice;
 use crate::core::words::command::OwnCommand;
 use crate::core::words::exit::{CommandResult, Exit, Failure};
 use crate::core::words::names::{DomuName, HostName};
+use crate::host::act::connections::resume::resume_and_await_peers;
 use crate::host::context::Context;
 use crate::host::observe::{cluster_status, conflicts, hostname};
 use crate::host::peers::signs_of_life::inspect_host;
@@ -98,6 +99,12 @@ fn run_command(context: Context<'_>, job: &Job) -> CommandResult {
 }
 
 fn perform(context: Context<'_>, job: &Job, result: &mut FailoverResult) -> CommandResult<()> {
+    // A fence or a switch is better evidence than a link.
+    if job.voucher == Voucher::Person && !job.is_dry_run {
+        context
+            .system
+            .log_error(resume_and_await_peers(context.system));
+    }
     if let Some(domu) = job.domu() {
         run_for_domu(context, job, domu, result)
     } else if let Work::Part { part, .. } = &job.work {

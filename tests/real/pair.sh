@@ -67,7 +67,9 @@ install_program() { # a|b
 	dom0 "$1" 'mkdir -p /root/checkout/target/release && cat >/root/checkout/target/release/xen-drbd && chmod 755 /root/checkout/target/release/xen-drbd' <"$binary" || return 1
 	dom0 "$1" 'cat >/root/checkout/symlinks.sh' <"$top/symlinks.sh" || return 1
 	# The stories decide when a sync happens. The timer does its work only where they have started xen-drbd-auto.service.
-	printf '[Service]\nExecCondition=/bin/systemctl -q is-active xen-drbd-auto.service\n' |
+	# Otherwise it begins anew, so that its first run is always still to come, and is no alarm.
+	printf '[Service]\nExecCondition=/bin/sh -c "%s"\n' \
+		'systemctl -q is-active xen-drbd-auto || { sleep 50; systemctl restart --no-block xen-drbd-sync.timer; exit 1; }' |
 		dom0 "$1" "mkdir -p ${IDLE_TIMER%/*} && cat >$IDLE_TIMER" || return 1
 	on "$1" 'sh /root/checkout/symlinks.sh && xen-drbd replace-block-drbd'
 	[ "$rc" = 0 ] || return 1

@@ -67,6 +67,7 @@ pub(super) fn missing_common_options(system: &dyn System, us: &HostName) -> Vec<
     ];
     // Fencing would keep another manager, or a second Primary, from promoting without the peer.
     let is_promoted_by_others = conflicts::has_other_manager(system)
+        || conflicts::starts_at_boot(system, &["drbd-reactor", "heartbeat"]) == Some(true)
         || !drbd.conf.promoted_at_boot.is_empty()
         || drbd
             .conf

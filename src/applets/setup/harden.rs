@@ -32,14 +32,20 @@ pub(super) fn install(setup: &mut FleetSetup<'_>) {
             .map(|_| drbd::new_secret(setup.context.system)),
     );
     let reports = Vec::from_iter(setup.descriptions().map(|(_, it)| it.clone()));
+    let mut is_any_in_doubt = false;
     for (position, report) in reports.iter().enumerate() {
         let mut own = Vec::from_iter(without_secret.iter().cloned().zip(secrets.iter().cloned()));
         own.retain(|(resource, _)| has_disk(report, resource));
         if !report.pending_changes.is_empty() || !own.is_empty() {
-            setup.on_host(position, || SetupStep::Harden {
+            let done = setup.on_host(position, || SetupStep::Harden {
                 secrets: own.clone(),
             });
+            is_any_in_doubt |=
+                !own.is_empty() && (done.host.is_none() || !done.problems.is_empty());
         }
+    }
+    if is_any_in_doubt {
+        setup.context.err(msg!("WARNING: until setup has succeeded on all their hosts, these disks may not connect again after a lost link: {}", join(&without_secret, ", ")));
     }
 }
 

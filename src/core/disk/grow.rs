@@ -14,6 +14,7 @@ use super::space::check_pool;
 use super::survey::{HostDisks, Survey, not_on_lvm, volume_below};
 use crate::core::drbd::layout::{ResourceLayout, Site};
 use crate::core::drbd::{DrbdVersion, Replica};
+use crate::core::drbd::{Peer, Replication};
 use crate::core::snapshot::verify_is_owed;
 use crate::core::storage::lvm::LvmVolume;
 use crate::core::words::advice::{Advice, Note};
@@ -125,7 +126,12 @@ fn check_can_begin(job: &DiskJob, survey: &Survey) -> Result<(), Note> {
 /// Whether all peers with a disk are in sync, without a resync or a verify.
 pub(crate) fn are_peers_at_rest(replica: &Replica) -> bool {
     let mut peers = replica.peers.iter();
-    peers.all(|peer| peer.is_client() || peer.is_in_sync())
+    let is_verifying = |peer: &Peer| {
+        peer.volumes
+            .iter()
+            .any(|it| it.replication != Replication::Established)
+    };
+    peers.all(|peer| peer.is_client() || (peer.is_in_sync() && !is_verifying(peer)))
 }
 
 pub(super) fn next_step(job: &DiskJob, size: Size, survey: &Survey) -> Result<NextStep, Note> {

@@ -6,7 +6,6 @@
 
 use super::checks::check_hosts;
 use super::edit::FileChange;
-use super::grow::are_peers_at_rest;
 use super::job::{DiskJob, DiskStep, DiskTask, DiskWork, NextStep, Relocation};
 use super::new_replica::{
     await_resync, change_to_copy, check_source, conf_has_changed, connect_tasks, has_final_conf,
@@ -63,7 +62,10 @@ impl<'a> Overlap<'a> {
     pub(super) fn is_possible(&self, survey: &Survey) -> bool {
         let resource = &self.job.resource;
         let is_sound = |replica: &Replica| {
-            are_peers_at_rest(replica) && replica.peers.iter().all(|it| it.differing_kib() == 0)
+            replica
+                .peers
+                .iter()
+                .all(|it| (it.is_client() || it.is_in_sync()) && it.differing_kib() == 0)
         };
         let is_fit = |site: &Site| {
             let Some(host) = survey.find(&site.host) else {

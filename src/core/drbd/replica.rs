@@ -91,9 +91,10 @@ impl Peer {
     /// `Established`: they are connected, and neither a resync nor an online verify is running.
     pub(crate) fn is_in_sync(&self) -> bool {
         !self.volumes.is_empty()
-            && self.volumes.iter().all(|volume| {
-                volume.disk.may_be_newest() && volume.replication == Replication::Established
-            })
+            && self
+                .volumes
+                .iter()
+                .all(|volume| volume.disk.may_be_newest() && volume.replication.is_established())
     }
 
     /// Whether a Primary here gives a disk of this connected peer none of its writes, and no resync

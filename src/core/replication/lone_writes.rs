@@ -64,7 +64,7 @@ fn is_source(peer: &Peer) -> bool {
 
 fn is_idle_and_good(peer: &Peer) -> bool {
     let mut volumes = peer.volumes.iter();
-    volumes.all(|it| it.replication == Replication::Established && it.disk == Disk::UpToDate)
+    volumes.all(|it| it.replication.is_established() && it.disk == Disk::UpToDate)
 }
 
 /// Whether a replica that follows a Primary is about to get the data of a host that does not.

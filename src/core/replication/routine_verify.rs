@@ -16,6 +16,8 @@ use std::ops::Range;
 
 const MONTH_SECONDS: u64 = 30 * 86_400;
 
+const RETRY_SECONDS: u64 = 600;
+
 /// 2 GiB. With one slice a minute, a host reads about 35 MB/s, and gets through 80 TiB in a month.
 const SLICE_SECTORS: u64 = 4 << 20;
 
@@ -29,6 +31,8 @@ struct VerifyProgress {
     /// When the monthly verify is due, in seconds since 1970.
     due: u64,
     is_owed: bool,
+    /// When DRBD has last refused to verify the disk.
+    refused_at: Option<u64>,
     /// The id of the boot in which the timer has last seen the disk.
     boot: String,
     /// The position in drbd.conf of the volume to go on with, and the sector in it.
@@ -116,7 +120,10 @@ impl VerifySchedule {
         let mut candidates = Vec::new();
         for disk in disks.iter().filter(|it| it.can_be_compared()) {
             let progress = self.disks.get(&disk.configured.resource)?;
-            if progress.is_owed || (progress.due <= now && disk.is_led_by(us)) {
+            let is_put_off = progress
+                .refused_at
+                .is_some_and(|it| now.abs_diff(it) < RETRY_SECONDS);
+            if !is_put_off && (progress.is_owed || (progress.due <= now && disk.is_led_by(us))) {
                 candidates.push((disk, progress));
             }
         }
@@ -141,7 +148,7 @@ impl VerifySchedule {
     /// Lets the other disks go first, after DRBD has refused to verify this one.
     pub(crate) fn put_off(&mut self, resource: &ResourceName, now: u64) {
         if let Some(progress) = self.disks.get_mut(resource) {
-            (progress.due, progress.is_owed) = (now + 3600, false);
+            progress.refused_at = Some(now);
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::core::config::settings::SettingsFile;
 use crate::core::drbd::{ConfiguredVolume, DrbdVersion};
-use crate::core::inventory::unfinished_move;
+use crate::core::inventory::UnfinishedDisk;
 use crate::core::replication::routine_verify::DiskToVerify;
 use crate::core::stored::status_file::Moment;
 use crate::core::words::message::Message;
@@ -61,14 +61,14 @@ pub(crate) fn owe(system: &dyn System, resource: &ResourceName) {
 
 /// Leaves out those that `disk` is working on.
 fn disks_of_guests<'a>(system: &dyn System, here: &'a HostState) -> Vec<DiskToVerify<'a>> {
-    let jobs = disk_jobs::read_all(system);
+    let jobs: Vec<UnfinishedDisk> = disk_jobs::read_all(system);
     let mut disks = Vec::new();
     for (_, names) in domu_lists::domus_on(system, here.drbd.replicas.iter()) {
         for name in &names {
             if let Some(replica) = here.drbd.kernel_replica(name)
                 && let Some(configured) = here.drbd.configured_resource(name)
                 && !growing_disks::is_growing(system, name)
-                && unfinished_move(&jobs, name).is_none()
+                && !jobs.iter().any(|it| it.resource == *name)
             {
                 disks.push(DiskToVerify {
                     replica,

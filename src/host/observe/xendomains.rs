@@ -12,7 +12,7 @@ use crate::core::inventory::xendomains::{
     AUTO_SETTING, AutoFolderFix, SAVE_SETTING, USUAL_AUTO_FOLDER, XendomainsSnapshot,
 };
 use crate::host::observe::config_search::is_named_after;
-use crate::host::observe::{conflicts, guest_shutdown};
+use crate::host::observe::guest_shutdown;
 use crate::system::{System, quoted};
 use std::path::Path;
 
@@ -72,7 +72,7 @@ impl Xendomains {
         let save = self
             .save_setting
             .as_ref()
-            .filter(|setting| !setting.value.is_empty() && !conflicts::shuts_domus_down(system));
+            .filter(|setting| !setting.value.is_empty());
         let mut observed = XendomainsSnapshot {
             saving_set_in: save.map(|setting| setting.file.to_string()),
             no_shutdown: guest_shutdown::why_no_shutdown(system),

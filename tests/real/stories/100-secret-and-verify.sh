@@ -31,10 +31,11 @@ say "--- a guest has a volume group vg0"
 on a 'xen-migrate disk add spare --size 16M --on dom0-a,dom0-b --yes && drbdadm primary spare'
 gives 0
 # shellcheck disable=SC2016
-on a 'vgcreate --config "devices{filter=[\"a|^/dev/drbd|\",\"r|.*|\"]}" vg0 "$(drbdadm sh-dev spare)" && vgs --noheadings -o vg_name 2>/dev/null | grep -c vg0'
+on a 'mv /dev/vg0 /dev/aside && vgcreate --config "devices{filter=[\"a|^/dev/drbd|\",\"r|.*|\"]}" vg0 "$(drbdadm sh-dev spare)" &&
+	mv /dev/aside /dev/vg0 && vgs --noheadings -o vg_name 2>/dev/null | grep -c vg0'
 gives 0 2
 # The operator's own filter is repeated in our calls.
-on a 'echo "devices { global_filter = [ \"r|^/dev/sr[0-9]|\", \"r|^/dev/fd|\" ] }" >/etc/lvm/lvmlocal.conf && xen-migrate disk grow web --size +32M --yes'
+on a 'echo "devices { global_filter = [ \"r|^/dev/sr[0-9]|\", \"a|.*|\" ] }" >/etc/lvm/lvmlocal.conf && xen-migrate disk grow web --size +32M --yes'
 gives 0
 
 say "--- a migration during a verify"
@@ -59,4 +60,12 @@ on a 'xen-migrate status --exit-code'
 gives 1 '4 KiB of web are out of sync'
 on a 'xen-migrate check --sync-only; ! grep -E "\"due\": ?0" /var/lib/xen-migrate/verifies.json'
 gives 0
+writes_on a
+
+say "--- a stock global_common.conf gets fencing, also in the kernel"
+together 'a b' 0 'printf "global { usage-count no; }\ncommon {\n\tnet {\n\t}\n}\n" >/etc/drbd.d/global_common.conf &&
+	sed -i "s/max-buffers/ping-timeout 30; &/" /etc/drbd.d/*.res && drbdadm adjust all && ! drbdsetup show web | grep fencing'
+on a 'xen-migrate setup ALL --install'
+gives 0
+everywhere '! drbdadm sh-resources | grep -q web || drbdsetup show web | grep "fencing.*resource-only"'
 writes_on a

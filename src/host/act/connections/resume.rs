@@ -13,6 +13,7 @@ use crate::host::store::declared::GIVEN_UP;
 use crate::host::store::disk_jobs;
 use crate::system::System;
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 /// For the timer. A link that a person or a split brain has ended stays as it is.
 pub(crate) fn resume_dark_links(system: &dyn System) -> Result<(), Message> {
@@ -30,6 +31,34 @@ pub(crate) fn resume_dark_links(system: &dyn System) -> Result<(), Message> {
         return Ok(());
     }
     GIVEN_UP.save(system, &waiting)
+}
+
+/// For a failover, which takes a silent link for evidence. That holds only once the link has tried.
+pub(crate) fn resume_and_await_peers(system: &dyn System) -> Result<(), Message> {
+    /// DRBD tries every ten seconds.
+    const TIME_TO_CONNECT: Duration = Duration::from_secs(12);
+    if !drbd::has_standalone_minor(system) {
+        return Ok(());
+    }
+    let here = drbd_state(system, &hostname::host(system)?);
+    let mut resumed = Vec::from_iter(
+        here.replicas
+            .iter()
+            .filter(|it| it.has_given_up)
+            .map(|it| &it.resource),
+    );
+    resumed.retain(|name| resume(system, &here, name));
+    let until = system.clock() + TIME_TO_CONNECT;
+    while !resumed.is_empty() && system.clock() < until {
+        system.sleep_uninterrupted(Duration::from_millis(500));
+        let replicas = here.query_replicas(system)?;
+        resumed.retain(|name| {
+            !replicas
+                .iter()
+                .any(|it| it.resource == **name && it.is_connected())
+        });
+    }
+    Ok(())
 }
 
 /// Returns whether DRBD is trying again.

@@ -1,6 +1,7 @@
 //! Ordinary mistakes in the set-up of a host. `check` and `status` both report them.
 
 use super::boot_services::resources_without_unit;
+use crate::core::config::settings::shell_value;
 use crate::core::drbd::NO_DISK;
 use crate::core::inventory::HostProblem;
 use crate::core::storage::DiskKind;
@@ -134,14 +135,13 @@ fn stopped_timer(system: &dyn System) -> Option<HostProblem> {
     if domu_lists::is_timer_running(system) {
         return None;
     }
-    let is_first_run_to_come = !domu_lists::has_timer_run(system);
+    let is_first_run_to_come = |since: u64| {
+        !domu_lists::has_timer_run(system)
+            && uptime(system)
+                .is_none_or(|it| it.as_secs() < since + domu_lists::TIMER_RUNS_WITHIN_SECONDS)
+    };
     if system.list(Path::new("/run/systemd/system")).is_ok() {
-        let is_active = || {
-            Call::new("systemctl", ["is-active", TIMER])
-                .stdout_on(system)
-                .is_some()
-        };
-        if is_first_run_to_come && is_active() {
+        if active_since(system, TIMER).is_some_and(is_first_run_to_come) {
             return None;
         }
         let what = msg!(
@@ -153,15 +153,29 @@ fn stopped_timer(system: &dyn System) -> Option<HostProblem> {
         ));
         return Some(HostProblem::new(what, Some(fix)));
     }
-    let has_just_booted =
-        uptime(system).is_none_or(|it| it.as_secs() < domu_lists::TIMER_RUNS_WITHIN_SECONDS);
-    if system.access(Path::new("/etc/crontab")).is_err()
-        || (is_first_run_to_come && has_just_booted)
-    {
+    if system.access(Path::new("/etc/crontab")).is_err() || is_first_run_to_come(0) {
         return None;
     }
     let what = msg!(
         "cron does not run the sync every minute, so the standbys are not kept ready for a failover; see \"Without systemd\" in docs/install.md"
     );
     Some(HostProblem::new(what, None))
+}
+
+/// How many seconds after the boot the unit was started. `None`: it is not active.
+fn active_since(system: &dyn System, unit: &str) -> Option<u64> {
+    let shown = Call::new(
+        "systemctl",
+        [
+            "show",
+            "-p",
+            "ActiveState,ActiveEnterTimestampMonotonic",
+            unit,
+        ],
+    )
+    .stdout_on(system)?;
+    let microseconds: u64 = shell_value(&shown, "ActiveEnterTimestampMonotonic")?
+        .parse()
+        .ok()?;
+    (shell_value(&shown, "ActiveState")? == "active").then_some(microseconds / 1_000_000)
 }
