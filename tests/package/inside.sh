@@ -32,7 +32,8 @@ pretend_systemd() {
 #!/bin/sh
 echo "$*" >>/asked
 case "$*" in
-*is-active* | *is-enabled*) exit 0 ;;
+*is-active*) exit 0 ;;
+*is-enabled*) echo enabled ;;
 *"show -p"*) echo enabled ;;
 esac
 END
