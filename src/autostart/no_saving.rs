@@ -6,7 +6,7 @@
 
 use crate::core::words::exit::{CommandResult, failed};
 use crate::core::words::message::Message;
-use crate::core::words::xen::{Domain, Toolstack};
+use crate::core::words::xen::{Domain, ShutdownReason, Toolstack};
 use crate::host::act::{cap, services};
 use crate::host::context::Context;
 use crate::host::demotion;
@@ -59,7 +59,8 @@ pub(crate) fn shut_down_domus(context: Context<'_>) -> CommandResult<i32> {
             }
         }
         // A paused domain may be one half of a migration, so it is never unpaused to be asked.
-        let is_any_ending = left.iter().any(|domain| !domain.state.paused);
+        // One that has powered off stays in the list if it has lost its `xl`.
+        let is_any_ending = left.iter().any(|domain| domain.state.is_executing());
         if !(is_any_ending || is_any_rebooting) || system.clock() >= until {
             return Ok(destroy(context, here.toolstack, &left));
         }
@@ -111,13 +112,17 @@ fn ask_to_shut_down(
 
 /// Returns the exit code, which is 1 if a guest has lost its power.
 fn destroy(context: Context<'_>, toolstack: Toolstack, domains: &[Domain]) -> i32 {
+    let mut code = 0;
     for domain in domains {
-        context.err(msg!("{} has not shut down, and is destroyed.", domain.name));
+        if domain.state.shutdown != Some(ShutdownReason::Poweroff) && !domain.state.dying {
+            context.err(msg!("{} has not shut down, and is destroyed.", domain.name));
+            code = 1;
+        }
         if let Err(why) = xen::destroy(context.system, toolstack, domain.id, &domain.name) {
             context.err(why.into());
         }
     }
-    i32::from(!domains.is_empty())
+    code
 }
 
 /// Hides the saved images of the domUs on DRBD from xendomains. They boot afresh instead.

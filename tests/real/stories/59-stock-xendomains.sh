@@ -16,12 +16,13 @@ gives 0
 counts_on a
 
 say "--- the reboot"
-# This image stands for one that an earlier shutdown has left.
+# This image stands for one that an earlier shutdown has left. The domU also stays in the list now when it powers off.
 on a 'mkdir -p /var/lib/xen/save && xl save -c web /var/lib/xen/save/earlier'
 gives 0
 counts_on a
 shuts_down a
 gives 0 'Shutting down web'
+[[ $out != *'has not shut down'* ]] || fail "it has waited for a domU that was off"
 on b '! dmesg | grep "PingAck did not arrive"'
 gives 0
 "$here/up" a 9>&- || fail "dom0-a does not boot"
