@@ -23,7 +23,8 @@ counts_on a
 shuts_down a
 gives 0 'Shutting down web'
 [[ $out != *'has not shut down'* ]] || fail "it has waited for a domU that was off"
-on b '! dmesg | grep "PingAck did not arrive"'
+# drbd.service has not been started in this boot, and the resources have left in order all the same.
+on b 'dmesg | grep -c "conn( Connected -> TearDown"'
 gives 0
 "$here/up" a 9>&- || fail "dom0-a does not boot"
 watch_beats a
