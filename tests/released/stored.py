@@ -45,9 +45,9 @@ def fixture(folder, files_before, state_before):
     }
 
 
-def moved_to_now(text, saved_at):
+def moved_to_now(text, saved_at, now):
     """The text as if it had just been saved. Otherwise a maintenance would have ended, and every list would be years old."""
-    delay = int(time.time()) - saved_at
+    delay = now - saved_at
 
     def moved(seconds):
         return seconds + delay if abs(seconds - saved_at) < DAY else seconds
@@ -64,12 +64,14 @@ def restore(folder, saved):
     for name in saved["removed"]:
         host, path = name.split("/", 1)
         os.remove(f"{folder}/{host}/root/{path}")
+    # Some files refer to others by a time, so all of them move by the same number of seconds.
+    now = int(time.time())
     for name, (mode, text) in saved["files"].items():
         host, path = name.split("/", 1)
         path = f"{folder}/{host}/root/{path}"
         os.makedirs(os.path.dirname(path), exist_ok=True)
         with open(path, "w", encoding="utf-8", newline="") as file:
-            file.write(moved_to_now(text, saved["saved at"]).replace(FOLDER, folder))
+            file.write(moved_to_now(text, saved["saved at"], now).replace(FOLDER, folder))
         os.chmod(path, int(mode, 8))
     with fleet.Fleet(folder) as hosts:
         hosts.state.update(saved["state"])
