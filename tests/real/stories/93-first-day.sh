@@ -32,7 +32,7 @@ for host in a b; do
 	block_of $page bridge_ports | sed "s/eno1/eth1/; s,1/24,$(number_of $host)/24," | dom0 $host 'cat >>/etc/network/interfaces'
 	block_of $page '192.0.2.2 dom0-beta' | dom0 $host 'cat >>/etc/hosts'
 done
-everywhere "set -e; $(block_of $page vgcreate | sed s/sdb/vdb/)"
+everywhere "set -e; $(block_of $page vgcreate | sed s/sdb/vdb/g)"
 for host in a b; do
 	types_block $host $page ssh-keygen
 	dom0 "$(other $host)" 'cat >>/root/.ssh/authorized_keys' <<<"${out##*$'\n'}"
