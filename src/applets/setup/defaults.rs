@@ -127,9 +127,7 @@ impl DefaultChange {
                 );
                 edit(system, file, &before, &FileText(after)).map(Some)
             }
-            DefaultChange::CommonOptions(options) => {
-                drbd_files::add_common_options(system, us, options).map(Some)
-            }
+            DefaultChange::CommonOptions(_) => drbd_files::add_common_options(system, us).map(Some),
         }
     }
 }

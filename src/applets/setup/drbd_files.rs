@@ -57,7 +57,8 @@ pub(super) fn missing_common_options(system: &dyn System, us: &HostName) -> Vec<
     }
     let drbd = read_drbd_conf(system, us);
     let fencing_section = match drbd::major_version(system) {
-        Ok(Some(DrbdVersion::V84)) => "disk",
+        // Without a module the version is unknown. The change itself loads one, and asks again.
+        Ok(Some(DrbdVersion::V84) | None) => "disk",
         Ok(Some(DrbdVersion::V9)) => "net",
         _ => return Vec::new(),
     };
@@ -81,11 +82,11 @@ pub(super) fn missing_common_options(system: &dyn System, us: &HostName) -> Vec<
 }
 
 /// Returns the path under which the old file is kept.
-pub(super) fn add_common_options(
-    system: &dyn System,
-    us: &HostName,
-    options: &[DrbdOption],
-) -> Result<String, Message> {
+pub(super) fn add_common_options(system: &dyn System, us: &HostName) -> Result<String, Message> {
+    if drbd::loaded_version(system).is_none() {
+        run(system, "modprobe", &["drbd"])?;
+    }
+    let options = missing_common_options(system, us);
     let before = drbd_state(system, us);
     before.check_was_read()?;
     let apply_fencing = || {
@@ -98,7 +99,7 @@ pub(super) fn add_common_options(
         }
         Ok(())
     };
-    set_options(system, us, COMMON_FILE, "common", options, apply_fencing)
+    set_options(system, us, COMMON_FILE, "common", &options, apply_fencing)
 }
 
 pub(super) fn own_disks(system: &dyn System, drbd: &DrbdState) -> Vec<OwnDisk> {
