@@ -97,7 +97,7 @@ pub(crate) fn declare_dead_for_running_domu(
         None,
     )?);
     for found in now.domu(domu).problems() {
-        if found.problem.is_hang() && result.is_complete() && !job.is_dry_run {
+        if found.problem.is_frozen_domu() && result.is_complete() && !job.is_dry_run {
             let note = found.note(&now.here.host);
             let text = msg!("Warning: {}: {}", domu, note.what);
             report_problem(context, Note::new(text, note.advice), &mut result);

@@ -204,8 +204,10 @@ pub(super) fn connect_tasks(job: &DiskJob, survey: &Survey) -> Result<Vec<DiskTa
     let resource = &job.resource;
     let is_apart = |host: &HostDisks| {
         let mut links = host.links(resource).into_iter();
-        let has_given_up = host.replica(resource).is_some_and(|it| it.has_given_up);
-        has_given_up || links.any(|link| link.peer.is_none() || link.is_standalone())
+        let mut configured = host.configured.iter().filter(|it| it.resource == *resource);
+        let can_resume = host.replica(resource).is_some_and(|it| it.has_given_up)
+            && configured.all(|it| it.missing_address.is_none());
+        can_resume || links.any(|link| link.peer.is_none() || link.is_standalone())
     };
     let mut tasks = Vec::new();
     let mut may_have_changes = false;

@@ -347,6 +347,11 @@ impl Problem {
     pub(crate) fn is_hang(&self) -> bool {
         self.has(Trait::Hang)
     }
+
+    /// Unlike a resync that stands still, this keeps the guest from writing.
+    pub(crate) fn is_frozen_domu(&self) -> bool {
+        self.is_hang() && self.has(Trait::Outage)
+    }
 }
 
 impl DomuProblem {

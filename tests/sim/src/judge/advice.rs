@@ -248,7 +248,9 @@ fn try_advice(hosts: &mut Recording, advice: &Advice, story: &mut Vec<Ran>) -> R
     let ran = &setback.ran;
     if ran.code == PARTLY_DONE
         && hosts.lab.with(|fleet| {
-            has_started_all_it_can(fleet, missing) || awaits_only_a_host_key(fleet, ran, working)
+            has_started_all_it_can(fleet, missing)
+                || awaits_only_a_host_key(fleet, ran, working)
+                || leaves_a_guest_frozen(fleet, ran, working)
         })
     {
         return Ok(());
@@ -309,6 +311,17 @@ fn has_started_all_it_can(fleet: &Fleet, missing_before: usize) -> bool {
 fn working_guests(fleet: &Fleet) -> usize {
     let guests = fleet.guests.keys();
     guests.filter(|it| truth::works(fleet, it)).count()
+}
+
+/// Some guests work again, and the failover names one that cannot write, for which it may not exit with 0.
+fn leaves_a_guest_frozen(fleet: &Fleet, ran: &Ran, working_before: usize) -> bool {
+    let is_named = |guest: &&String| ran.err.contains(&format!("{guest}: cannot write"));
+    working_guests(fleet) > working_before
+        && fleet
+            .guests
+            .keys()
+            .filter(is_named)
+            .any(|it| !truth::works(fleet, it))
 }
 
 /// Some guests work again, and the command says how to accept a new machine, which is up to a person.
