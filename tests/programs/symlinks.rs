@@ -16,7 +16,7 @@ use xen_drbd::applets::NAMES;
 
 const EXE: &str = env!("CARGO_BIN_EXE_xen-drbd");
 
-const UNITS: [&str; 7] = [
+const UNITS: [&str; 9] = [
     "xen-drbd-auto.service",
     "xen-drbd-evacuate.service",
     "xen-drbd-return.service",
@@ -24,6 +24,8 @@ const UNITS: [&str; 7] = [
     "xen-drbd-metrics.timer",
     "xen-drbd-sync.service",
     "xen-drbd-sync.timer",
+    "xen-drbd-shutdown.service",
+    "xen-drbd-no-restore.service",
 ];
 
 /// An empty file system for a host, with a space in its path.

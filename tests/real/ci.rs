@@ -78,7 +78,7 @@ fn what_cannot_run_is_skipped_and_fails_in_ci() {
 
 #[test]
 fn the_stories_on_drbd_9_are_played_or_named() {
-    let stories = "60 61 62 63 64 65 79 85 86 87 88 89 91 94 95 97 99";
+    let stories = "60 61 62 63 64 65 79 85 86 87 88 89 91 94 95 97 99 101";
     let ci = Ci::run("drbd9", "drbd9", &[], &[]);
     assert_eq!(ci.verdict(), "== all is well", "{}", ci.ended);
     let played = ci.call("tests/real/run");

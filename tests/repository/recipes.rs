@@ -11,6 +11,7 @@ use tempfile::TempDir;
 const TOOLS: &str = r#"
 step() { echo "$*" >>calls; [[ "$*" != "$FAILING"* ]]; }
 lvcreate() {
+    [[ ${*: -2:1} != --config ]] || set -- "${@:1:$#-2}"
     step lvcreate "$(basename -- "${*: -1}")" || return
     [[ $1 == --snapshot ]] || return 0
     [[ ! -e "dev/vg0/$5" ]] && cp "$8" "dev/vg0/$5" && echo "  dev/vg0/$5" >>"@$7"
