@@ -271,6 +271,7 @@ fn survey(host: &str, domus: &[&str]) -> Inventory {
         dying: false,
     };
     let replica = |domu: &str| Replica {
+        last_writer: None,
         resource: domu.parse().expect("a name"),
         role: Role::Primary,
         volumes: vec![Volume {

@@ -152,7 +152,7 @@ fn fleet(away_on: Option<usize>, here: usize, findings: Findings) -> Fleet {
 fn local_facts(here: &Inventory) -> LocalFacts {
     LocalFacts {
         consistent_but_newest_disks: vec![],
-        accepts_old_data: false,
+        gives_up_failed_disks: false,
         disks: vec![RESOURCE.clone()],
         permit: start::may_start(&StartFacts {
             domu: &WEB,
