@@ -306,6 +306,10 @@ impl Fleet {
             });
         }
         let replica = resource.on.get_mut(host).expect("it is named");
+        // An earlier resource of this name may have given the host another id.
+        if let Some((_, section)) = file.hosts.iter().find(|(name, _)| *name == host) {
+            replica.node_id = section.node_id;
+        }
         if replica
             .file
             .as_ref()
