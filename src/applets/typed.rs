@@ -75,13 +75,10 @@ fn intent_of_xen_drbd_auto(verb: &XenDrbdAutoVerb) -> Option<(CommandIntent, Vec
     }
 }
 
-/// `None` for `failover ALL`, which names no domU, and for the processes that it starts for its
-/// domUs. Those have the hidden option `--only-up-to-date`, and nobody has typed them.
+/// `None` for `failover ALL`, which names no domU.
 fn intent_of_failover(args: &FailoverArgs) -> Option<(CommandIntent, Vec<DomuName>)> {
     match &args.which {
-        DomuArgument::Domu(domu) if !args.only_up_to_date => {
-            Some((CommandIntent::Failover, vec![domu.clone()]))
-        }
+        DomuArgument::Domu(domu) => Some((CommandIntent::Failover, vec![domu.clone()])),
         _ => None,
     }
 }

@@ -97,13 +97,7 @@ fn changes_domu_list(verb: &XenMigrateVerb) -> bool {
         XenMigrateVerb::Maintenance(args) => args.time.is_some() || args.end,
         // Besides migrating, it runs `recover`, which can end a takeover.
         XenMigrateVerb::Rebalance(args) => !args.dry_run,
-        XenMigrateVerb::Failover(args) => {
-            // `failover ALL` starts a process with this option for each domU. Such a process sends
-            // no list: `failover ALL` does that once, at its end.
-            let is_part_of_failover_all = args.only_up_to_date;
-            let acts_elsewhere = args.part.on.is_some();
-            !args.dry_run && !is_part_of_failover_all && !acts_elsewhere
-        }
+        XenMigrateVerb::Failover(args) => !args.dry_run && args.part.on.is_none(),
         _ => false,
     }
 }

@@ -7,6 +7,7 @@ use crate::host::store::settings;
 use std::time::Duration;
 
 /// The configured pause between two starts, and when the last one was.
+#[derive(Clone)]
 pub(crate) struct StartPause {
     length: Duration,
     /// When the last domU was started, by the clock of the system.

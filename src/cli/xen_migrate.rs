@@ -121,16 +121,10 @@ pub struct FailoverArgs {
     /// Print the result for each domU as JSON; needs --yes or --dry-run
     #[arg(long, hide_short_help = true, conflicts_with_all = ["not_dead", "results"])]
     pub json: bool,
-    // `failover ALL` runs one process for each domU, and passes it these hidden options.
-    /// Refuse unless its disks here are UpToDate: what ALL starts
-    #[arg(long, hide = true)]
-    pub only_up_to_date: bool,
+    // The failover of a host passes these hidden options to the survivors.
     /// The host is up and only its disks have failed: call no host dead
     #[arg(long, hide = true, conflicts_with_all = ["power_off", "unattended", "fleet", "only_declare", "only_prepare"])]
     pub failed_disks: bool,
-    /// Start it after the failover of this domU has ended: the order of ALL
-    #[arg(long, hide = true, value_name = "DOMU", value_parser = domu)]
-    pub after: Vec<DomuName>,
     /// Do not log in to this host: it has just denied the key, and sshd punishes more attempts
     #[arg(long, hide = true, value_name = "HOST", value_parser = host)]
     pub denied_by: Vec<HostName>,

@@ -16,9 +16,9 @@ use crate::core::words::message::Message;
 use crate::core::words::names::{DomuName, HostName, ResourceName, has_host};
 use crate::failover::job::Job;
 use crate::host::context::Context;
-use crate::host::observe::cluster_daemons;
 use crate::host::observe::cluster_status::{self, own_cluster};
 use crate::host::observe::inspect::DrbdState;
+use crate::host::observe::{cluster_daemons, conflicts};
 use crate::host::peers::before_joining;
 use crate::msg;
 use crate::system::{SleepEnd, System};
@@ -237,4 +237,22 @@ pub(super) fn check_start(
             ))
         }
     }
+}
+
+/// Refuses the failover of a domU that Pacemaker manages, because Pacemaker starts it by itself
+/// once its host was fenced. While Pacemaker is down, only the operator can start the domU.
+pub(super) fn refuse_if_clustered(system: &dyn System, domu: &DomuName) -> Result<(), Failure> {
+    let is_clustered = conflicts::pacemaker_resource_of(system, domu).is_some();
+    if !is_clustered || !cluster_status::is_running(system) {
+        return Ok(());
+    }
+    let text = msg!(
+        "Pacemaker runs {}, and starts it when its host was fenced.",
+        domu
+    );
+    let advice = Advice::If(
+        msg!("that host is off and cannot be fenced"),
+        "stonith_admin --confirm HOST".to_string(),
+    );
+    Err(Failure::new(Exit::Refused, text).with_advice(advice))
 }

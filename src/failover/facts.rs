@@ -15,6 +15,7 @@ use crate::core::words::advice::Note;
 use crate::core::words::command::OwnCommand;
 use crate::core::words::exit::CommandResult;
 use crate::core::words::message::Message;
+use crate::core::words::names::HostName;
 use crate::failover::job::{Job, Voucher};
 use crate::fleet::own_inventory;
 use crate::fleet::{self, FleetRequest, WithoutKey};
@@ -60,6 +61,15 @@ impl CheckedFailover<'_> {
     /// not so if DRBD itself shows that no other host uses the disks.
     pub(super) fn relies_on_dead_hosts(&self) -> bool {
         !self.plan.dead_peer_resources.is_empty()
+    }
+
+    /// The dead hosts, if the start relies on their death.
+    pub(super) fn hosts_relied_on(&self) -> &[HostName] {
+        if self.relies_on_dead_hosts() {
+            &self.plan.dead_hosts
+        } else {
+            &[]
+        }
     }
 
     fn find_further_doubts(&self, system: &dyn System) -> Vec<Message> {
@@ -189,7 +199,7 @@ fn make_plan(
     // The decision may first ask for witnesses, and is then made again with their answers. The loop
     // ends then, because even a witness that fails to answer counts as asked.
     loop {
-        // The other processes of a `failover ALL` must learn if a host that is named as dead has
+        // The other threads of a share must learn if a host that is named as dead has
         // responded, to this host or to a witness. This comes first, because a refusal returns.
         silence::share_responses(context.system, &fleet, &job.dead);
         let decision = failover::decide(&FailoverFacts {

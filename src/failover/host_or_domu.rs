@@ -21,7 +21,7 @@ pub(super) fn named_host(
     let (DomuArgument::Domu(name), Ok(us)) = (&args.which, hostname::host(system)) else {
         return Ok(None);
     };
-    if args.host.is_some() || args.only_up_to_date {
+    if args.host.is_some() {
         return Ok(None);
     }
     // The files come first, because they need no program.

@@ -1,5 +1,5 @@
 //! A failover as a value. The command line is read once, here, and the processes that a failover
-//! starts get theirs from [`Job::argv`].
+//! starts get theirs from [`Job::words_for`].
 
 use super::report::commands::failover_all_command;
 use crate::cli::common::{self, BadValue, Verbosity};
@@ -16,7 +16,6 @@ use crate::core::words::names::{DomuName, HostName, has_host, unique};
 use crate::fleet::check_host_name;
 use crate::host::context::Context;
 use crate::host::observe::conflicts::ExternallyManagedDomus;
-use crate::host::store::history;
 use crate::msg;
 
 #[derive(Debug, Clone)]
@@ -58,11 +57,6 @@ pub(crate) enum Voucher {
 pub(crate) enum Work {
     /// `failover DOMU`.
     Domu(DomuName),
-    /// One domU of a `failover ALL`, which is created `after` these others.
-    DomuOfAll {
-        domu: DomuName,
-        after: Vec<DomuName>,
-    },
     /// A domU that is a resource of Pacemaker, in a cluster that the operator has made.
     DomuOfPacemaker(DomuName),
     /// `failover ALL`.
@@ -247,16 +241,6 @@ impl Job {
         failover_all_command(&job)
     }
 
-    /// The job of a process that does some of this one's work.
-    pub(super) fn child(&self, work: Work) -> Job {
-        Job {
-            work,
-            is_confirmed: true,
-            reader: Reader::Parent,
-            ..self.clone()
-        }
-    }
-
     /// The host of `--host`. A job for a single domU has none.
     pub(super) fn host(&self) -> &HostName {
         &self.dead[0]
@@ -281,19 +265,17 @@ impl Job {
 
     pub(super) fn domu(&self) -> Option<&DomuName> {
         match &self.work {
-            Work::Domu(domu) | Work::DomuOfAll { domu, .. } | Work::DomuOfPacemaker(domu) => {
-                Some(domu)
-            }
+            Work::Domu(domu) | Work::DomuOfPacemaker(domu) => Some(domu),
             _ => None,
         }
     }
 
-    /// Why the domU of a job for a single one is started.
+    /// Why the job starts a domU.
     pub(super) fn start_cause(&self) -> StartCause {
         match self.work {
-            Work::DomuOfAll { .. } => StartCause::FailoverAll,
+            Work::Domu(_) => StartCause::Failover,
             Work::DomuOfPacemaker(_) => StartCause::Fenced,
-            _ => StartCause::Failover,
+            _ => StartCause::FailoverAll,
         }
     }
 
@@ -320,65 +302,47 @@ impl Job {
             .collect()
     }
 
-    /// The command line of a process on this host.
-    pub(super) fn argv(&self, context: Context<'_>) -> Vec<String> {
-        [
-            vec!["xen-migrate".to_string()],
-            self.words(),
-            history::worker_options(context),
-        ]
-        .concat()
-    }
-
-    /// The verb and the options of a [child](Job::child).
-    pub(super) fn words(&self) -> Vec<String> {
-        let mut words = vec!["failover".to_string()];
-        if let Some(domu) = self.domu() {
-            words.push(domu.to_string());
-        } else {
-            words.extend(["ALL".to_string(), format!("--host={}", self.host())]);
-            words.extend(self.except.iter().map(|domu| format!("--except={domu}")));
-        }
+    /// The verb and the options of a process that does a `part` of this failover, `on` another host.
+    pub(super) fn words_for(&self, part: &Part, on: Option<&HostName>) -> Vec<String> {
+        let mut words = Vec::from(["failover", "ALL"].map(String::from));
+        words.push(format!("--host={}", self.host()));
+        words.extend(self.except.iter().map(|domu| format!("--except={domu}")));
         if !self.reason.is_empty() {
             words.push(format!("--reason={}", self.reason));
         }
         words.extend(self.also_dead().iter().map(|host| format!("--dead={host}")));
-        words.extend(
-            self.denied_by
-                .iter()
-                .map(|host| format!("--denied-by={host}")),
-        );
-        words.extend(self.silent.iter().map(|host| format!("--silent={host}")));
-        if let Work::DomuOfAll { after, .. } = &self.work {
-            words.push("--only-up-to-date".to_string());
-            words.extend(after.iter().map(|domu| format!("--after={domu}")));
+        // Another host has a key of its own.
+        if on.is_none() {
+            words.extend(
+                self.denied_by
+                    .iter()
+                    .map(|host| format!("--denied-by={host}")),
+            );
         }
-        let accepts_old_data =
-            self.consent == Consent::All || self.domu().is_some_and(|it| self.consent.covers(it));
-        if let Work::Part { part, on } = &self.work {
-            match part {
-                Part::Prepare => words.push("--only-prepare".to_string()),
-                Part::Share(domus) => {
-                    for domu in domus {
-                        words.push(format!("--share={domu}"));
-                        if !accepts_old_data && self.consent.covers(domu) {
-                            words.push(format!("--old-data-of={domu}"));
-                        }
+        words.extend(self.silent.iter().map(|host| format!("--silent={host}")));
+        let accepts_old_data = self.consent == Consent::All;
+        match part {
+            Part::Prepare => words.push("--only-prepare".to_string()),
+            Part::Share(domus) => {
+                for domu in domus {
+                    words.push(format!("--share={domu}"));
+                    if !accepts_old_data && self.consent.covers(domu) {
+                        words.push(format!("--old-data-of={domu}"));
                     }
                 }
-                Part::Declare => words.push("--only-declare".to_string()),
             }
-            words.extend(on.iter().map(|host| format!("--on={host}")));
+            Part::Declare => words.push("--only-declare".to_string()),
         }
+        words.extend(on.iter().map(|host| format!("--on={host}")));
         for (flag, is_set) in [
-            ("--yes", self.is_confirmed),
+            ("--yes", true),
             ("--accept-old-data", accepts_old_data),
             ("--failed-disks", self.voucher == Voucher::Nobody),
             ("--unattended", self.is_unattended()),
             ("--dry-run", self.is_dry_run),
             ("--verbose", self.verbosity.verbose),
             ("--quiet", self.verbosity.quiet),
-            ("--results", self.reader == Reader::Parent),
+            ("--results", true),
         ] {
             if is_set {
                 words.push(flag.to_string());
@@ -427,10 +391,6 @@ fn work_of(args: &FailoverArgs) -> CommandResult<Work> {
         _ if !args.except.is_empty() => Err(goes_with_host("--except")),
         _ if args.fleet => Err(goes_with_host("--fleet")),
         _ if args.power_off => Err(goes_with_host("--power-off")),
-        (DomuArgument::Domu(domu), None) if args.only_up_to_date => Ok(Work::DomuOfAll {
-            domu: domu.clone(),
-            after: args.after.clone(),
-        }),
         (DomuArgument::Domu(domu), None) => Ok(Work::Domu(domu.clone())),
     }
 }

@@ -1,11 +1,12 @@
 //! `xen-migrate failover HOST|DOMU`: starts domUs after the operator has confirmed that their host
 //! is dead.
 //!
-//! [`crate::core::failover`] plans and decides. Begin to read at [`driver`] for a host, and at [`one`]
-//! for a single domU, which is also how the domUs of a host are started.
+//! [`crate::core::failover`] plans and decides. Begin to read at [`driver`]. Each survivor starts its
+//! [`share`], [`by_name`] is the form for a single domU, and [`one`] is how every domU is started.
 //!
 //! Every form takes a [`Job`], and adds to a [`FailoverResult`]. It fails only if it ends early.
 
+mod by_name;
 mod cluster_checks;
 mod declaration;
 mod declare;
@@ -18,7 +19,7 @@ mod parts;
 mod power_off;
 mod queue;
 mod report;
-mod running;
+mod share;
 mod silence;
 mod stalls;
 mod start;
@@ -27,20 +28,16 @@ mod take_back;
 mod tell_cluster;
 mod unfinished;
 mod views;
-mod workers;
 
 pub(crate) use views::log_result;
 
 use crate::cli::xen_migrate::FailoverArgs;
-use crate::core::start::StartCause;
 use crate::core::stored::failover_result::FailoverResult;
-use crate::core::words::advice::Advice;
 use crate::core::words::command::OwnCommand;
 use crate::core::words::exit::{CommandResult, Exit, Failure};
 use crate::core::words::names::{DomuName, HostName};
 use crate::host::act::connections::resume::resume_and_await_peers;
 use crate::host::context::Context;
-use crate::host::observe::{cluster_status, conflicts, hostname};
 use crate::host::peers::signs_of_life::inspect_host;
 use crate::host::store::maintenance;
 use crate::migration::verbosity::{self, VerbosityFilter};
@@ -106,7 +103,7 @@ fn perform(context: Context<'_>, job: &Job, result: &mut FailoverResult) -> Comm
             .log_error(resume_and_await_peers(context.system));
     }
     if let Some(domu) = job.domu() {
-        run_for_domu(context, job, domu, result)
+        by_name::run(context, job, domu, result)
     } else if let Work::Part { part, .. } = &job.work {
         parts::run_part(context, job, part, result)
     } else if job.voucher == Voucher::Switch {
@@ -114,30 +111,6 @@ fn perform(context: Context<'_>, job: &Job, result: &mut FailoverResult) -> Comm
     } else {
         driver::run(context, job, result)
     }
-}
-
-fn run_for_domu(
-    context: Context<'_>,
-    job: &Job,
-    domu: &DomuName,
-    result: &mut FailoverResult,
-) -> CommandResult<()> {
-    let us = hostname::host(context.system)?;
-    match refuse_if_clustered(context, domu).and_then(|()| one::run(context, domu, job)) {
-        Ok(exit) => {
-            result.started(domu, &us);
-            note_end_of_cleanup(result, &us, exit);
-            // `failover ALL` warns once for all its domUs.
-            if job.start_cause() == StartCause::Failover {
-                warn_of_maintenance(context);
-            }
-        }
-        Err(failure) => {
-            context.err(failure.text());
-            result.tried_in_vain(domu, &us, failure);
-        }
-    }
-    Ok(())
 }
 
 /// For the steps after the starts, which print their own errors.
@@ -201,26 +174,6 @@ fn warn_of_maintenance(context: Context<'_>) {
     }
 }
 
-/// Refuses the failover of a domU that Pacemaker manages, because Pacemaker starts it by itself
-/// once its host was fenced. While Pacemaker is down, the failover is allowed: then only the
-/// operator can start the domU.
-fn refuse_if_clustered(context: Context<'_>, domu: &DomuName) -> Result<(), Failure> {
-    let system = context.system;
-    let is_clustered = conflicts::pacemaker_resource_of(system, domu).is_some();
-    if !is_clustered || !cluster_status::is_running(system) {
-        return Ok(());
-    }
-    let text = msg!(
-        "Pacemaker runs {}, and starts it when its host was fenced.",
-        domu
-    );
-    let advice = Advice::If(
-        msg!("that host is off and cannot be fenced"),
-        "stonith_admin --confirm HOST".to_string(),
-    );
-    Err(Failure::new(Exit::Refused, text).with_advice(advice))
-}
-
 /// Fails a domU over for Pacemaker. The cluster has fenced the dead hosts, so no operator has to
 /// confirm that they are off.
 pub(crate) fn start_after_fencing(
@@ -238,5 +191,5 @@ pub(crate) fn start_after_fencing(
         console: &console,
         ..context
     };
-    one::run(context, domu, &job)
+    one::attempt(context, &job, domu, None, None).map(|_| Exit::Done)
 }

@@ -14,15 +14,14 @@ use crate::core::words::exit::Failure;
 use crate::core::words::exit::{CommandResult, Exit};
 use crate::core::words::message::Message;
 use crate::core::words::names::{DomuName, HostName, join, unique};
-use crate::failover::cluster_checks;
-use crate::failover::job::{Job, Part, Voucher, Work};
+use crate::failover::job::{Job, Part};
 use crate::failover::views;
-use crate::failover::{declaration, report, survey, workers};
+use crate::failover::{declaration, report, share, survey};
 use crate::fleet;
-use crate::host::act::stalls;
 use crate::host::context::Context;
 use crate::host::observe::cluster_status::own_cluster;
-use crate::host::observe::{hostname, inspect};
+use crate::host::observe::hostname;
+use crate::host::store::history;
 use crate::msg;
 use crate::system::{To, WorkerEvent};
 use std::collections::BTreeMap;
@@ -40,19 +39,8 @@ pub(super) fn pass_on(
     part: &Part,
     host: &HostName,
 ) -> CommandResult {
-    let there = Job {
-        work: Work::Part {
-            part: part.clone(),
-            on: None,
-        },
-        ..job.clone()
-    };
-    fleet::pass_command(
-        context,
-        &hostname::host(context.system)?,
-        host,
-        there.words(),
-    )
+    let us = hostname::host(context.system)?;
+    fleet::pass_command(context, &us, host, job.words_for(part, None))
 }
 
 pub(super) fn run_part(
@@ -62,7 +50,8 @@ pub(super) fn run_part(
     result: &mut FailoverResult,
 ) -> CommandResult<()> {
     if let Part::Share(domus) = part {
-        return start_share(context, job, domus, result);
+        result.merge(share::start(context, job, domus)?);
+        return Ok(());
     }
     // The other parts do not take the caller's word either.
     let host_state = survey::inspect_with_copies(context)?;
@@ -75,37 +64,6 @@ pub(super) fn run_part(
     }
     declaration::declare_and_repair(context, job, fleet, &plan.declaration, result);
     report::report_on_this_host(context, job, result);
-    Ok(())
-}
-
-/// The failover of each domU makes all other checks itself.
-fn start_share(
-    context: Context<'_>,
-    job: &Job,
-    domus: &[DomuName],
-    result: &mut FailoverResult,
-) -> CommandResult<()> {
-    let system = context.system;
-    let us = hostname::host(system)?;
-    let mut job = job.clone();
-    if job.voucher == Voucher::Nobody {
-        job.dead.clear();
-    }
-    // Without a person, each start needs a completed fence anyway.
-    if !job.is_dry_run
-        && !job.dead.is_empty()
-        && !job.is_unattended()
-        && let Some(note) = cluster_checks::heard_by_cluster(system, &job.dead)
-    {
-        return Err(Failure::of_note(Exit::Refused, note));
-    }
-    let drbd = inspect::drbd_state(system, &us);
-    // The coordinator may have heard of the fence before this host has.
-    if !job.is_dry_run {
-        stalls::end_after_fences(system, &us, &drbd);
-    }
-    let replicas = &drbd.replicas;
-    result.merge(workers::run_failovers(context, &job, &us, replicas, domus));
     Ok(())
 }
 
@@ -206,14 +164,11 @@ impl PartRunner<'_> {
     }
 
     fn argv(&self, host: &HostName, part: Part) -> Vec<String> {
-        let is_elsewhere = !self.is_here(host);
-        let on = is_elsewhere.then(|| self.fleet.contact_name_of(host).clone());
-        let mut job = self.job.child(Work::Part { part, on });
-        if is_elsewhere {
-            // That host has a key of its own.
-            job.denied_by.clear();
-        }
-        job.argv(self.context)
+        let on = (!self.is_here(host)).then(|| self.fleet.contact_name_of(host));
+        let mut argv = vec!["xen-migrate".to_string()];
+        argv.extend(self.job.words_for(&part, on));
+        argv.extend(history::worker_options(self.context));
+        argv
     }
 
     /// Has the other hosts end their stalls. If the cluster does not run here, one on which it does
@@ -293,10 +248,13 @@ impl PartRunner<'_> {
     /// Starts the only share, which needs no worker.
     fn start_own_share(&self, share: &[DomuName]) -> FailoverResult {
         let mut result = FailoverResult::default();
-        if let Err(failure) = start_share(self.context, self.job, share, &mut result) {
-            self.context.err(failure.text());
-            for domu in share {
-                result.tried_in_vain(domu, &self.fleet.here.host, failure.clone());
+        match share::start(self.context, self.job, share) {
+            Ok(of_share) => result = of_share,
+            Err(failure) => {
+                self.context.err(failure.text());
+                for domu in share {
+                    result.tried_in_vain(domu, &self.fleet.here.host, failure.clone());
+                }
             }
         }
         if self.job.is_for_fleet() {

@@ -1,142 +1,170 @@
-//! Keeps the start order in a `failover ALL`, which runs the failover of each domU as a separate
-//! process.
+//! Keeps the start order of a share, whose domUs each have a thread.
 //!
-//! Only their calls of `xl create` run one after the other. A failover promotes its disks while the
-//! domU before it is being created, and checks and records its domU while the next one is.
-//!
-//! Each failover takes two locks when it joins the queue, and shows its progress by releasing them:
-//!
-//! 1. `queued-DOMU`, when its `xl create` begins. The next failover may then promote its disks.
-//! 2. `uncreated-DOMU`, when its `xl create` has ended. The next failover may then run its own.
-//!
-//! The locks end with the process, so one that is killed holds nobody up.
+//! Only the calls of `xl create` run one after the other. A thread promotes its disks while the domU
+//! before it is being created, and checks and records its domU while the next one is.
 
 use super::silence::SilenceCheck;
+use crate::autostart::pause::StartPause;
 use crate::core::words::message::Message;
-use crate::core::words::names::DomuName;
 use crate::host::context::Context;
 use crate::msg;
 use crate::start::claim::CreationTurn;
-use crate::system::{LockGuard, SleepEnd, System};
+use crate::system::{SleepEnd, System};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-/// How long a failover waits for an earlier one. One that hangs must not keep the other domUs down.
+/// How long a domU waits for an earlier one. One that hangs must not keep the others down.
 const MAX_WAIT: Duration = Duration::from_secs(120);
 
-/// How long a new process may take to join the queue.
-const JOIN_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// The least time between the beginnings of two failovers.
+/// The least time between the beginnings of two threads.
 ///
-/// A domU is created only if some failover has probed the dead hosts in the last few seconds. Each
-/// failover begins with such a probe, so beginning them one by one keeps fresh probes coming.
-/// Otherwise all probes would grow old together, and the queue would stand still for a new one.
-pub(super) const LAUNCH_INTERVAL: Duration = Duration::from_millis(500);
+/// A domU is created only if the dead hosts were probed in the last few seconds. Each thread begins
+/// with such a probe, so beginning them one by one keeps fresh probes coming. Otherwise all probes
+/// would grow old together, and the queue would stand still for a new one.
+const LAUNCH_INTERVAL: Duration = Duration::from_millis(500);
 
-/// How often a failover checks whether it may go on, when it is about to be its turn. Every delay
-/// then keeps a domU down.
+/// How often a thread checks whether it may go on, when it is about to be its turn.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// How often a failover checks whether it may go on, while it is further back in the queue.
+/// How often it checks while it is further back in the queue.
 const SLOW_POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-/// The name of the lock that a failover holds until the creation of its domU begins.
-fn queued_lock(domu: &DomuName) -> String {
-    format!("queued-{domu}")
+/// How far a domU has come.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Stage {
+    Waiting,
+    /// Its `xl create` runs, so the next domU may promote its disks.
+    Creating,
+    /// Its `xl create` has ended, or will not run. The next domU may be created.
+    Passed,
 }
 
-/// The name of the lock that a failover holds until the creation of its domU has ended.
-fn uncreated_lock(domu: &DomuName) -> String {
-    format!("uncreated-{domu}")
+pub(super) struct Queue(Mutex<QueueState>);
+
+struct QueueState {
+    stages: Vec<Stage>,
+    pause: StartPause,
+    is_dry_run: bool,
+    /// When the latest thread begins, by the clock of the system.
+    last_launch: Duration,
 }
 
-/// Waits until the failover of this domU is in the queue, so that the next one cannot overtake it.
-pub(super) fn wait_until_joined(system: &dyn System, domu: &DomuName) {
-    let until = system.clock() + JOIN_TIMEOUT;
-    while system.lock_holder(&uncreated_lock(domu)).is_none() && system.clock() < until {
-        system.sleep_uninterrupted(POLL_INTERVAL);
+impl Queue {
+    pub(super) fn new(length: usize, pause: StartPause, is_dry_run: bool) -> Queue {
+        Queue(Mutex::new(QueueState {
+            stages: vec![Stage::Waiting; length],
+            pause,
+            is_dry_run,
+            last_launch: Duration::ZERO,
+        }))
     }
-}
 
-/// The place of one failover in the queue.
-pub(super) struct QueuePlace<'a> {
-    context: Context<'a>,
-    /// The domUs before this one, in their order.
-    earlier_domus: &'a [DomuName],
-    /// The guards of [`queued_lock`] and [`uncreated_lock`]. Setting one to `None` releases it.
-    queued_guard: Option<Box<dyn LockGuard>>,
-    uncreated_guard: Option<Box<dyn LockGuard>>,
-}
+    fn state(&self) -> MutexGuard<'_, QueueState> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
 
-impl<'a> QueuePlace<'a> {
-    /// Takes both locks. If that fails, the domU is started all the same, and the later ones do not
-    /// wait for it.
-    pub(super) fn join(
-        context: Context<'a>,
-        domu: &DomuName,
-        earlier_domus: &'a [DomuName],
-    ) -> Self {
-        let purpose = format!("xen-migrate failover {domu}");
+    /// Waits until the domU at this position may begin with its checks.
+    pub(super) fn join(&self, context: Context<'_>, position: usize) -> QueuePlace<'_> {
+        let (mut state, now) = (self.state(), context.system.clock());
+        let (mut pause, mut launch) = (state.pause.clone(), now);
+        let is_beside_others = state.stages[..position].contains(&Stage::Waiting);
+        if is_beside_others && !state.is_dry_run {
+            launch = now.max(state.last_launch + LAUNCH_INTERVAL);
+        }
+        state.last_launch = launch;
+        drop(state);
+        pause.wait(context);
+        if launch > now {
+            context.sleep(launch - now);
+        }
         QueuePlace {
-            context,
-            earlier_domus,
-            queued_guard: context.system.lock(&queued_lock(domu), &purpose).ok(),
-            uncreated_guard: context.system.lock(&uncreated_lock(domu), &purpose).ok(),
+            queue: self,
+            position,
         }
-    }
-
-    /// Waits until nobody holds the lock, but no longer than `until`.
-    fn wait_for_release(&self, lock: &str, poll: Duration, until: Duration) -> SleepEnd {
-        let system = self.context.system;
-        while system.lock_holder(lock).is_some() && system.clock() < until {
-            if self.context.sleep(poll) == SleepEnd::Interrupted {
-                return SleepEnd::Interrupted;
-            }
-        }
-        SleepEnd::Elapsed
     }
 }
 
-/// A failover in the queue that has passed its checks.
+/// The place of one domU. When it is dropped, the later ones no longer wait for it.
+pub(super) struct QueuePlace<'a> {
+    queue: &'a Queue,
+    position: usize,
+}
+
+impl QueuePlace<'_> {
+    /// Begins the configured pause between two starts.
+    pub(super) fn note_start(&self, context: Context<'_>) {
+        let mut state = self.queue.state();
+        if !state.is_dry_run {
+            state.pause.note_start(context);
+        }
+    }
+
+    fn reach(&self, stage: Stage) {
+        let reached = &mut self.queue.state().stages[self.position];
+        *reached = stage.max(*reached);
+    }
+}
+
+impl Drop for QueuePlace<'_> {
+    fn drop(&mut self) {
+        self.reach(Stage::Passed);
+    }
+}
+
+/// A domU in the queue that has passed its checks.
 pub(super) struct QueuedStart<'a> {
-    place: QueuePlace<'a>,
-    /// Checks that the dead hosts stay silent while this failover waits.
+    context: Context<'a>,
+    place: &'a QueuePlace<'a>,
+    /// Checks that the dead hosts stay silent while this domU waits.
     pub silence_check: SilenceCheck,
-    /// When it stops waiting for the previous failover, whichever of its two locks it waits for.
-    /// It is zero until [`Self::wait_until_next_in_line`] sets it.
-    wait_deadline: Duration,
+    /// When it stops waiting for the domU that it is waiting for.
+    deadline: Duration,
 }
 
 impl<'a> QueuedStart<'a> {
-    pub(super) fn new(place: QueuePlace<'a>, silence_check: SilenceCheck) -> Self {
+    pub(super) fn new(
+        context: Context<'a>,
+        place: &'a QueuePlace<'a>,
+        silence_check: SilenceCheck,
+    ) -> Self {
         QueuedStart {
-            wait_deadline: Duration::ZERO,
+            context,
             place,
             silence_check,
+            deadline: Duration::ZERO,
         }
     }
 
     /// Waits until the domU before this one is being created.
     pub(super) fn wait_until_next_in_line(&mut self) -> SleepEnd {
-        let system = self.place.context.system;
-        let Some((previous, further_ahead)) = self.place.earlier_domus.split_last() else {
-            return SleepEnd::Elapsed;
-        };
-        // Each earlier domU gets the full waiting time, so that slow starts, or one that hangs, do
-        // not change the order of the rest.
-        for domu in further_ahead {
-            let until = system.clock() + MAX_WAIT;
-            let lock = uncreated_lock(domu);
-            let end = self
-                .place
-                .wait_for_release(&lock, SLOW_POLL_INTERVAL, until);
+        let position = self.place.position;
+        for earlier in 0..position {
+            // Each earlier domU gets the full time, so that one that hangs does not change the
+            // order of the rest.
+            self.deadline = self.context.system.clock() + MAX_WAIT;
+            let end = if earlier + 1 == position {
+                self.wait_for(earlier, Stage::Creating, POLL_INTERVAL)
+            } else {
+                self.wait_for(earlier, Stage::Passed, SLOW_POLL_INTERVAL)
+            };
             if end == SleepEnd::Interrupted {
+                return end;
+            }
+        }
+        SleepEnd::Elapsed
+    }
+
+    /// Waits until an earlier domU has reached the stage. At the deadline, all give up on that one.
+    fn wait_for(&self, earlier: usize, stage: Stage, poll: Duration) -> SleepEnd {
+        let queue = self.place.queue;
+        while queue.state().stages[earlier] < stage {
+            if self.context.system.clock() >= self.deadline {
+                queue.state().stages[earlier] = Stage::Passed;
+            } else if self.context.sleep(poll) == SleepEnd::Interrupted {
                 return SleepEnd::Interrupted;
             }
         }
-        self.wait_deadline = system.clock() + MAX_WAIT;
-        self.place
-            .wait_for_release(&queued_lock(previous), POLL_INTERVAL, self.wait_deadline)
+        SleepEnd::Elapsed
     }
 }
 
@@ -151,14 +179,10 @@ impl CreationTurn for QueuedStart<'_> {
     /// Waits for the previous domU's `xl create` to end, but not beyond the deadline. An error
     /// means that this domU must not be created.
     fn wait(&mut self) -> Result<(), Message> {
-        let system = self.place.context.system;
-        if let Some(previous) = self.place.earlier_domus.last() {
+        let system = self.context.system;
+        if let Some(previous) = self.place.position.checked_sub(1) {
             // A signal ends this wait early, and is noticed below.
-            self.place.wait_for_release(
-                &uncreated_lock(previous),
-                POLL_INTERVAL,
-                self.wait_deadline,
-            );
+            self.wait_for(previous, Stage::Passed, POLL_INTERVAL);
         }
         fail_if_stop_requested(system)?;
         // The dead hosts must still be silent. That is checked even if there was no wait, because
@@ -167,14 +191,11 @@ impl CreationTurn for QueuedStart<'_> {
         self.silence_check.check_drbd_now(system)?;
         // A new probe takes time, in which a signal may have arrived.
         fail_if_stop_requested(system)?;
-        // This domU's `xl create` begins now, so the next failover may promote its disks.
-        self.place.queued_guard = None;
+        self.place.reach(Stage::Creating);
         Ok(())
     }
 
-    /// Releases both locks, so that the next domU can be created.
     fn pass_on(&mut self) {
-        self.place.queued_guard = None;
-        self.place.uncreated_guard = None;
+        self.place.reach(Stage::Passed);
     }
 }

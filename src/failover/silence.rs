@@ -1,6 +1,6 @@
 //! Makes sure that the dead hosts are still silent when a `failover ALL` gets to start a domU.
 //!
-//! `failover ALL` runs one process for each domU, and these *workers* create their domUs one after
+//! A share has one thread for each domU, and these *workers* create their domUs one after
 //! the other. A dead host may come back while a worker waits for its turn. So a [`SilenceCheck`]
 //! looks for it in two ways:
 //!
@@ -9,7 +9,8 @@
 //! * In DRBD, which may have met it again.
 //!
 //! A probe of a dead host is slow, because it ends by a timeout. But the workers begin one by one,
-//! each with a probe, and share the results in a file (`last_probes`). So when its turn comes, a
+//! each with a probe, and share the results in a file (`last_probes`), to which other processes add
+//! signs of life. So when its turn comes, a
 //! worker can usually rely on the probe of one that has just begun.
 //!
 //! The very first probe, by `failover ALL` itself, is not shared: a single failed connection must
@@ -86,7 +87,7 @@ pub(super) struct SilenceCheck {
     witnesses: Vec<HostName>,
     /// DRBD at the time of the plan.
     drbd_at_plan: DrbdState,
-    /// When this process last found the hosts silent.
+    /// When this worker last found the hosts silent.
     last_silent_at: SystemTime,
 }
 
@@ -98,13 +99,7 @@ impl SilenceCheck {
         job: &Job,
         checked: &CheckedFailover<'_>,
     ) -> SilenceCheck {
-        // The forced resources are those that may be used only because their absent hosts are said
-        // to be dead. Without any, the start does not rely on that, and no host has to be checked.
-        let dead_hosts = if checked.relies_on_dead_hosts() {
-            checked.plan.dead_hosts.clone()
-        } else {
-            Vec::new()
-        };
+        let dead_hosts = checked.hosts_relied_on().to_vec();
         let probed_at = system.now();
         last_probes::note_silence(system, &dead_hosts, probed_at);
         SilenceCheck {
@@ -117,7 +112,7 @@ impl SilenceCheck {
         }
     }
 
-    /// Notes that this process has just found the hosts silent.
+    /// Notes that this worker has just found the hosts silent.
     fn note_probe(&mut self, system: &dyn System) {
         let now = system.now();
         self.last_silent_at = now;

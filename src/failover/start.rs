@@ -1,7 +1,7 @@
 //! Promotes the disks and creates the domU, when a failover has passed all checks.
 //!
 //! Minutes can pass between those checks and the promotion, so the ones that matter are repeated
-//! here. In a `failover ALL` each domU has its own process, and they start in the order of a queue.
+//! here. In a `failover ALL` each domU has its own thread, and they start in the order of a queue.
 //! Their *silence check* fails if a host that was declared dead has shown a sign of life since.
 
 use super::facts::{self, CheckedFailover};

@@ -238,6 +238,16 @@ impl System for FakeSystem {
         unimplemented!()
     }
 
+    fn run_tasks(
+        &self,
+        _: usize,
+        _: usize,
+        _: &crate::system::Task<'_>,
+        _: &dyn Fn(crate::system::To, &str),
+    ) {
+        unimplemented!()
+    }
+
     fn signal_lock_holder(&self, _: &str, _: LockSignal) -> io::Result<bool> {
         unimplemented!()
     }

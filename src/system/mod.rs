@@ -29,11 +29,12 @@ pub(crate) mod relay;
 pub(crate) mod running;
 pub(crate) mod service;
 pub(crate) mod signals;
+pub(crate) mod tasks;
 #[cfg(test)]
 pub(crate) mod tests;
 mod text;
 pub(crate) mod transport;
-pub(crate) mod wait;
+mod wait;
 pub(crate) mod watch;
 mod wire;
 pub(crate) mod workers;
@@ -59,6 +60,10 @@ use thiserror::Error;
 /// two hours. A sender that lives gives up sooner, after two minutes without progress
 /// (`STALL_LIMIT` in `migration/transfer`).
 pub const SENDER_SILENCE_LIMIT: Duration = Duration::from_secs(180);
+
+/// The work of [`System::run_tasks`]. It gets its number, a system, and a function that prints.
+/// That system has locks of its own, so a program that hangs keeps only those of its task.
+pub type Task<'a> = dyn Fn(usize, &dyn System, &dyn Fn(To, &str)) + Sync + 'a;
 
 /// A Dom0, as this program sees and changes it.
 ///
@@ -321,6 +326,10 @@ pub trait System {
     /// The workers are sent SIGTERM when this process gets SIGINT or SIGTERM. They go on if it is
     /// killed.
     fn run_workers(&self, handler: &mut dyn FnMut(WorkerEvent<'_>) -> Option<Vec<String>>);
+
+    /// Runs `task` once for each number below `count`, in at most `max_parallel` threads, which begin
+    /// in that order. `say` gets their lines in this thread.
+    fn run_tasks(&self, count: usize, max_parallel: usize, task: &Task<'_>, say: &dyn Fn(To, &str));
 
     // The service manager and the log.
 

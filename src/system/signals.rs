@@ -110,8 +110,7 @@ impl Signals {
     }
 
     /// Sets the flag of SIGTERM.
-    #[cfg(test)]
-    pub(crate) fn simulate_sigterm(&self) {
+    pub(crate) fn request_stop(&self) {
         self.stop.store(true, Ordering::SeqCst);
     }
 }

@@ -64,7 +64,7 @@ pub(crate) struct Declaration {
     /// disk that this host lacks.
     pub survivors_to_notify: Vec<HostName>,
     /// This run has already declared the hosts dead for another domU, and has said so. Only
-    /// `failover/running.rs` sets this, to avoid a repeated message.
+    /// `failover/by_name.rs` sets this, to avoid a repeated message.
     pub is_addition: bool,
     /// The cluster makes it, and no person.
     pub is_unattended: bool,

@@ -1,7 +1,7 @@
 //! The last probe of a dead host, and how long its result stays valid.
 //!
 //! A *probe* tests whether a host that was declared dead is still silent. `failover ALL` starts the
-//! domUs in separate processes, and the host may come back meanwhile. So these processes share a
+//! domUs one after the other, and the host may come back meanwhile. So their starts share a
 //! [`LastProbe`], and a start needs a recent one.
 
 use crate::core::words::names::{HostName, ResourceName};
@@ -18,12 +18,12 @@ pub(crate) fn is_recent_probe(ended: SystemTime, now: SystemTime) -> bool {
         .is_ok_and(|age| age <= MAX_PROBE_AGE)
 }
 
-/// What the processes of one `failover ALL` last saw of a host that is declared dead.
+/// What the starts of one `failover ALL` last saw of a host that is declared dead.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct LastProbe {
     pub host: HostName,
     /// When a probe last found that neither this host nor a witness gets an answer from it.
-    /// `None`: no process has shared a result yet.
+    /// `None`: no start has shared a result yet.
     #[serde(rename = "ended")]
     pub last_silent_at: Option<SystemTime>,
     /// The host has shown a sign of life. No later probe takes that back.

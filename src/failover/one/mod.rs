@@ -1,7 +1,6 @@
-//! The failover of one domU: makes the checks, has the operator confirm that its host is off,
-//! starts the domU, and records that it runs here.
+//! The failover of one domU: makes the checks, starts the domU, and records that it runs here.
 //!
-//! It runs for `failover DOMU`, for each domU of a `failover ALL`, and for Pacemaker after fencing.
+//! It runs for `failover DOMU`, for each domU of a share, and for Pacemaker after fencing.
 //! The [`StartCause`] tells these apart: it is `Failover`, `FailoverAll` or `Fenced`.
 //!
 //! This file has the order of the steps. `facts.rs` makes the checks, and `start.rs` the start.
@@ -12,10 +11,9 @@ mod output;
 mod records;
 mod state_file;
 
-use super::declaration;
+use super::cluster_checks;
 use super::facts::{self, CheckedFailover};
 use super::queue::{QueuePlace, QueuedStart};
-use super::running;
 use super::silence::SilenceCheck;
 use super::start;
 use super::tell_cluster;
@@ -23,7 +21,7 @@ use crate::core::autostart::boot_state::StartOutcome;
 use crate::core::failover::{
     FailoverPlan, FailoverRefusal, LocalDomains, check_confirmed, check_local_domains,
 };
-use crate::core::fleet::DomuOnHost;
+use crate::core::fleet::{DomuOnHost, Fleet};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::StartCause;
 use crate::core::stored::history::Operation;
@@ -33,7 +31,7 @@ use crate::core::words::command::OwnCommand;
 use crate::core::words::exit::{CommandResult, Exit, Failure};
 use crate::core::words::message::{Message, ToMessage};
 use crate::core::words::names::{DomuName, HostName, ResourceName};
-use crate::failover::job::{Job, Voucher, Work};
+use crate::failover::job::{Job, Voucher};
 use crate::fleet;
 use crate::host::context::Context;
 use crate::host::observe::hostname;
@@ -41,7 +39,6 @@ use crate::host::observe::inspect::HostState;
 use crate::host::peers::signs_of_life::inspect_host;
 use crate::host::store::autostart_files::PlannedStart;
 use crate::host::store::history::HistoryRecorder;
-use crate::migration::replicas::{self, RepairScope};
 use crate::migration::session::Session;
 use crate::msg;
 use crate::standby;
@@ -49,20 +46,24 @@ use crate::start::better_replica;
 use crate::start::procedure::StartResult;
 use crate::start::single;
 
-/// Whether the checks are made before or after the operator's confirmation.
-#[derive(PartialEq, Eq)]
-enum CheckPass {
-    First,
-    /// The operator has said yes to this plan.
-    AfterConfirmation(Box<FailoverPlan>),
-}
+pub(super) use output::success_text;
 
-/// How one pass through the checks has ended.
-enum AttemptEnd {
-    Done(Exit),
+/// How an attempt has ended.
+pub(super) enum End {
+    Started(Box<Start>),
+    /// In a dry run.
+    WouldStart,
     AlreadyRunning,
     /// All checks have passed, and the operator has to be asked this about the plan.
     NeedsConfirmation(Message, Box<FailoverPlan>),
+}
+
+/// What a start has rested on.
+pub(super) struct Start {
+    pub fleet: Fleet,
+    pub snapshot: DomuSnapshot,
+    /// The hosts without whose death the domU would not have started.
+    pub dead_hosts: Vec<HostName>,
 }
 
 /// What a successful start leaves to report and to clean up.
@@ -73,40 +74,19 @@ struct StartedDomu {
     unrestored: Vec<ResourceName>,
 }
 
-/// Fails one domU over. No lock is held while the operator answers, so all checks are repeated
-/// afterwards.
-pub(super) fn run(context: Context<'_>, domu: &DomuName, job: &Job) -> CommandResult {
-    let mut end = attempt_failover(context, domu, job, CheckPass::First)?;
-    // There is nothing to start, but the operator may still declare the domU's absent hosts dead.
-    if matches!(end, AttemptEnd::AlreadyRunning) && job.start_cause() == StartCause::Failover {
-        return declaration::declare_dead_for_running_domu(context, job, domu);
-    }
-    if let AttemptEnd::NeedsConfirmation(question, plan) = end {
-        context.confirm(&question)?;
-        let pass = CheckPass::AfterConfirmation(plan);
-        end = attempt_failover(context, domu, job, pass)?;
-    }
-    Ok(match end {
-        AttemptEnd::Done(exit) => exit,
-        // `NeedsConfirmation` does not get here, because only the first pass asks for it.
-        AttemptEnd::AlreadyRunning | AttemptEnd::NeedsConfirmation(..) => Exit::Done,
-    })
-}
-
-/// Makes all checks, starts the domU and records that. The first pass ends after the checks if the
-/// operator has to confirm.
-fn attempt_failover(
+/// Makes all checks, starts the domU and records that. It ends after the checks if the operator has
+/// to confirm. `confirmed` is the plan to which they have said yes, and `place` that in a share.
+pub(super) fn attempt(
     context: Context<'_>,
-    domu: &DomuName,
     job: &Job,
-    pass: CheckPass,
-) -> CommandResult<AttemptEnd> {
+    domu: &DomuName,
+    confirmed: Option<&FailoverPlan>,
+    place: Option<&QueuePlace<'_>>,
+) -> CommandResult<End> {
     let (system, cause) = (context.system, job.start_cause());
-    // In a `failover ALL`, a queue keeps the order in which the domUs start.
-    let queue_place = match &job.work {
-        Work::DomuOfAll { after, .. } => Some(QueuePlace::join(context, domu, after)),
-        _ => None,
-    };
+    if !cause.is_for_cluster() {
+        cluster_checks::refuse_if_clustered(system, domu)?;
+    }
     let us = hostname::host(system)?;
     let mut session = Session::start(context, &us, domu, &format!("xen-migrate failover {domu}"))?;
 
@@ -116,11 +96,11 @@ fn attempt_failover(
     let domains =
         check_local_domains(&first_snapshot).map_err(|refusal| refusal.failure(domu, &job.dead))?;
     if domains == LocalDomains::AlreadyRunning {
-        if queue_place.is_none() && !cause.is_for_cluster() && !job.is_dry_run {
+        if cause == StartCause::Failover && !job.is_dry_run {
             records::end_interrupted_stop(context, &first_snapshot);
         }
         output::print_already_running(context, &first_snapshot);
-        return Ok(AttemptEnd::AlreadyRunning);
+        return Ok(End::AlreadyRunning);
     }
 
     // Check its disks and the other hosts.
@@ -130,22 +110,24 @@ fn attempt_failover(
     }
     let checked = facts::check_failover(context, &host_state, &config, job)?;
     if job.voucher == Voucher::Nobody
-        && checked.relies_on_dead_hosts()
-        && let Some(host) = checked.plan.dead_hosts.first().cloned()
+        && let Some(host) = checked.hosts_relied_on().first().cloned()
     {
         let silent = checked.plan.dead_hosts.clone();
         return Err(FailoverRefusal::NotNamedDead { host, silent }.failure(domu, &[]));
     }
     // The wait in the queue can be long, so the dead hosts are checked to stay silent meanwhile.
-    let queued = queue_place
-        .map(|place| QueuedStart::new(place, SilenceCheck::from_plan(system, job, &checked)));
-    if let CheckPass::AfterConfirmation(confirmed) = &pass {
+    let queued = place.map(|place| {
+        QueuedStart::new(
+            context,
+            place,
+            SilenceCheck::from_plan(system, job, &checked),
+        )
+    });
+
+    if let Some(confirmed) = confirmed {
         check_confirmed(&checked.plan, confirmed)
             .map_err(|refusal| refusal.failure(domu, &job.dead))?;
-    }
-
-    // Warn the operator, and end here if this is a dry run or a confirmation is needed.
-    if pass == CheckPass::First {
+    } else {
         output::print_warnings(context, &us, &checked);
         if let Some(why) = checked.plan.needs_consent_for.first()
             && !job.possible_consent(context).covers(domu)
@@ -153,15 +135,12 @@ fn attempt_failover(
             return Err(FailoverRefusal::NeedsConsent(why.clone()).failure(domu, &job.dead));
         }
         if job.is_dry_run {
-            output::print_dry_run(context, domu, &us);
-            return Ok(AttemptEnd::Done(Exit::Done));
+            context.out(success_text(job, domu, &us));
+            return Ok(End::WouldStart);
         }
         if !job.is_confirmed {
             let question = output::question(&checked);
-            return Ok(AttemptEnd::NeedsConfirmation(
-                question,
-                Box::new(checked.plan),
-            ));
+            return Ok(End::NeedsConfirmation(question, Box::new(checked.plan)));
         }
     }
 
@@ -176,18 +155,15 @@ fn attempt_failover(
     {
         context.err(msg!("Warning: {}", why));
     }
-    output::print_success(context, &us, domu, reminder);
-
-    // This releases the domU's lock, which `finish_single_failover` takes anew to compare disks.
-    drop(session);
-    let exit = if cause == StartCause::Failover {
-        let exit = finish_single_failover(context, &us, domu, &checked);
-        output::name_others_still_down(context, job, &checked);
-        exit
-    } else {
-        Exit::Done
-    };
-    Ok(AttemptEnd::Done(exit))
+    context.out(success_text(job, domu, &us));
+    if let Some(reminder) = reminder {
+        context.warn(reminder);
+    }
+    Ok(End::Started(Box::new(Start {
+        dead_hosts: checked.hosts_relied_on().to_vec(),
+        fleet: checked.fleet,
+        snapshot: checked.snapshot,
+    })))
 }
 
 /// The config from which the domU will start. Without a file here, the one that came with a peer's
@@ -309,21 +285,4 @@ fn record_and_clean_up(
         Some(entry) => state_file::finish_at_home(session, &checked.fleet, entry, unrestored),
         None => state_file::finish_away_from_home(session, first_snapshot, checked),
     }
-}
-
-/// The last steps of `failover DOMU`: declares the hosts dead for other domUs too, and compares the
-/// disks with those of connected hosts. `failover ALL` compares them when all its domUs run.
-fn finish_single_failover(
-    context: Context<'_>,
-    us: &HostName,
-    domu: &DomuName,
-    checked: &CheckedFailover<'_>,
-) -> Exit {
-    if checked.relies_on_dead_hosts() {
-        running::declare_dead_for_other_domus(context, domu, &checked.plan.dead_hosts);
-    }
-    if checked.snapshot.hosts_to_compare_with().is_empty() {
-        return Exit::Done;
-    }
-    replicas::repair(context, us, domu, RepairScope::Generations)
 }

@@ -142,7 +142,7 @@ pub(super) fn finish_away_from_home(
     if let Some(entry) = &before.state_entry {
         update_earlier_entry(session, before, entry, dead_hosts)?;
     }
-    if !checked.relies_on_dead_hosts() || dead_hosts.is_empty() {
+    if checked.hosts_relied_on().is_empty() {
         return Ok(None);
     }
     let dead = join(dead_hosts, ", ");

@@ -1,7 +1,7 @@
-//! The last probe of each dead host, which the processes of a `failover ALL` share.
+//! The last probe of each dead host, which a `failover ALL` shares with DRBD's handlers and other commands.
 //!
 //! `failover ALL` starts many domUs, and a dead host may come back meanwhile. So each start needs a
-//! recent probe that found the host silent. With this file a process can use the probe of another,
+//! recent probe that found the host silent. With this file a start can use the probe of another,
 //! and learns of any sign of life.
 //!
 //! If a change fails, the error is logged and the whole file is removed. A process that finds no
@@ -23,7 +23,7 @@ const RECORD: Record<Vec<LastProbe>> = Record::new(
     },
 );
 
-/// Held by the `failover ALL` whose processes use the file.
+/// Held by the `failover ALL` that uses the file.
 pub(crate) const LOCK: &str = "shared-probes";
 
 /// Whether a `failover ALL` is starting domUs here.

@@ -17,9 +17,9 @@ use crate::system::signals::Signals;
 use crate::system::xenstore;
 use crate::system::{
     Background, Call, CallError, FileAccess, Flow, LockError, LockGuard, LockHolder, LockSignal,
-    Output, ProgramEvent, SleepEnd, StreamStage, System, WorkerEvent,
+    Output, ProgramEvent, SleepEnd, StreamStage, System, Task, To, WorkerEvent,
 };
-use crate::system::{files, lock, process, relay, service, wait, watch, wire, workers};
+use crate::system::{files, lock, process, relay, service, tasks, wait, watch, wire, workers};
 use std::env;
 use std::ffi::OsString;
 use std::io;
@@ -287,6 +287,16 @@ impl System for RealSystem {
 
     fn run_workers(&self, handler: &mut dyn FnMut(WorkerEvent<'_>) -> Option<Vec<String>>) {
         workers::run_workers(self, handler);
+    }
+
+    fn run_tasks(
+        &self,
+        count: usize,
+        max_parallel: usize,
+        task: &Task<'_>,
+        say: &dyn Fn(To, &str),
+    ) {
+        tasks::run(self, count, max_parallel, task, say);
     }
 
     fn signal_lock_holder(&self, lock: &str, what: LockSignal) -> io::Result<bool> {

@@ -5,7 +5,8 @@ pub(crate) mod files;
 pub(crate) mod lock;
 pub(crate) mod process;
 pub(crate) mod relay;
-pub(crate) mod watch;
+pub(crate) mod tasks;
+mod watch;
 pub(crate) mod wire;
 pub(crate) mod workers;
 
@@ -199,7 +200,7 @@ fn a_sleep_ends_by_itself_and_does_not_begin_after_sigterm() {
         real.clock() - before >= Duration::from_millis(20),
         "woke early"
     );
-    real.signals.simulate_sigterm();
+    real.signals.request_stop();
     assert_eq!(real.sleep(Duration::MAX), SleepEnd::Interrupted);
 }
 

@@ -328,7 +328,7 @@ fn a_signal_causes_a_tick_at_once() {
     let mut told = false;
     let output = real.watch(&call, &mut |sign| {
         if sign == ProgramEvent::Line("up") {
-            real.signals.simulate_sigterm();
+            real.signals.request_stop();
         }
         told |= sign == ProgramEvent::Tick && real.is_stop_requested();
         if told { Flow::Stop } else { Flow::Continue }

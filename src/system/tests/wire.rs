@@ -290,7 +290,7 @@ fn little_is_sent_before_the_first_receipt() {
             }
             real.signals.wait(Duration::from_millis(5));
         }
-        real.signals.simulate_sigterm();
+        real.signals.request_stop();
         assert!(taken <= 1 << 20, "{taken}");
     });
 }
@@ -364,7 +364,7 @@ fn read_ahead_of(batches: &[Vec<u8>], least: usize) -> usize {
     send(&real, &ssh, "", |mut xl| {
         xl.hears("banner\nready");
         taken = taken_by(&real, &mut xl.stream, &example_of(batches), least);
-        real.signals.simulate_sigterm();
+        real.signals.request_stop();
     });
     taken
 }
@@ -451,7 +451,7 @@ fn sigterm_ends_ssh_and_xl_sees_both_directions_end() {
         let (root, real) = system();
         let ended = send(&real, &script_in(root.path(), ssh), "", |mut xl| {
             xl.hears("banner\n");
-            real.signals.simulate_sigterm();
+            real.signals.request_stop();
             assert_eq!(xl.answers.read(&mut [0]).unwrap(), 0);
             while xl.stream.write_all(&[1; 4096]).is_ok() {}
         });
@@ -467,7 +467,7 @@ fn sigterm_at_the_target_ends_the_copy_before_any_hold() {
     let ((input, mut source), (_heard, answers)) = (pipe(), pipe());
     let first = encoder.encode(&sent[..frames::MAX_FRAME_CONTENT], Packing::Lz4);
     source.write_all(&first).unwrap();
-    real.signals.simulate_sigterm();
+    real.signals.request_stop();
     let call = receiver(root.path(), sent.len());
     let ended = relay_framed_stream(&real, &call, input, answers, &mut |stage| {
         panic!("it has come to {stage:?}")

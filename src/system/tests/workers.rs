@@ -73,7 +73,7 @@ fn without_work_or_after_sigterm_no_worker_starts() {
             "0 ended Some(1)"
         ]
     );
-    real.signals.simulate_sigterm();
+    real.signals.request_stop();
     assert_eq!(
         run(&real, vec![vec!["a", "--exact", "no test has this name"]]),
         [] as [String; 0]

@@ -2,15 +2,14 @@
 //! commands that never end.
 
 use crate::Lab;
-use std::cell::RefCell;
 use std::io;
 use std::path::Path;
-use std::rc::Rc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
 use xen_drbd::applets;
 use xen_drbd::system::{
     Call, CallError, FileAccess, Flow, LockError, LockGuard, LockHolder, LockSignal, Output,
-    ProgramEvent, SleepEnd, StreamStage, System, WorkerEvent,
+    ProgramEvent, SleepEnd, StreamStage, System, Task, To, WorkerEvent,
 };
 
 /// More programs than any command has a reason to run, even one that waits for minutes.
@@ -18,7 +17,7 @@ const FOR_EVER: u32 = 20_000;
 
 /// The errors, shared by all processes of all hosts.
 #[derive(Clone, Default)]
-pub struct IoErrors(Rc<RefCell<State>>);
+pub struct IoErrors(Arc<Mutex<State>>);
 
 #[derive(Default)]
 struct State {
@@ -49,23 +48,27 @@ impl IoErrors {
         errors
     }
 
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     /// Reading this file fails on all hosts.
     pub fn unreadable(&self, path: &str, kind: io::ErrorKind) {
-        self.0.borrow_mut().unreadable = Some((path.into(), kind));
+        self.state().unreadable = Some((path.into(), kind));
     }
 
     /// Writing this file fails on this host, after this number of writes.
     pub fn unwritable(&self, host: &str, path: &str, kind: io::ErrorKind, after: u32) {
-        self.0.borrow_mut().unwritable = Some((host.into(), path.into(), kind, after));
+        self.state().unwritable = Some((host.into(), path.into(), kind, after));
     }
 
     /// Taking a lock fails on this host.
     pub fn no_locks(&self, host: &str, kind: io::ErrorKind) {
-        self.0.borrow_mut().no_locks = Some((host.into(), kind));
+        self.state().no_locks = Some((host.into(), kind));
     }
 
     fn count(&self, call: &Call) {
-        let mut state = self.0.borrow_mut();
+        let mut state = self.state();
         state.ran += 1;
         assert!(
             state.ran < FOR_EVER,
@@ -75,12 +78,12 @@ impl IoErrors {
 
     /// Restarts the count of programs for a new command.
     pub fn begin(&self) {
-        self.0.borrow_mut().ran = 0;
+        self.state().ran = 0;
     }
 
     /// Removes all errors.
     pub fn mend(&self) {
-        *self.0.borrow_mut() = State::default();
+        *self.state() = State::default();
     }
 }
 
@@ -101,7 +104,8 @@ impl WithErrors<'_> {
 
 impl System for WithErrors<'_> {
     fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
-        match &self.errors.0.borrow().unreadable {
+        let unreadable = self.errors.state().unreadable.clone();
+        match &unreadable {
             Some((bad, kind)) if path == Path::new(bad) => Err((*kind).into()),
             _ => self.system.read(path),
         }
@@ -112,7 +116,7 @@ impl System for WithErrors<'_> {
     }
 
     fn replace(&self, path: &Path, text: &[u8]) -> io::Result<()> {
-        if let Some((host, bad, kind, after)) = &mut self.errors.0.borrow_mut().unwritable
+        if let Some((host, bad, kind, after)) = &mut self.errors.state().unwritable
             && path == Path::new(bad)
             && *host == self.host()
         {
@@ -125,8 +129,8 @@ impl System for WithErrors<'_> {
     }
 
     fn lock(&self, name: &str, purpose: &str) -> Result<Box<dyn LockGuard>, LockError> {
-        // Not kept borrowed: another command may be planned for the moment of this lock.
-        let no_locks = self.errors.0.borrow().no_locks.clone();
+        // Not kept locked: another command may be planned for the moment of this lock.
+        let no_locks = self.errors.state().no_locks.clone();
         match &no_locks {
             Some((host, kind)) if *host == self.host() => Err(LockError::Io((*kind).into())),
             _ => self.system.lock(name, purpose),
@@ -210,6 +214,14 @@ impl System for WithErrors<'_> {
     }
     fn run_workers(&self, foreman: &mut dyn FnMut(WorkerEvent<'_>) -> Option<Vec<String>>) {
         self.system.run_workers(foreman);
+    }
+    fn run_tasks(&self, count: usize, most: usize, task: &Task<'_>, say: &dyn Fn(To, &str)) {
+        let errors = &self.errors;
+        let with_errors = |number, system: &dyn System, say: &dyn Fn(To, &str)| {
+            let errors = errors.clone();
+            task(number, &WithErrors { system, errors }, say);
+        };
+        self.system.run_tasks(count, most, &with_errors, say);
     }
     fn signal_lock_holder(&self, lock: &str, what: LockSignal) -> io::Result<bool> {
         self.system.signal_lock_holder(lock, what)

@@ -323,17 +323,7 @@ impl Lab {
         parent: Pid,
         argv: &[String],
     ) -> (Printed, Option<i32>) {
-        let pid = self.with(|f| {
-            let (stopping, stop_at) = f
-                .host(host)
-                .process(parent)
-                .map_or((false, None), |p| (p.stopping, p.stop_at));
-            let pid = f.start_process(host, &argv.join(" "), Stdin::Closed, None);
-            if let Some(process) = f.host_mut(host).process_mut(pid) {
-                (process.stopping, process.stop_at) = (stopping, stop_at);
-            }
-            pid
-        });
+        let pid = self.start_child(host, parent, &argv.join(" "));
         let system = SimSystem::new(self, host, pid);
         let ended = self.catch_kill(pid, || self.exec(&system, argv, &Environment::default()));
         let (out, err) = system.take_output();
@@ -350,6 +340,39 @@ impl Lab {
             },
             ended.map(|printed| printed.code),
         )
+    }
+
+    /// Starts a process that gets the signals of its parent.
+    fn start_child(&self, host: &str, parent: Pid, command: &str) -> Pid {
+        self.with(|f| {
+            let (stopping, stop_at) = f
+                .host(host)
+                .process(parent)
+                .map_or((false, None), |p| (p.stopping, p.stop_at));
+            let pid = f.start_process(host, command, Stdin::Closed, None);
+            if let Some(process) = f.host_mut(host).process_mut(pid) {
+                (process.stopping, process.stop_at) = (stopping, stop_at);
+            }
+            pid
+        })
+    }
+
+    /// Runs a thread of `parent`. It has locks of its own, so it is modelled as a process. If that
+    /// is killed, so is the parent, which begins no further one.
+    pub(crate) fn run_task(&self, host: &str, parent: Pid, task: impl FnOnce(&SimSystem<'_>)) {
+        if !self.with(|f| f.is_alive(host, parent)) {
+            return;
+        }
+        let pid = self.start_child(host, parent, "xen-migrate failover");
+        let system = SimSystem::new(self, host, pid);
+        if self.catch_kill(pid, || task(&system)).is_none() {
+            self.kill(host, parent);
+        }
+        drop(system);
+        self.with(|f| {
+            f.end_process(host, pid);
+            f.check();
+        });
     }
 
     /// Runs one of xen-drbd's commands or another program for a process; its output is captured.

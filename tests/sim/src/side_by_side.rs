@@ -11,7 +11,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::mpsc::{self, Receiver, Sender};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::thread;
-use xen_drbd::system::{Call, CallError, Output, System, WorkerEvent};
+use xen_drbd::system::{Call, CallError, Output, System, Task, To, WorkerEvent};
 
 /// When a strand is due that waits for the end of another.
 const NOT_BY_ITSELF: Millis = Millis::MAX;
@@ -168,10 +168,21 @@ impl<'a, T: Send + 'static> Children<'a, T> {
 
     /// The work begins when this process next waits.
     fn begin(&mut self, work: impl FnOnce(&Lab) -> T + Send + 'static) {
+        let thread = thread::Builder::new().stack_size(STACK_SIZE);
+        thread.spawn(self.add(work)).expect("a thread");
+    }
+
+    /// Adds a strand, and returns what its thread has to run.
+    fn add<W>(&mut self, work: W) -> impl FnOnce() + Send + use<T, W>
+    where
+        W: FnOnce(&Lab) -> T + Send,
+    {
         let strand = Strand::new(Arc::clone(&self.parent().schedule), self.lab.clock());
         let (parent, who, results) = (self.parent().id, self.begun, self.sender.clone());
         let depth = self.lab.depth.get();
-        let run = move || {
+        self.begun += 1;
+        self.running += 1;
+        move || {
             let lab = Lab::new(0);
             lab.depth.set(depth);
             let strand = lab.strand.get_or_init(|| strand);
@@ -180,11 +191,7 @@ impl<'a, T: Send + 'static> Children<'a, T> {
             // The parent may have been killed.
             let _ = results.send((who, result));
             strand.end(&lab, parent);
-        };
-        let thread = thread::Builder::new().stack_size(STACK_SIZE);
-        thread.spawn(run).expect("a thread");
-        self.begun += 1;
-        self.running += 1;
+        }
     }
 
     /// Waits for the end of one, and returns its number and its result. `None` if none is running.
@@ -247,5 +254,45 @@ pub(crate) fn run_workers(
         };
         lab.exit_if_killed(host, pid);
         report_worker(foreman, who, &printed, code);
+    }
+}
+
+/// See [`System::run_tasks`].
+pub(crate) fn run_tasks(
+    lab: &Lab,
+    host: &str,
+    pid: Pid,
+    count: usize,
+    most: usize,
+    task: &Task<'_>,
+    say: &dyn Fn(To, &str),
+) {
+    let mut tasks = Children::of(lab);
+    let mut ends = Vec::new();
+    let (sender, lines) = mpsc::channel();
+    thread::scope(|scope| {
+        for number in 0..count {
+            if tasks.running >= most {
+                ends.extend(tasks.next_ended());
+            }
+            let sender = sender.clone();
+            // A panic is passed on only at the end, because the scope waits for all strands.
+            let run = tasks.add(move |lab| {
+                let send = |to, line: &str| drop(sender.send((to, line.to_string())));
+                let run = || lab.run_task(host, pid, |system| task(number, system, &send));
+                catch_unwind(AssertUnwindSafe(run))
+            });
+            let thread = thread::Builder::new().stack_size(STACK_SIZE);
+            thread.spawn_scoped(scope, run).expect("a thread");
+        }
+        while let Some(end) = tasks.next_ended() {
+            ends.push(end);
+        }
+    });
+    for (_, end) in ends {
+        end.unwrap_or_else(|panic| resume_unwind(panic));
+    }
+    for (to, line) in lines.try_iter() {
+        say(to, &line);
     }
 }

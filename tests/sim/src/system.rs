@@ -15,7 +15,7 @@ use xen_drbd::messages::Language;
 use xen_drbd::system::{
     Background, Call, CallError, Console, ExitStatus, FileAccess, Flow, Input, LockError,
     LockGuard, LockHolder, LockHolderState, LockSignal, Output, ProgramEvent, SleepEnd,
-    StreamStage, System, To, WorkerEvent,
+    StreamStage, System, Task, To, WorkerEvent,
 };
 
 /// When simulated time begins: 2026-01-01 00:00:00 UTC.
@@ -637,6 +637,19 @@ impl System for SimSystem<'_> {
             report_worker(foreman, who, &printed, code);
             who += 1;
         }
+    }
+
+    /// Runs the tasks one after the other, unless [`Lab::run_side_by_side`] was called.
+    fn run_tasks(&self, count: usize, most: usize, task: &Task<'_>, say: &dyn Fn(To, &str)) {
+        let (lab, host) = (self.lab, self.host.as_str());
+        if lab.is_side_by_side() {
+            side_by_side::run_tasks(lab, host, self.pid, count, most, task, say);
+        } else {
+            for number in 0..count {
+                lab.run_task(host, self.pid, |system| task(number, system, say));
+            }
+        }
+        lab.exit_if_killed(host, self.pid);
     }
 
     fn signal_lock_holder(&self, lock: &str, what: LockSignal) -> io::Result<bool> {

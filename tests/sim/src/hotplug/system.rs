@@ -336,6 +336,16 @@ impl System for ScriptSystem<'_> {
         unimplemented!()
     }
 
+    fn run_tasks(
+        &self,
+        _: usize,
+        _: usize,
+        _: &xen_drbd::system::Task<'_>,
+        _: &dyn Fn(xen_drbd::system::To, &str),
+    ) {
+        unimplemented!()
+    }
+
     fn signal_lock_holder(&self, _: &str, _: LockSignal) -> io::Result<bool> {
         unimplemented!()
     }
