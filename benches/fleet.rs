@@ -272,6 +272,7 @@ fn survey(host: &str, domus: &[&str]) -> Inventory {
     };
     let replica = |domu: &str| Replica {
         last_writer: None,
+        resync_sources: vec![],
         resource: domu.parse().expect("a name"),
         role: Role::Primary,
         volumes: vec![Volume {

@@ -15,6 +15,7 @@ use crate::host::context::Context;
 use crate::host::left_behind::{self, own_notes};
 use crate::host::observe::inspect::{DrbdState, host_state_without_domains};
 use crate::host::observe::{cluster_drbd, hostname};
+use crate::host::store::resync_sources;
 use crate::host::store::{domu_lists, refused_resyncs};
 use crate::msg;
 use crate::peer::RemoteHost;
@@ -96,6 +97,13 @@ impl<'a> EventLink<'a> {
             if file.starts_with(&self.file_prefix()) {
                 let _ = delete(self.system, &format!("{FOLDER}/{file}"));
             }
+        }
+    }
+
+    /// Notes whether the last resync on this connection goes towards this host.
+    pub(super) fn note_direction(&self, is_towards_here: bool) {
+        if let Some(id) = self.peer_node_id {
+            resync_sources::set(self.system, self.operand, id, is_towards_here);
         }
     }
 

@@ -112,7 +112,7 @@ pub(crate) fn resync_missed_writes(context: Context<'_>) {
         let mismatches = Domu::from_snapshots(&snapshot, &others).mismatches();
         if mismatches
             .iter()
-            .any(ReplicaMismatch::is_marked_only_on_source)
+            .any(|it| it.is_marked_only_on_source() || it.is_cancelled_towards_target())
         {
             repair(context, &us, &domu, RepairScope::Unattended);
         }

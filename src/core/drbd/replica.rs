@@ -149,6 +149,9 @@ pub struct Replica {
     /// only if the replica [differs from a peer](Replica::differs_from_a_peer).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_writer: Option<HostName>,
+    /// The connections whose last resync DRBD has directed towards this disk. Read like `last_writer`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub resync_sources: Vec<String>,
     /// Its backing device has not appeared since the boot, and is still expected.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_late_disk: bool,
@@ -174,6 +177,7 @@ impl Replica {
             unrecognized_line: None,
             data_generation: None,
             last_writer: None,
+            resync_sources: vec![],
             has_late_disk: false,
             has_given_up: false,
             owes_full_resync: false,

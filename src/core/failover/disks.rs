@@ -75,12 +75,10 @@ fn refusal_for(decision: &Decision, here: &DomuOnHost<'_>) -> FailoverRefusal {
 
 /// Refuses if another survivor may have writes that this host lacks. No consent gives them up.
 pub(super) fn check_missed_writes(domu: &Domu<'_>) -> Result<(), FailoverRefusal> {
-    for mismatch in domu.mismatches() {
-        if mismatch.has_missed_writes_on(domu.here().host) {
-            return Err(FailoverRefusal::NotPermitted(mismatch.note(&domu.name)));
-        }
+    match domu.objection_by_missed_writes(domu.here().host) {
+        Some(why) => Err(FailoverRefusal::NotPermitted(why)),
+        None => Ok(()),
     }
-    Ok(())
 }
 
 pub(super) fn is_connected_to_all(disk: &DiskOnHost<'_>) -> bool {

@@ -28,6 +28,13 @@ impl<'a> Domu<'a> {
         found.collect()
     }
 
+    /// Why the domU must not start on `host`, if another replica may have writes that its own lacks.
+    pub(crate) fn objection_by_missed_writes(&self, host: &HostName) -> Option<Note> {
+        let mut mismatches = self.mismatches().into_iter();
+        let found = mismatches.find(|it| it.has_missed_writes_on(host))?;
+        Some(found.note(&self.name))
+    }
+
     /// For each resource, its replicas on the hosts that have answered.
     pub(super) fn replicas_by_resource(&self) -> Vec<Vec<HostReplica<'a>>> {
         let mut found = Vec::new();

@@ -139,12 +139,18 @@ impl<'a> ReplicaMismatch<'a> {
             || self.is_target_behind
             || source.is_primary()
             || source.is_last_writer(target)
+            || self.is_cancelled_towards_target()
             || (self.is_marked_only_on_source() && !target.is_last_writer(source));
         !is_shown
     }
 
+    /// Whether DRBD has begun to resync the target from the source, and has left these marks.
+    pub(crate) fn is_cancelled_towards_target(&self) -> bool {
+        self.cause != OutOfSyncCause::None && self.source.was_resync_source_of(self.target)
+    }
+
     /// Whether it is probably only the marks of a cancelled resync, without a known direction. They
-    /// are common after a host's return, and hold nothing up.
+    /// hold up no domU that runs elsewhere.
     pub(crate) fn is_left_to_operator(&self) -> bool {
         self.cause == OutOfSyncCause::CancelledResync && self.is_tie()
     }
@@ -180,7 +186,16 @@ impl<'a> ReplicaMismatch<'a> {
 
     /// Whether the disk of `host` may lack writes that the other one has.
     pub(crate) fn has_missed_writes_on(&self, host: &HostName) -> bool {
-        self.cause == OutOfSyncCause::MissedWrites && self.target.host.same_host(host)
+        let (source, target) = (self.source, self.target);
+        if self.cause == OutOfSyncCause::MissedWrites {
+            return target.host.same_host(host);
+        }
+        // Blocks that a verify has found may be right on either disk, and lack no write.
+        let may_be_writes = self.cause == OutOfSyncCause::CancelledResync
+            || (self.cause == OutOfSyncCause::Unexplained && !source.may_have_verified(target));
+        let is_suspect =
+            target.host.same_host(host) || (self.is_tie() && source.host.same_host(host));
+        may_be_writes && is_suspect && !self.generations_differ()
     }
 
     /// Whether a resync from the source to the target is known to overwrite nothing of value.
@@ -318,10 +333,9 @@ fn out_of_sync_cause(one: HostReplica<'_>, other: HostReplica<'_>) -> OutOfSyncC
         return OutOfSyncCause::None;
     }
     // An online verify marks the same blocks on both hosts. So it is not the cause if only one host
-    // has marks, or if neither has a `verify-alg`.
+    // has marks.
     let is_one_sided = kib_on_one == 0 || kib_on_other == 0;
-    let is_verify_ruled_out =
-        is_one_sided || (one.cannot_verify(other) && other.cannot_verify(one));
+    let is_verify_ruled_out = is_one_sided || !one.may_have_verified(other);
     // Two disks that agree with a third one should be equal, which suggests left-over marks.
     if one.third_disk_agrees_with_both(other) && is_verify_ruled_out {
         OutOfSyncCause::CancelledResync
@@ -379,10 +393,24 @@ impl<'a> HostReplica<'a> {
         self.peer(other).map_or(0, Peer::out_of_sync_kib)
     }
 
-    /// Whether this host's drbd.conf has no `verify-alg` for the connection to the other.
-    fn cannot_verify(self, other: HostReplica<'_>) -> bool {
-        let section = self.configured.peer_on(other.host);
-        section.is_some_and(|section| section.has_no_verify_alg)
+    /// Whether an online verify may have marked blocks between the two.
+    fn may_have_verified(self, other: HostReplica<'_>) -> bool {
+        let has_no_alg =
+            |file: &ResourceConfig, host| file.peer_on(host).is_some_and(|it| it.has_no_verify_alg);
+        let can_verify =
+            !has_no_alg(self.configured, other.host) || !has_no_alg(other.configured, self.host);
+        can_verify && !self.was_resync_source_of(other) && !other.was_resync_source_of(self)
+    }
+
+    /// Whether the last resync between the two went from this disk, and no verify has marked
+    /// blocks since.
+    fn was_resync_source_of(self, other: HostReplica<'_>) -> bool {
+        let is_noted_by = |target: HostReplica<'_>, source: HostReplica<'_>| {
+            target
+                .peer(source)
+                .is_some_and(|it| target.replica.resync_sources.contains(&it.name))
+        };
+        is_noted_by(other, self) && !is_noted_by(self, other)
     }
 
     /// Whether, as this host sees it, the two disks ought to be equal. The resource must have three
@@ -433,7 +461,7 @@ impl<'a> HostReplica<'a> {
 
     /// The reasons to take this disk as the source of a resync, the strongest first. Arrays compare
     /// element by element, so the first reason that only one of two disks has decides.
-    fn rank_as_source(self, other: HostReplica<'_>, cause: OutOfSyncCause) -> [bool; 5] {
+    fn rank_as_source(self, other: HostReplica<'_>, cause: OutOfSyncCause) -> [bool; 6] {
         let has_more_marks = self.out_of_sync_kib_with(other) > other.out_of_sync_kib_with(self);
         [
             // It may have writes that the other lacks.
@@ -442,6 +470,8 @@ impl<'a> HostReplica<'a> {
             self.is_newer_than(other),
             // Its data is in use, and cannot be overwritten.
             self.is_primary(),
+            // DRBD itself has chosen it.
+            self.was_resync_source_of(other),
             // Its data was the last in use.
             self.is_last_writer(other),
             // A resync copies the marked blocks, and it knows of more.

@@ -14,6 +14,7 @@ use crate::host::cut_links;
 use crate::host::left_behind::{self, Disks};
 use crate::host::observe::inspect::{DrbdState, HostState};
 use crate::host::store::declared::LAST_WRITERS;
+use crate::host::store::resync_sources;
 use crate::system::System;
 use std::cell::LazyCell;
 
@@ -57,6 +58,9 @@ impl DrbdState {
             replica.data_generation = generations.get(&replica.resource).cloned();
             if replica.differs_from_a_peer() {
                 replica.last_writer = writers.get(&replica.resource).cloned();
+                if replica.role == Role::Secondary && replica.peers.len() > 1 {
+                    replica.resync_sources = resync_sources::of(system, replica);
+                }
             }
         }
     }

@@ -33,6 +33,7 @@ pub(crate) mod power_tab;
 pub(crate) mod record;
 pub(crate) mod refused_resyncs;
 pub(crate) mod remembered_fleet;
+pub(crate) mod resync_sources;
 pub(crate) mod resyncs;
 pub(crate) mod rewritten_uuids;
 pub(crate) mod settings;

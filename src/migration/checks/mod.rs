@@ -84,7 +84,7 @@ fn ask_thirds(
     source: &DomuSnapshot,
     target: &DomuSnapshot,
 ) -> Result<Vec<Objection>, Failure> {
-    let thirds = precheck::thirds_to_ask(source, &target.host);
+    let thirds = precheck::thirds_to_ask(source, target);
     let hosts = unique(thirds.into_iter().map(|(_resource, host)| host));
     if hosts.is_empty() {
         return Ok(Vec::new());

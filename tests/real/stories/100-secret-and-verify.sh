@@ -58,6 +58,8 @@ gives 0
 until_on a 'dmesg | grep -qi "Online verify.* done"' || fail "the timer has made no verify"
 on a 'xen-migrate status --exit-code'
 gives 1 '4 KiB of web are out of sync'
+# DRBD has told the helper, so these marks do not pass for those of the first resync.
+together 'a b' 0 '! ls /run/xen-migrate | grep resync-source-web@'
 on a 'xen-migrate check --sync-only; ! grep -E "\"due\": ?0" /var/lib/xen-migrate/verifies.json'
 gives 0
 writes_on a

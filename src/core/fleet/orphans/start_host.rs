@@ -179,6 +179,7 @@ impl Domu<'_> {
         own.map(StoredNote::to_note)
             .or_else(|| self.objection_by_notes_of_others(host))
             .or_else(|| self.objection_by_cut_off_hosts(host))
+            .or_else(|| self.objection_by_missed_writes(host))
     }
 }
 

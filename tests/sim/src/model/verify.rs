@@ -22,6 +22,7 @@ impl Fleet {
     }
 
     pub(crate) fn finish_verifies(&mut self) {
+        let mut with_differences = Vec::new();
         for resource in &mut self.resources {
             let mut over = Vec::new();
             for (host, replica) in &resource.on {
@@ -43,7 +44,13 @@ impl Fleet {
                     link.sync_until = None;
                     link.differing = kib;
                 }
+                if kib > 0 {
+                    with_differences.push((host, resource.name.clone(), peer));
+                }
             }
+        }
+        for (host, resource, peer) in with_differences {
+            self.call_helper_soon("out-of-sync", &host, &resource, &peer);
         }
     }
 }

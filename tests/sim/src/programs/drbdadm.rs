@@ -93,7 +93,8 @@ pub fn run(ctx: &Ctx<'_>, args: &[&str]) -> Printed {
     }
 }
 
-const EVENTS: [&str; 7] = [
+const EVENTS: [&str; 8] = [
+    "out-of-sync",
     "split-brain",
     "before-resync-source",
     "fence-peer",

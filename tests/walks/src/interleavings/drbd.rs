@@ -217,6 +217,7 @@ impl Pair {
             has_given_up: false,
             owes_full_resync: false,
             last_writer: None,
+            resync_sources: vec![],
         }
     }
 

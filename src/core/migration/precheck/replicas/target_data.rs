@@ -108,26 +108,34 @@ pub(crate) fn differing_blocks_problem(
 }
 
 /// The third hosts to ask whether the target has every write, each with the resource in question.
-/// They are needed if the source has lost its disk, and with it the bitmap of missed writes, or
-/// if one of them may owe a verify. Only a host whose own disk is UpToDate can tell.
+/// They are needed if the source has lost its disk, and with it the bitmap of missed writes, if
+/// one of them may owe a verify, or if the target has marks for one. Only a host whose own disk is
+/// UpToDate can tell.
 pub(crate) fn thirds_to_ask<'a>(
     source: &'a DomuSnapshot,
-    to: &HostName,
+    target: &DomuSnapshot,
 ) -> Vec<(&'a ResourceName, HostName)> {
     let mut found = Vec::new();
     for resource in &source.replicas {
-        if !resource.is_growing && !resource.replica.volumes.iter().any(|v| v.disk.is_lost()) {
-            continue;
-        }
-        for link in resource.links_to_thirds(to) {
+        let on_target = target.replica(&resource.replica.resource);
+        let is_marked_for = |host: &HostName| {
+            let peer = on_target.and_then(|it| it.peer_towards(host));
+            peer.is_some_and(|it| it.differing_kib() > 0)
+        };
+        for link in resource.links_to_thirds(&target.host) {
             if let Some(host) = link.host()
                 && link.is_up_to_date()
+                && (needs_word_of_thirds(resource) || is_marked_for(host))
             {
                 found.push((&resource.replica.resource, host.clone()));
             }
         }
     }
     found
+}
+
+fn needs_word_of_thirds(on_source: &ResourceSnapshot) -> bool {
+    on_source.is_growing || on_source.replica.volumes.iter().any(|it| it.disk.is_lost())
 }
 
 /// Checks the target against the hosts of [`thirds_to_ask`]. `answers`: their snapshots.
@@ -137,7 +145,7 @@ pub(crate) fn objections_of_thirds(
     answers: &[DomuSnapshot],
 ) -> Vec<Objection> {
     let mut objections = Vec::new();
-    for (name, host) in thirds_to_ask(source, &target.host) {
+    for (name, host) in thirds_to_ask(source, target) {
         let Some(third) = answers.iter().find(|third| third.host.same_host(&host)) else {
             let what = msg!(
                 "only {} knows whether {} has every write to {}, and it does not answer",
@@ -156,14 +164,18 @@ pub(crate) fn objections_of_thirds(
             objections.push(Objection::new(Check::Drbd, what, advice));
         }
         // Writes that the third host has missed do not matter: only the target needs all of them.
+        let must_agree = source.replica(name).is_some_and(needs_word_of_thirds);
         if let Some(mismatch) = mismatch_of(name, third, target)
-            && !mismatch.has_missed_writes_on(&third.host)
+            && (mismatch.has_missed_writes_on(&target.host)
+                || (must_agree && !mismatch.has_missed_writes_on(&third.host)))
         {
-            objections.push(Objection::new(
-                Check::Drbd,
-                mismatch.message(),
-                mismatch.advice(&source.domu),
-            ));
+            // Without a known direction there are several ways on, which `status` lists.
+            let advice = if mismatch.is_left_to_operator() {
+                OwnCommand::StatusOfFleet.as_see()
+            } else {
+                mismatch.advice(&source.domu)
+            };
+            objections.push(Objection::new(Check::Drbd, mismatch.message(), advice));
         }
     }
     objections
