@@ -20,7 +20,7 @@ const MOST: f64 = 1.25;
 /// `failover ALL` probes the dead host, and then the failover of the first domU does.
 const PROBES: f64 = 2.0;
 
-/// The seconds that the limit has above the goal, for the checks that a failover makes only once.
+/// The seconds that the limit of a small failover has above the goal, for the checks that it makes only once.
 const CHECKS: f64 = 3.0;
 
 /// The processors of a simulated host, unless a row says otherwise.
@@ -47,7 +47,10 @@ fn typed_rows() -> Vec<Row> {
         for guests in [4, 40, 100] {
             let cpus = CPUS;
             let case = Case { guests, drbd, cpus };
-            let limit = Limit::AtMostPlus(MOST, PROBES * probe() + CHECKS).with_goal(typed_goal());
+            let mut limit = typed_goal();
+            if guests == 4 {
+                limit = Limit::AtMostPlus(MOST, PROBES * probe() + CHECKS).with_goal(limit);
+            }
             cases.push((case, format!("DRBD {name}"), limit));
         }
     }

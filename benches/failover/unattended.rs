@@ -10,14 +10,19 @@ pub const GUESTS: [u32; 3] = [1, 10, 30];
 
 pub fn row(guests: u32) -> Row {
     let names: Vec<String> = (1..=guests).map(Lab::guest_name).collect();
-    let probe = probe();
+    let mut limit = Limit::AtMostPlus(1.1, probe());
+    // One guest has no other to hide its checks behind.
+    if guests == 1 {
+        limit = Limit::AtMostPlus(1.1, probe() + 1.5).with_goal(limit);
+    }
+
     Row {
         what: format!("unattended failover of {guests}, until all run"),
         ours: failover(&names),
         other: blind_loop(&names),
         unit: "s",
         beside: "a loop of drbdadm and xl create",
-        limit: Limit::AtMostPlus(1.5, probe + 3.0).with_goal(Limit::AtMostPlus(1.1, probe)),
+        limit,
     }
 }
 

@@ -19,7 +19,7 @@ const LOOKUP_TIME: Duration = Duration::from_secs(1);
 
 /// The options of a probe, which is a connection without a login. They leave ssh without any known
 /// host key, so it ends before it would log in.
-const PROBE_OPTIONS: &str = "-F none -T -o BatchMode=yes -o ConnectTimeout=10 -o ConnectionAttempts=1 \
+const PROBE_OPTIONS: &str = "-F none -T -o BatchMode=yes -o ConnectionAttempts=1 \
     -o StrictHostKeyChecking=yes -o UserKnownHostsFile=/dev/null -o GlobalKnownHostsFile=/dev/null";
 
 /// The probes of a host's other addresses. They run in the background while a request to the host
@@ -47,7 +47,8 @@ impl<'a> OtherAddressProbes<'a> {
     ) -> OtherAddressProbes<'a> {
         let mut running = Vec::new();
         for endpoint in other_endpoints(system, host, in_drbd_conf) {
-            let probe = system.start_in_background(&endpoint.probe_call());
+            let probe = system
+                .start_in_background(&endpoint.probe_call(ssh::connect_timeout(system, host)));
             running.push((endpoint, probe));
         }
         OtherAddressProbes { running }
@@ -71,11 +72,15 @@ impl<'a> OtherAddressProbes<'a> {
 }
 
 impl Endpoint {
-    fn probe_call(&self) -> Call {
-        let port = self.port.to_string();
-        let words = PROBE_OPTIONS
-            .split(' ')
-            .chain(["-p", &port, "--", &self.target]);
+    fn probe_call(&self, connect_timeout: u32) -> Call {
+        let (port, timeout) = (
+            self.port.to_string(),
+            format!("ConnectTimeout={connect_timeout}"),
+        );
+        let words =
+            PROBE_OPTIONS
+                .split(' ')
+                .chain(["-o", &timeout, "-p", &port, "--", &self.target]);
         // `ConnectTimeout` does not cover resolving a name, so a name gets that limit from here.
         // For an address, this limit only ends an ssh that hangs.
         let seconds = if is_address(&self.target) { 30 } else { 10 };
@@ -248,7 +253,7 @@ mod tests {
 
     #[test]
     fn a_name_server_that_hangs_is_no_sign_of_life() {
-        let knock = endpoint("alpha").probe_call().to_string();
+        let knock = endpoint("alpha").probe_call(10).to_string();
         let system = FakeSystem::new().hangs(LOOKUP).hangs(&knock);
         let system = with_config(system, ssh::SSH_CONFIG, "hostname 192.0.2.1\nport 22\n");
         let knocks = OtherAddressProbes::start(&system, &"alpha".parse().unwrap(), &[]);

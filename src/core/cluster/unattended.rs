@@ -20,6 +20,9 @@ const TIME_TO_NOTICE: u64 = 120;
 const FIRST_RETRY: u64 = 15;
 const SLOWEST_RETRY: u64 = 300;
 
+/// The [`FenceRecord`]s of this host.
+pub(crate) const FENCES_FILE: &str = "/run/xen-migrate/fences.json";
+
 /// What one host has done about a fence that stands.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FenceRecord {

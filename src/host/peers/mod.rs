@@ -218,15 +218,19 @@ impl Peers {
         to_probe: &[HostName],
     ) -> Vec<(HostName, Result<Inventory, PeerError>)> {
         let remotes = self.remotes(system, hosts);
-        let mut calls = Vec::new();
-        for remote in &remotes {
-            calls.extend(scopes.iter().map(|scope| remote.survey_call(scope)));
-        }
         let is_witness =
             |remote: &&RemoteHost<'_>| !to_probe.is_empty() && !has_host(to_probe, &remote.host);
         let witnesses: Vec<_> = remotes.iter().filter(is_witness).collect();
-        calls.extend(witnesses.iter().map(|witness| witness.probe_call(to_probe)));
+        // The probes take longest, so they begin first.
+        let mut calls = Vec::from_iter(witnesses.iter().map(|it| it.probe_call(to_probe)));
+        for remote in &remotes {
+            calls.extend(scopes.iter().map(|scope| remote.survey_call(scope)));
+        }
         let mut outputs = retry::run_all(system, &calls, MAX_PARALLEL_HOSTS).into_iter();
+        for (witness, output) in witnesses.into_iter().zip(&mut outputs) {
+            self.probe_results
+                .extend(probe::read_witness(witness, output, to_probe));
+        }
         let mut answers = Vec::new();
         for remote in &remotes {
             // The outputs are in the order of the calls. Those of one host are merged into one
@@ -241,10 +245,6 @@ impl Peers {
                 self.entry(&remote.host).name = Some(inventory.host.clone());
             }
             answers.push((remote.host.clone(), answer));
-        }
-        for (witness, output) in witnesses.into_iter().zip(outputs) {
-            self.probe_results
-                .extend(probe::read_witness(witness, output, to_probe));
         }
         answers
     }

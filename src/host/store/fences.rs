@@ -4,7 +4,7 @@
 //! A second file exists while Pacemaker has our resource started here, and a third once this host
 //! has joined the cluster.
 
-use crate::core::cluster::unattended::FenceRecord;
+use crate::core::cluster::unattended::{FENCES_FILE, FenceRecord};
 use crate::core::stored::status_file::Moment;
 use crate::core::words::message::Message;
 use crate::host::act::services::write;
@@ -12,7 +12,7 @@ use crate::host::store::record::{Record, Rules};
 use crate::system::System;
 use std::path::Path;
 
-const RECORD: Record<Vec<FenceRecord>> = Record::new("/run/xen-migrate/fences.json", Rules::CACHE);
+const RECORD: Record<Vec<FenceRecord>> = Record::new(FENCES_FILE, Rules::CACHE);
 
 /// Since when. The mark of an older release is empty, and counts as old.
 const WATCHING_MARK: Record<u64> = Record::new("/run/xen-migrate/watching-hosts", Rules::CACHE);

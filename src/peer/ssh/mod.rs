@@ -15,9 +15,11 @@ pub(crate) use failure::{
     without_host_and_port,
 };
 
+use crate::core::cluster::unattended::{FENCES_FILE, FenceRecord};
 use crate::core::login::AUTHORIZED_KEYS;
 use crate::core::login::USUAL_PORT;
 use crate::core::login::key_lines::{KeyRights, has_narrow_key, rights_of};
+use crate::core::stored::status_file::Moment;
 use crate::core::words::names::HostName;
 use crate::system::{Call, System};
 use std::path::Path;
@@ -103,6 +105,24 @@ pub(crate) fn close(system: &dyn System, socket: &str, peer: &HostName) {
     drop(system.run(&Call::new("ssh", words)));
 }
 
+/// The seconds for which ssh waits for a connection. A host that the cluster has just fenced gets
+/// two, which are enough for two SYNs: its guests are down until it has proved silent. If it is up
+/// after all and slow, the timeout comes during the banner exchange, which counts as a sign of life.
+pub(super) fn connect_timeout(system: &dyn System, peer: &HostName) -> u32 {
+    let fences = system.read(Path::new(FENCES_FILE)).unwrap_or_default();
+    let fences: Vec<FenceRecord> = serde_json::from_slice(&fences).unwrap_or_default();
+
+    let is_just_fenced = fences
+        .iter()
+        .any(|it| it.host.same_host(peer) && it.is_recent(Moment::from(system.now())));
+    // The config may name a jump host, behind which a dead host seems slow with its banner.
+    if is_just_fenced && !has_config(system) {
+        2
+    } else {
+        10
+    }
+}
+
 /// The arguments of ssh up to the peer's name; the request follows. `us` is this Dom0. With a
 /// control socket, the first call logs in, and later ones use its connection.
 pub(crate) fn arguments(
@@ -122,9 +142,10 @@ pub(crate) fn arguments(
         None => ("no", "no", "none".to_string()),
     };
     let known_hosts = quoted(system.real_path(KNOWN_HOSTS));
+    let connect_timeout = connect_timeout(system, peer);
     let options = format!(
         "BatchMode=yes IdentitiesOnly=yes IdentityAgent=none PasswordAuthentication=no \
-         ConnectTimeout=10 ConnectionAttempts=1 ServerAliveInterval=5 ServerAliveCountMax=3 \
+         ConnectTimeout={connect_timeout} ConnectionAttempts=1 ServerAliveInterval=5 ServerAliveCountMax=3 \
          StrictHostKeyChecking=yes UpdateHostKeys=no ClearAllForwardings=yes \
          PermitLocalCommand=no LogLevel=ERROR {WHY_NO_LOGIN} ControlMaster={master} \
          ControlPersist={persist}"
