@@ -14,6 +14,7 @@ use crate::host::observe::inspect::{HostState, host_state};
 use crate::host::observe::xendomains;
 use crate::host::store::shutdown_mark;
 use crate::system::System;
+use crate::system::poll::Poll;
 use crate::{msg, xen};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -37,7 +38,7 @@ pub(crate) fn shut_down_domus(context: Context<'_>) -> CommandResult<i32> {
     let names = names_on_drbd(system, &here);
     let wait = xendomains::shutdown_wait(system).filter(|it| *it > 0);
     let wait = wait.unwrap_or(USUAL_WAIT_SECONDS).min(LONGEST_WAIT_SECONDS);
-    let until = system.clock() + Duration::from_secs(wait);
+    let poll = Poll::new(system, Duration::from_secs(wait), Duration::from_secs(1));
 
     let mut asked_at = BTreeMap::new();
     loop {
@@ -61,22 +62,16 @@ pub(crate) fn shut_down_domus(context: Context<'_>) -> CommandResult<i32> {
         // A paused domain may be one half of a migration, so it is never unpaused to be asked.
         // One that has powered off stays in the list if it has lost its `xl`.
         let is_any_ending = left.iter().any(|domain| domain.state.is_executing());
-        if !(is_any_ending || is_any_rebooting) || system.clock() >= until {
+        if !(is_any_ending || is_any_rebooting) || !poll.pause() {
             return Ok(destroy(context, here.toolstack, &left));
         }
-        system.sleep_uninterrupted(Duration::from_secs(1));
     }
 }
 
 /// Repeats a query for up to a minute. There is no later chance for these guests.
 fn with_patience<T, E>(system: &dyn System, query: impl Fn() -> Result<T, E>) -> Result<T, E> {
-    let until = system.clock() + Duration::from_secs(60);
-    loop {
-        match query() {
-            Err(_) if system.clock() < until => system.sleep_uninterrupted(Duration::from_secs(2)),
-            answer => return answer,
-        }
-    }
+    Poll::new(system, Duration::from_secs(60), Duration::from_secs(2))
+        .wait_until(query, Result::is_ok)
 }
 
 /// If DRBD cannot be read, any guest may be on it.

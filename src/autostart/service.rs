@@ -22,6 +22,7 @@ use crate::host::observe::conflicts::ConflictingServices;
 use crate::host::store::autostart_files;
 use crate::msg;
 use crate::start::lock::{lock, lock_starts};
+use crate::system::poll::Poll;
 use crate::system::{LockHolder, LockSignal, System};
 use std::time::Duration;
 
@@ -100,17 +101,14 @@ fn start_daemon(context: Context<'_>, waiting: &Message) -> Result<(), Failure> 
         .map_err(|why| failed(msg!("cannot start the daemon: {}", why)))?;
     // A `stop` or `status` right after this must find the daemon, and a daemon that fails to
     // start must be reported.
-    let start = system.clock();
-    while system.lock_holder(autostart_files::DAEMON).is_none() {
-        if system.clock().saturating_sub(start) > START_LIMIT {
-            let what = msg!("the daemon did not start, nothing waits for: {}", waiting);
-            return Err(failed(what)
-                .with_advice(Advice::See("journalctl -t xen-drbd-auto".to_string()))
-                .with_advice(OwnCommand::Autostart("start").as_fix()));
-        }
-        system.sleep_uninterrupted(Duration::from_millis(20));
+    let poll = Poll::new(system, START_LIMIT, Duration::from_millis(20));
+    if poll.wait_while(|| system.lock_holder(autostart_files::DAEMON).is_none()) {
+        return Ok(());
     }
-    Ok(())
+    let what = msg!("the daemon did not start, nothing waits for: {}", waiting);
+    Err(failed(what)
+        .with_advice(Advice::See("journalctl -t xen-drbd-auto".to_string()))
+        .with_advice(OwnCommand::Autostart("start").as_fix()))
 }
 
 /// Stops the daemon. Running domUs are not affected.
@@ -145,18 +143,16 @@ pub(crate) fn stop_daemon(context: Context<'_>) -> Result<bool, Failure> {
     }
     // The daemon releases its lock before it writes its last messages.
     let is_exiting = |daemon: &LockHolder| daemon.pid.is_some_and(|pid| !system.has_exited(pid));
-    let start = system.clock();
-    while let Some(who) = system
-        .lock_holder(autostart_files::DAEMON)
-        .or_else(|| daemon.clone().filter(is_exiting))
-    {
-        // The daemon may be in the middle of a claim, which it finishes or rolls back first.
-        if system.clock().saturating_sub(start) > STOP_LIMIT {
-            return Err(failed(msg!("the daemon does not stop: {}", who)));
-        }
-        system.sleep_uninterrupted(Duration::from_millis(100));
+    let still_running = || {
+        let holder = system.lock_holder(autostart_files::DAEMON);
+        holder.or_else(|| daemon.clone().filter(is_exiting))
+    };
+    // The daemon may be in the middle of a claim, which it finishes or rolls back first.
+    let poll = Poll::new(system, STOP_LIMIT, Duration::from_millis(100));
+    match poll.wait_until(still_running, Option::is_none) {
+        Some(who) => Err(failed(msg!("the daemon does not stop: {}", who))),
+        None => Ok(true),
     }
-    Ok(true)
 }
 
 /// Saves that the operator wants no daemon. If the daemon has crashed while domUs were waiting,

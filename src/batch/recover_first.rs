@@ -22,7 +22,6 @@ use crate::host::peers::Peers;
 use crate::host::store::shutdown_mark;
 use crate::migration::recover;
 use crate::msg;
-use crate::system::SleepEnd;
 use std::time::Duration;
 
 /// How long to wait for a migration of another process. It is more than a large domU takes.
@@ -133,7 +132,7 @@ impl BatchRun<'_> {
             Some(time) => time.min(longest_wait),
             None => longest_wait,
         };
-        let until = context.system.clock() + wait;
+        let poll = context.poll(wait, Duration::from_secs(1));
         let mut has_reported_wait = false;
         loop {
             let end = match describe_lock_holder(context, entry) {
@@ -150,10 +149,7 @@ impl BatchRun<'_> {
                 RecoveryEnd::Tried(Ok(_)) => false,
                 RecoveryEnd::Tried(Err(failure)) => failure.exit == Exit::Refused,
             };
-            if !is_worth_waiting
-                || context.system.clock() >= until
-                || context.sleep(Duration::from_secs(1)) == SleepEnd::Interrupted
-            {
+            if !is_worth_waiting || !poll.pause() {
                 return end;
             }
             if !has_reported_wait {

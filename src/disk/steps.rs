@@ -26,6 +26,7 @@ use crate::host::placement::replica_move;
 use crate::host::store::growing_disks;
 use crate::msg;
 use crate::peer::printable;
+use crate::system::poll::Poll;
 use crate::system::{Call, Output, System, shortened};
 use std::time::Duration;
 
@@ -462,10 +463,8 @@ impl JobOnHost<'_> {
 
     /// The new size comes only when the peer has rewritten its bitmap, which is 32 MiB for each TiB.
     fn await_other_size(&self, minor: &str, before: Option<Size>) {
-        let until = self.system.clock() + TIME_LIMIT / 2;
-        while device_size(self.system, minor) == before && self.system.clock() < until {
-            self.system.sleep_uninterrupted(Duration::from_secs(1));
-        }
+        let poll = Poll::new(self.system, TIME_LIMIT / 2, Duration::from_secs(1));
+        poll.wait_while(|| device_size(self.system, minor) == before);
     }
 
     fn as_primary(

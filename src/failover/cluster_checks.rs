@@ -21,7 +21,7 @@ use crate::host::observe::inspect::DrbdState;
 use crate::host::observe::{cluster_daemons, conflicts};
 use crate::host::peers::before_joining;
 use crate::msg;
-use crate::system::{SleepEnd, System};
+use crate::system::System;
 use std::time::Duration;
 
 /// How long Corosync may take to notice a death.
@@ -54,10 +54,9 @@ pub(super) fn wait_until_lost(
     if let Some(note) = &heard {
         context.warn(msg!("Waiting up to a minute: {} ...", note.what));
     }
-    let until = system.clock() + TIME_TO_NOTICE;
+    let poll = context.poll(TIME_TO_NOTICE, Duration::from_secs(2));
     while let Some(note) = heard {
-        if system.clock() >= until || context.sleep(Duration::from_secs(2)) == SleepEnd::Interrupted
-        {
+        if !poll.pause() {
             return refused(note);
         }
         heard = heard_by_cluster(system, dead);

@@ -18,7 +18,6 @@ use crate::host::context::Context;
 use crate::host::observe::cluster_status;
 use crate::power::SwitchResult;
 use crate::power::guard::{self, Guard};
-use crate::system::SleepEnd;
 use crate::{fleet, msg, power};
 use std::slice;
 use std::time::Duration;
@@ -284,7 +283,7 @@ fn wait_for_silence(
     all_dead: &[HostName],
     limit: Duration,
 ) -> CommandResult<()> {
-    let until = context.system.clock() + limit;
+    let poll = context.poll(limit, Duration::from_secs(1));
     loop {
         let fleet = guard::ask_about_dead(context, all_dead)
             .map_err(|failure| power::after_switching(failure, &all_dead[0]))?;
@@ -292,10 +291,10 @@ fn wait_for_silence(
         let Some(host) = all_dead.iter().find(|host| !fleet.may_be_dead(host)) else {
             return Ok(());
         };
-        if context.system.clock() >= until {
+        if poll.is_over() {
             return Err(power::wrong_switch(host));
         }
-        if context.sleep(Duration::from_secs(1)) == SleepEnd::Interrupted {
+        if !poll.pause() {
             return Err(failed(msg!("Interrupted. No domU was started.")));
         }
     }

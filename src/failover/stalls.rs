@@ -6,11 +6,10 @@ use crate::core::cluster::status::ClusterStatus;
 use crate::core::drbd::links::DrbdLink;
 use crate::core::stored::failover_result::FailoverResult;
 use crate::core::words::names::{HostName, ResourceName, join};
-use crate::host::act::stalls;
+use crate::host::act::stalls::{self, Stall};
 use crate::host::context::Context;
 use crate::host::observe::{cluster_drbd, cluster_status};
 use crate::msg;
-use crate::system::SleepEnd;
 use std::time::Duration;
 
 /// How long DRBD's handler may take to answer once its peer is fenced.
@@ -37,19 +36,14 @@ pub(super) fn end(
     let status = status.unwrap_or_default();
 
     // The handler's answer is the better end, because it also marks the peer as Outdated.
-    let until = system.clock() + HANDLER_TIME;
-    let drbd = loop {
-        let drbd = cluster_drbd::read(system, us);
-        let is_answer_near = stalls::find(&drbd)
-            .iter()
-            .any(|stall| stall.waits_only_for_dead(&status, &[]) && stall.has_handler(system));
-        if !is_answer_near
-            || system.clock() >= until
-            || context.sleep(Duration::from_secs(1)) == SleepEnd::Interrupted
-        {
-            break drbd;
-        }
-    };
+    let is_answer_near =
+        |stall: &Stall<'_>| stall.waits_only_for_dead(&status, &[]) && stall.has_handler(system);
+    let drbd = context
+        .poll(HANDLER_TIME, Duration::from_secs(1))
+        .wait_until(
+            || cluster_drbd::read(system, us),
+            |drbd| !stalls::find(drbd).iter().any(is_answer_near),
+        );
 
     let mut resumed: Vec<&ResourceName> = Vec::new();
     for stall in stalls::find(&drbd) {

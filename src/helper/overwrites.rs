@@ -20,6 +20,7 @@ use crate::host::store::{domu_lists, refused_resyncs};
 use crate::msg;
 use crate::peer::RemoteHost;
 use crate::system::System;
+use crate::system::poll::Poll;
 use std::cell::LazyCell;
 use std::path::Path;
 use std::time::Duration;
@@ -258,21 +259,22 @@ impl<'a> EventLink<'a> {
     /// The disconnect itself ends only after this handler, so another process waits for that.
     fn disconnect(&self, here: &Inspected) {
         start_task(self.context, FORCE_DISCONNECT, here.name().as_str());
-        let until = self.system.clock() + DISCONNECT_LIMIT;
-        while self.system.clock() < until {
+        let is_leaving = |peer: &Peer| {
+            matches!(
+                peer.connection,
+                Connection::Disconnecting | Connection::StandAlone
+            )
+        };
+        let is_staying = || {
             let replicas = here.drbd.query_replicas(self.system);
-            let is_leaving = |peer: &Peer| {
-                matches!(
-                    peer.connection,
-                    Connection::Disconnecting | Connection::StandAlone
-                )
-            };
             let mut replicas = replicas.iter().flatten();
-            if replicas.any(|it| it.resource == *here.name() && it.peers.iter().all(is_leaving)) {
-                self.forget_split_brain();
-                return refused_resyncs::note(self.system, here.name().as_str());
-            }
-            self.system.sleep_uninterrupted(Duration::from_millis(20));
+            !replicas.any(|it| it.resource == *here.name() && it.peers.iter().all(is_leaving))
+        };
+        if Poll::new(self.system, DISCONNECT_LIMIT, Duration::from_millis(20))
+            .wait_while(is_staying)
+        {
+            self.forget_split_brain();
+            refused_resyncs::note(self.system, here.name().as_str());
         }
     }
 }

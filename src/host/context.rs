@@ -12,6 +12,7 @@ use crate::core::words::names::HostName;
 use crate::core::words::xen::Toolstack;
 use crate::msg;
 use crate::system::console::ADVICE_INDENT;
+use crate::system::poll::Poll;
 use crate::system::{Console, SleepEnd, System, To};
 use indicatif::ProgressDrawTarget;
 use std::collections::BTreeMap;
@@ -164,6 +165,11 @@ impl<'a> Context<'a> {
         } else {
             end
         }
+    }
+
+    /// A wait that also ends when [`Context::should_stop`] is true.
+    pub(crate) fn poll(&self, limit: Duration, interval: Duration) -> Poll<'a> {
+        Poll::new(self.system, limit, interval).interruptible(self.deadline)
     }
 
     /// Where progress bars are drawn; with `--json` there are none.

@@ -14,6 +14,7 @@ use crate::host::peers::signs_of_life;
 use crate::host::store::brief_lock::brief_lock;
 use crate::host::store::{arrival, autostart_files, domu_lock};
 use crate::msg;
+use crate::system::poll::Poll;
 use crate::system::{LockGuard, System};
 use crate::xen::store::BackendWithState;
 use std::time::Duration;
@@ -175,20 +176,13 @@ impl<'a> LockedResource<'a> {
         change: impl Fn() -> Result<(), DrbdCommandError>,
         limit: Duration,
     ) -> Result<(), Message> {
-        let until = self.system.clock() + limit;
-        loop {
-            let Err(error) = change() else {
-                return Ok(());
-            };
-            let is_temporary = matches!(
+        let is_temporary = |error: &DrbdCommandError| {
+            matches!(
                 error.kind,
                 DrbdFailureKind::Transient | DrbdFailureKind::HeldOpen
-            );
-            if !is_temporary || self.system.clock() >= until {
-                return Err(error.into());
-            }
-            // A signal must not leave the change half done.
-            self.system.sleep_uninterrupted(RETRY_INTERVAL);
-        }
+            )
+        };
+        let poll = Poll::new(self.system, limit, RETRY_INTERVAL);
+        Ok(poll.wait_until(change, |it| !it.as_ref().is_err_and(is_temporary))?)
     }
 }

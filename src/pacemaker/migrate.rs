@@ -20,7 +20,6 @@ use crate::host::store::{domu_lock, status_file};
 use crate::migration::{recover, send};
 use crate::msg;
 use crate::pacemaker::{AgentParameters, monitor, read_state_entry};
-use crate::system::SleepEnd;
 use std::time::Duration;
 
 /// The action `migrate_to`: sends the domU to the host that Pacemaker has chosen.
@@ -91,7 +90,8 @@ fn wait_until_ready(
     context: Context<'_>,
     parameters: &AgentParameters,
 ) -> CommandResult<HostState> {
-    let until = context.system.clock() + parameters.timeout / 2;
+    let pause = Duration::from_secs(5);
+    let poll = context.poll((parameters.timeout / 2).saturating_sub(pause), pause);
     loop {
         let host_state = inspect_host(context)?;
         let (_, disks) = host_state.find_config(context.system, &parameters.domu);
@@ -105,12 +105,11 @@ fn wait_until_ready(
         });
         let is_resyncing =
             is_resyncing && !stuck::end_of_domu(context, &host_state, &parameters.domu).is_any_left;
-        let pause = Duration::from_secs(5);
-        let is_late = context.system.clock() + pause > until;
+
         let lock = domu_lock::lock_name(&parameters.domu);
         let is_busy = context.system.lock_holder(&lock).is_some();
         let is_ready = !is_resyncing && !is_busy;
-        if is_ready || is_late || context.sleep(pause) == SleepEnd::Interrupted {
+        if is_ready || !poll.pause() {
             return Ok(host_state);
         }
     }

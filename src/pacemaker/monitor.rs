@@ -11,7 +11,7 @@ use crate::core::words::xen::{Domain, ShutdownReason, Toolstack};
 use crate::host::context::Context;
 use crate::host::store::domu_lock;
 use crate::pacemaker::AgentParameters;
-use crate::system::{SleepEnd, System};
+use crate::system::System;
 use crate::xen;
 use std::io::ErrorKind;
 use std::path::Path;
@@ -33,8 +33,8 @@ enum MonitorFinding {
 /// Whether the domU runs here. While it seems to be rebooting, it is checked again, for up to two
 /// thirds of the timeout. An error means that it has failed.
 pub(super) fn monitor(context: Context<'_>, parameters: &AgentParameters) -> CommandResult<bool> {
-    let system = context.system;
-    let until = system.clock() + parameters.timeout * 2 / 3;
+    let pause = Duration::from_secs(1);
+    let poll = context.poll((parameters.timeout * 2 / 3).saturating_sub(pause), pause);
     // How many more times "not running" is doubted. A recurring monitor expects the domU to run,
     // and so doubts it from the start. A one-time monitor, which Pacemaker calls a probe, does not.
     let mut checks_left = if parameters.is_recurring {
@@ -59,8 +59,7 @@ pub(super) fn monitor(context: Context<'_>, parameters: &AgentParameters) -> Com
                 Err(failed(why))
             }
         };
-        let pause = Duration::from_secs(1);
-        if system.clock() + pause > until || context.sleep(pause) == SleepEnd::Interrupted {
+        if !poll.pause() {
             return result_if_time_is_up;
         }
     }

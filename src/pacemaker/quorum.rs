@@ -8,6 +8,7 @@ use crate::core::cluster::watchdog::WATCHDOG_SECONDS;
 use crate::host::observe::{cluster_drbd, cluster_status, hostname};
 use crate::host::store::fences;
 use crate::system::System;
+use crate::system::poll::Poll;
 use std::time::Duration;
 
 /// The heuristic of the qdevice.
@@ -41,10 +42,7 @@ pub(super) fn wait_while_cut_off(system: &dyn System) {
     if !cluster_status::our_config(system).is_some_and(|config| config.has_watchdog) {
         return;
     }
-    let until = system.clock() + Duration::from_secs(2 * u64::from(WATCHDOG_SECONDS));
-    while system.clock() < until
-        && cluster_status::status(system).is_none_or(|status| status.is_cut_off())
-    {
-        system.sleep_uninterrupted(Duration::from_secs(2));
-    }
+    let limit = Duration::from_secs(2 * u64::from(WATCHDOG_SECONDS));
+    Poll::new(system, limit, Duration::from_secs(2))
+        .wait_while(|| cluster_status::status(system).is_none_or(|status| status.is_cut_off()));
 }

@@ -24,7 +24,6 @@ use crate::msg;
 use crate::pacemaker::{AgentParameters, read_state_entry};
 use crate::peer::RemoteHost;
 use crate::start::single;
-use crate::system::SleepEnd;
 use std::time::Duration;
 
 /// The time between two attempts. DRBD may connect, or a host be fenced, within seconds.
@@ -36,9 +35,9 @@ const AGENT_TRUSTS_QUORUM: bool = false;
 
 /// Tries to start the domU until that succeeds, or Pacemaker's timeout is nearly over.
 pub(super) fn start(context: Context<'_>, parameters: &AgentParameters) -> CommandResult<()> {
-    let system = context.system;
     // The last sixth of the timeout is kept in reserve for an attempt that is under way.
-    let until = system.clock() + parameters.timeout * 5 / 6;
+    let limit = (parameters.timeout * 5 / 6).saturating_sub(RETRY_INTERVAL);
+    let poll = context.poll(limit, RETRY_INTERVAL);
     let mut is_first_attempt = true;
     loop {
         let why = match try_start(context, &parameters.domu) {
@@ -50,10 +49,7 @@ pub(super) fn start(context: Context<'_>, parameters: &AgentParameters) -> Comma
         }
         // Waiting does not help if the config is missing or wrong.
         let is_final = why.exit == Exit::Usage;
-        if is_final
-            || system.clock() + RETRY_INTERVAL > until
-            || context.sleep(RETRY_INTERVAL) == SleepEnd::Interrupted
-        {
+        if is_final || !poll.pause() {
             return Err(why);
         }
     }

@@ -18,6 +18,7 @@ use crate::host::store::domu_lock;
 use crate::host::store::{autostart_files, status_file};
 use crate::msg;
 use crate::pacemaker::{AgentParameters, monitor};
+use crate::system::poll::with_retries;
 use crate::system::{LockGuard, LockHolderState, LockSignal, SleepEnd, System};
 use crate::xen;
 use std::time::Duration;
@@ -169,13 +170,8 @@ fn domains_of_domu(
     context: Context<'_>,
     domu: &DomuName,
 ) -> CommandResult<Vec<(DomainNameKind, Domain)>> {
-    let mut answer = monitor::domains(context.system, context.toolstack);
-    for _ in 1..LIST_ATTEMPTS {
-        if answer.is_err() {
-            context.system.sleep_uninterrupted(SECOND);
-            answer = monitor::domains(context.system, context.toolstack);
-        }
-    }
+    let list = || monitor::domains(context.system, context.toolstack);
+    let answer = with_retries(context.system, LIST_ATTEMPTS, list);
     let Some((_, domains)) = answer? else {
         return Ok(vec![]);
     };

@@ -18,7 +18,8 @@ use crate::core::words::advice::Advice;
 use crate::core::words::command::OwnCommand;
 use crate::core::words::message::Message;
 use crate::msg;
-use crate::system::{Call, CallError, ExitStatus, Output, SleepEnd, shortened};
+use crate::system::poll::Poll;
+use crate::system::{Call, CallError, ExitStatus, Output, shortened};
 use std::time::Duration;
 
 /// For how long after its first attempt a request is repeated if the connection is lost.
@@ -41,7 +42,7 @@ impl RemoteHost<'_> {
         call: &Call,
         work: &mut dyn FnMut(),
     ) -> Result<Answer, PeerError> {
-        let until = self.system.clock() + REPEAT_LIMIT;
+        let poll = Poll::new(self.system, REPEAT_LIMIT, Duration::from_secs(1)).interruptible(None);
         let mut output = retry::run_beside(self.system, call, work);
         let mut earlier_loss: Option<PeerError> = None;
         loop {
@@ -55,10 +56,7 @@ impl RemoteHost<'_> {
             if error.is_refusal() {
                 return Err(earlier_loss.unwrap_or(error));
             }
-            if error.fault != PeerFault::Lost || self.system.clock() >= until {
-                return Err(error);
-            }
-            if self.system.sleep(Duration::from_secs(1)) == SleepEnd::Interrupted {
+            if error.fault != PeerFault::Lost || !poll.pause() {
                 return Err(error);
             }
             earlier_loss = Some(error);

@@ -20,6 +20,7 @@ use crate::host::store::switch_checks::SwitchChecks;
 use crate::msg;
 use crate::peer::PeerFault;
 use crate::system::System;
+use crate::system::poll::Poll;
 use std::time::Duration;
 use std::{ptr, slice};
 
@@ -199,7 +200,7 @@ impl<'a> Guard<'a> {
 /// Refuses a host that is back in the cluster. Pacemaker never takes back the order to fence it.
 /// A drill with `stonith_admin` is meant for a healthy host.
 pub(crate) fn check_is_lost(system: &dyn System, host: &HostName) -> CommandResult<ClusterStatus> {
-    let until = system.clock() + TIME_TO_REJOIN;
+    let poll = Poll::new(system, TIME_TO_REJOIN, Duration::from_secs(1));
     let mut was_back = false;
     loop {
         let status = cluster_status::status(system)
@@ -218,10 +219,9 @@ pub(crate) fn check_is_lost(system: &dyn System, host: &HostName) -> CommandResu
         }
         was_back = is_back;
         // One that stays unclean all the same has lost its Pacemaker.
-        if !is_back || system.clock() >= until {
+        if !is_back || !poll.pause() {
             return Ok(status);
         }
-        system.sleep_uninterrupted(Duration::from_secs(1));
     }
 }
 

@@ -16,6 +16,7 @@ use crate::host::store::autostart_files::{self, PlannedStart};
 use crate::host::store::caps;
 use crate::host::store::domu_lock;
 use crate::msg;
+use crate::system::poll::with_retries;
 use crate::system::{Call, CallError, Output, System};
 use crate::xen::{self, XenError};
 use std::time::Duration;
@@ -219,15 +220,7 @@ pub(crate) fn list_domains_with_retries(
     system: &dyn System,
     toolstack: Toolstack,
 ) -> Result<Vec<Domain>, XenError> {
-    const ATTEMPTS: u32 = 5;
-    // The last attempt comes after the loop, and its error is returned.
-    for _ in 1..ATTEMPTS {
-        if let Ok(domains) = xen::domains(system, toolstack) {
-            return Ok(domains);
-        }
-        system.sleep_uninterrupted(Duration::from_secs(1));
-    }
-    xen::domains(system, toolstack)
+    with_retries(system, 5, || xen::domains(system, toolstack))
 }
 
 #[cfg(test)]

@@ -9,7 +9,8 @@ use crate::core::stored::dead_host::DiskDeclaration;
 use crate::core::words::message::Message;
 use crate::core::words::names::ResourceName;
 use crate::host::observe::inspect::DrbdState;
-use crate::system::{SleepEnd, System};
+use crate::system::System;
+use crate::system::poll::Poll;
 use std::time::Duration;
 
 /// How long DRBD gets to find a peer. It tries every ten seconds (`connect-int`).
@@ -22,16 +23,13 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(15);
 /// Any peer counts, so nothing is waited for if a third host is connected. In either case the
 /// caller then probes the dead host over ssh.
 pub(super) fn wait_for_drbd(system: &dyn System, drbd: &DrbdState, resources: &[&ResourceName]) {
-    let until = system.clock() + CONNECT_TIMEOUT;
+    let poll = Poll::new(system, CONNECT_TIMEOUT, Duration::from_secs(1)).interruptible(None);
     let mut replicas = drbd.replicas.clone();
     loop {
         let mut needed = replicas
             .iter()
             .filter(|replica| resources.contains(&&replica.resource));
-        if needed.all(|replica| replica.has_connected_peer())
-            || system.clock() >= until
-            || system.sleep(Duration::from_secs(1)) == SleepEnd::Interrupted
-        {
+        if needed.all(|replica| replica.has_connected_peer()) || !poll.pause() {
             return;
         }
         replicas = drbd.query_replicas(system).unwrap_or(replicas);

@@ -4,6 +4,7 @@ use crate::core::words::exit::{Exit, Failure, failed};
 use crate::host::context::Context;
 use crate::host::store::autostart_files;
 use crate::msg;
+use crate::system::poll::Poll;
 use crate::system::{LockError, LockGuard, System};
 use std::time::Duration;
 
@@ -17,20 +18,13 @@ pub(crate) fn lock_starts(
     purpose: &str,
 ) -> Result<Box<dyn LockGuard>, Failure> {
     let system = context.system;
-    let start = system.clock();
-    loop {
-        match lock(system, autostart_files::ROUND_LOCK, purpose) {
-            // `Refused` means that another process holds the lock.
-            Err(failure)
-                if failure.exit == Exit::Refused
-                    && !system.is_stop_requested()
-                    && system.clock().saturating_sub(start) < START_LOCK_TIMEOUT =>
-            {
-                system.sleep_uninterrupted(Duration::from_millis(500));
-            }
-            result => return result,
-        }
-    }
+    let poll =
+        Poll::new(system, START_LOCK_TIMEOUT, Duration::from_millis(500)).interruptible(None);
+    poll.wait_until(
+        || lock(system, autostart_files::ROUND_LOCK, purpose),
+        // `Refused` means that another process holds the lock.
+        |result| !result.as_ref().is_err_and(|it| it.exit == Exit::Refused),
+    )
 }
 
 /// Takes a lock without waiting. `name` is `ROUND_LOCK`, the lock for starts, or `DAEMON`, which

@@ -22,6 +22,7 @@ pub(crate) mod console;
 pub(crate) mod fake;
 pub(crate) mod files;
 pub(crate) mod lock;
+pub(crate) mod poll;
 pub(crate) mod process;
 pub(crate) mod progress_bar;
 pub mod real;

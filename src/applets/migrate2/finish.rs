@@ -16,6 +16,7 @@ use crate::host::observe::inspect::{self, SnapshotPurpose};
 use crate::host::store::domu_lock::receive_lock_name;
 use crate::host::store::status_file;
 use crate::system::System;
+use crate::system::poll::Poll;
 use std::time::Duration;
 
 /// How long to wait for the process that received the memory. It ends at the same time as
@@ -67,12 +68,8 @@ pub(super) fn finish_arrival(
 
 /// Waits until the process that received the memory has ended, or the time for that is over.
 fn wait_for_receiver(system: &dyn System, domu: &DomuName) {
-    let begin = system.clock();
-    while system.lock_holder(&receive_lock_name(domu)).is_some()
-        && system.clock() - begin < RECEIVER_EXIT_TIMEOUT
-    {
-        system.sleep_uninterrupted(Duration::from_millis(20));
-    }
+    let poll = Poll::new(system, RECEIVER_EXIT_TIMEOUT, Duration::from_millis(20));
+    poll.wait_while(|| system.lock_holder(&receive_lock_name(domu)).is_some());
 }
 
 /// Puts the options of drbd.conf into the snapshot of this resource. `RestoreOptions` has just

@@ -35,7 +35,7 @@ use crate::migration::reverse;
 use crate::migration::{recover, session, verbosity};
 use crate::msg;
 use crate::peer::RemoteHost;
-use crate::system::{Console, SleepEnd, To};
+use crate::system::{Console, To};
 use recoveries::{RecoveryTask, domus_to_recover, domus_to_repair};
 use std::time::Duration;
 use visitors::{VisitorSelection, away_from_home, select_visitors};
@@ -153,13 +153,13 @@ fn exit_for(context: Context<'_>, domu: &DomuName, result: CommandResult) -> Exi
 /// Step 2: waits until no domU [`has_resync`], or that takes too long. Returns the fleet as it is
 /// then.
 fn wait_for_resyncs(context: Context<'_>, args: &RebalanceArgs) -> CommandResult<Fleet> {
-    let until = context.system.clock() + LONGEST_RESYNC;
+    let poll = context.poll(LONGEST_RESYNC, Duration::from_secs(5));
     let mut has_announced_wait = false;
     loop {
         let fleet = fleet::ask_all(context, ALL_DOMUS)?;
         let mut resyncing = fleet.domus();
         resyncing.retain(|domu| has_resync(domu, args));
-        if resyncing.is_empty() || context.system.clock() >= until {
+        if resyncing.is_empty() || poll.is_over() {
             return Ok(fleet);
         }
         if !has_announced_wait {
@@ -172,7 +172,7 @@ fn wait_for_resyncs(context: Context<'_>, args: &RebalanceArgs) -> CommandResult
             let replicas = domu.disks().map(|disk| disk.replica);
             is_in_vain |= stuck::end(context, &fleet.here.host, &domu.name, replicas).is_any_left;
         }
-        if is_in_vain || context.sleep(Duration::from_secs(5)) == SleepEnd::Interrupted {
+        if is_in_vain || !poll.pause() {
             return Ok(fleet);
         }
     }

@@ -11,6 +11,7 @@
 use crate::core::words::names::{DomuName, join};
 use crate::core::words::xen::Domain;
 use crate::host::observe::login_sessions::{OWN_SCOPE_PREFIX, ends_with_its_unit};
+use crate::system::poll::Poll;
 use crate::system::{Call, System};
 use crate::xen;
 use std::time::Duration;
@@ -64,10 +65,8 @@ fn move_to_new_scope(system: &dyn System, pids: &[u32], description: &str) {
         return;
     }
     // One job moves all of the processes, so it is enough to watch the first.
-    let until = system.clock() + MOVING_TIME;
-    while ends_with_its_unit(system, &pids[0].to_string()) && system.clock() < until {
-        system.sleep_uninterrupted(Duration::from_millis(10));
-    }
+    Poll::new(system, MOVING_TIME, Duration::from_millis(10))
+        .wait_while(|| ends_with_its_unit(system, &pids[0].to_string()));
 }
 
 /// The call that makes systemd create the scope. `systemd-run --scope` cannot take a process that

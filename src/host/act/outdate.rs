@@ -10,7 +10,8 @@ use crate::core::words::names::{HostName, ResourceName};
 use crate::drbd;
 use crate::host::observe::{cluster_drbd, hostname};
 use crate::msg;
-use crate::system::{SleepEnd, System};
+use crate::system::System;
+use crate::system::poll::Poll;
 use std::time::Duration;
 
 /// How long to wait until DRBD here notices the lost connection. That may be later than on the
@@ -27,7 +28,8 @@ pub(crate) fn outdate(
     asker: &HostName,
 ) -> Result<DataState, Message> {
     let this_host = hostname::host(system)?;
-    let until = system.clock() + DISCONNECT_TIMEOUT;
+    let pause = Duration::from_secs(1);
+    let poll = Poll::new(system, DISCONNECT_TIMEOUT - pause, pause).interruptible(None);
     loop {
         let drbd_here = cluster_drbd::read(system, &this_host);
         let file = drbd_here.configured_resource(resource);
@@ -48,8 +50,7 @@ pub(crate) fn outdate(
             system.log(&format!("{resource}: outdated, {asker} goes on alone"));
         }
         // The next pass reads the result, or waits for DRBD to notice the lost connection.
-        let pause = Duration::from_secs(1);
-        if system.clock() + pause > until || system.sleep(pause) == SleepEnd::Interrupted {
+        if !poll.pause() {
             return Ok(state);
         }
     }

@@ -1,5 +1,6 @@
 //! Locks that a process holds only while it reads and writes a small file.
 
+use crate::system::poll::Poll;
 use crate::system::{LockError, LockGuard, System};
 use std::time::Duration;
 
@@ -10,13 +11,8 @@ pub(crate) fn brief_lock<'a>(
     purpose: &str,
     limit: Duration,
 ) -> Result<Box<dyn LockGuard + 'a>, LockError> {
-    let until = system.clock() + limit;
-    loop {
-        match system.lock(name, purpose) {
-            Err(LockError::Held(_)) if system.clock() <= until => {
-                system.sleep_uninterrupted(Duration::from_millis(50));
-            }
-            ended => return ended,
-        }
-    }
+    Poll::new(system, limit, Duration::from_millis(50)).wait_until(
+        || system.lock(name, purpose),
+        |result| !matches!(result, Err(LockError::Held(_))),
+    )
 }

@@ -27,6 +27,7 @@ use crate::hotplug::remove::DOM0_ID;
 use crate::hotplug::resource::LockedResource;
 use crate::hotplug::{promote, reservation};
 use crate::msg;
+use crate::system::poll::Poll;
 use crate::system::{System, To};
 use crate::xen;
 use crate::xen::store::Backend;
@@ -54,7 +55,7 @@ fn attach(context: Context<'_>, backend: &Backend, name: &str) -> Result<(), Mes
     let system = context.system;
     // The time to connect runs from now, so the lock and the probe below use it up too. That keeps
     // the calls for the other volumes of the resource from waiting long for its lock.
-    let connect_by = system.clock() + CONNECTING_TIME;
+    let connecting = Poll::new(system, CONNECTING_TIME, Duration::from_millis(500));
     // For a domU that arrives, `migrate2` has saved drbd.conf, which spares reading it now.
     let arriving = name
         .strip_suffix(INCOMING_SUFFIX)
@@ -71,8 +72,7 @@ fn attach(context: Context<'_>, backend: &Backend, name: &str) -> Result<(), Mes
         check_still_silent(system, &dead_peers)?;
     }
     if should_wait_for_drbd(&decision, &resource, name) {
-        while is_connecting(&resource.replica) && system.clock() < connect_by {
-            system.sleep_uninterrupted(Duration::from_millis(500));
+        while is_connecting(&resource.replica) && connecting.pause() {
             resource.refresh()?;
         }
         (decision, dead_peers) = decide_again(backend, name, &mut resource, minor)?;

@@ -19,6 +19,7 @@ use crate::host::observe::inspect::DrbdState;
 use crate::host::store::arrival::{self, CachedDrbdConf};
 use crate::host::store::maintenance;
 use crate::msg;
+use crate::system::poll::Poll;
 use crate::system::{Flow, LockGuard, StreamStage, To};
 use std::time::Duration;
 
@@ -237,15 +238,12 @@ impl<'a> Receiver<'a> {
 
     /// Waits until the resources that must be Primary here pass their check, or the time is over.
     fn wait_until_primary(&mut self) -> Result<(), Message> {
-        let system = self.context.system;
-        let start = system.clock();
-        loop {
-            let checked = self.check_are_primary();
-            if checked.is_ok() || system.clock().saturating_sub(start) >= PROMOTION_WAIT_LIMIT {
-                return checked;
-            }
-            system.sleep_uninterrupted(Duration::from_millis(200));
-        }
+        let poll = Poll::new(
+            self.context.system,
+            PROMOTION_WAIT_LIMIT,
+            Duration::from_millis(200),
+        );
+        poll.wait_until(|| self.check_are_primary(), Result::is_ok)
     }
 
     /// Checks once that the resources of `must_be_primary` are Primary, connected and UpToDate.

@@ -28,7 +28,7 @@ use crate::migration::replicas::LONGEST_RESYNC;
 use crate::migration::{self, session, verbosity};
 use crate::peer::printable;
 use crate::peer::root_login::RootLogin;
-use crate::system::{Call, SleepEnd, quoted};
+use crate::system::{Call, quoted};
 use crate::{fleet, msg};
 use std::time::Duration;
 
@@ -336,15 +336,15 @@ impl SplitRepair<'_> {
         limit: Duration,
         is_done: impl Fn(&[DomuSnapshot]) -> bool,
     ) -> CommandResult<Vec<DomuSnapshot>> {
-        let until = self.context.system.clock() + limit;
+        let poll = self.context.poll(limit, Duration::from_secs(3));
         loop {
             let ends = self.inspect(domu)?;
             let resources = ends.iter().flat_map(DomuSnapshot::all_replicas);
             let replicas = Vec::from_iter(resources.map(|it| &it.replica));
             if is_done(&ends)
-                || self.context.system.clock() >= until
+                || poll.is_over()
                 || stuck::end(self.context, &ends[0].host, &domu.name, replicas).is_any_left
-                || self.context.sleep(Duration::from_secs(3)) == SleepEnd::Interrupted
+                || !poll.pause()
             {
                 return Ok(ends);
             }

@@ -42,7 +42,7 @@ use crate::migration::remote::run_on;
 use crate::migration::{replicas, verbosity};
 use crate::msg;
 use crate::peer::RemoteHost;
-use crate::system::{Console, SleepEnd};
+use crate::system::Console;
 use std::time::Duration;
 
 /// How long to wait for an `xl` whose xen-migrate was killed.
@@ -222,9 +222,7 @@ fn wait_for_xl(context: Context<'_>, domu: &DomuName) {
         domu,
         LONGEST_WAIT.as_secs() / 60
     ));
-    let until = context.system.clock() + LONGEST_WAIT;
-    while is_migrating()
-        && context.system.clock() < until
-        && context.sleep(Duration::from_secs(1)) == SleepEnd::Elapsed
-    {}
+    context
+        .poll(LONGEST_WAIT, Duration::from_secs(1))
+        .wait_while(is_migrating);
 }

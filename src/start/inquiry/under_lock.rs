@@ -17,7 +17,8 @@ use crate::core::storage::{all_resources_of, start_needs_all_sharing_hosts};
 use crate::fleet::namesakes;
 use crate::host::observe::inspect::HostState;
 use crate::host::store::autostart_files::PlannedStart;
-use crate::system::{SleepEnd, System};
+use crate::system::System;
+use crate::system::poll::Poll;
 use std::time::Duration;
 
 /// How long a host that starts a domU waits for another one to give up.
@@ -69,15 +70,14 @@ impl StartInquiry {
             return first;
         }
         let here = host_state.minimal_snapshot(system, &planned.domu, &[]);
-        let until = system.clock() + RIVAL_TIMEOUT;
+        let poll = Poll::new(system, RIVAL_TIMEOUT, Duration::from_secs(1)).interruptible(None);
         loop {
             let answers = self.complete_answers(system, host_state, planned, cause, &here, first);
             if let Some(answers) = answers {
                 return answers;
             }
             // A rival is expected to give up. After a pause, both answers are needed anew.
-            let is_wait_over = system.clock() >= until
-                || system.sleep(Duration::from_secs(1)) == SleepEnd::Interrupted;
+            let is_wait_over = !poll.pause();
             first = self.ask(system, host_state, planned);
             if is_wait_over {
                 // The gate gets the latest state, but only one answer from each host. That is not

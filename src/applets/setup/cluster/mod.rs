@@ -32,7 +32,7 @@ use crate::host::context::Context;
 use crate::host::observe::cluster_status;
 use crate::host::store::settings;
 use crate::msg;
-use crate::system::{SleepEnd, To};
+use crate::system::To;
 use qnetd::Qnetd;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -440,7 +440,7 @@ fn wait_for_all(
     config: &ClusterConfig,
     is_as_wanted: fn(&ClusterNode) -> bool,
 ) -> Result<ClusterStatus, String> {
-    let until = context.system.clock() + JOIN_LIMIT;
+    let poll = context.poll(JOIN_LIMIT, Duration::from_secs(2));
     loop {
         let status = cluster_status::status(context.system).unwrap_or_default();
         let mut missing: Vec<HostName> = config.names();
@@ -448,9 +448,7 @@ fn wait_for_all(
         if missing.is_empty() {
             return Ok(status);
         }
-        if context.system.clock() >= until
-            || context.sleep(Duration::from_secs(2)) == SleepEnd::Interrupted
-        {
+        if !poll.pause() {
             return Err(join(missing, ", "));
         }
     }

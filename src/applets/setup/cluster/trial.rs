@@ -7,7 +7,6 @@ use crate::core::words::exit::{CommandResult, failed};
 use crate::core::words::message::{Message, ToMessage};
 use crate::fleet;
 use crate::host::context::Context;
-use crate::system::SleepEnd;
 use std::time::Duration;
 
 /// A link counts as up only after several pings.
@@ -15,16 +14,14 @@ const TIME_TO_CONNECT: Duration = Duration::from_secs(30);
 
 /// Fails if a link, a vote or a watchdog is missing. Returns the answers of the hosts.
 pub(super) fn run(context: Context<'_>) -> CommandResult<Fleet> {
-    let until = context.system.clock() + TIME_TO_CONNECT;
+    let poll = context.poll(TIME_TO_CONNECT, Duration::from_secs(5));
     loop {
         let fleet = fleet::ask_all(context, &[])?;
         let problems = fleet.daemon_problems();
         if problems.is_empty() {
             return Ok(fleet);
         }
-        if context.system.clock() < until
-            && context.sleep(Duration::from_secs(5)) != SleepEnd::Interrupted
-        {
+        if poll.pause() {
             continue;
         }
         let (us, mut paragraphs) = (&fleet.here.host, Vec::new());

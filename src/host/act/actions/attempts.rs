@@ -4,6 +4,7 @@
 use crate::core::words::message::Message;
 use crate::drbd::{DrbdCommandError, DrbdFailureKind};
 use crate::system::System;
+use crate::system::poll::Poll;
 use std::time::Duration;
 
 /// Why an attempt has failed, and whether [`retry`] should make another.
@@ -18,17 +19,13 @@ pub(crate) enum NextAttempt {
 pub(super) fn retry(
     system: &dyn System,
     limit: Duration,
-    mut attempt: impl FnMut() -> Result<(), AttemptError>,
+    attempt: impl FnMut() -> Result<(), AttemptError>,
 ) -> Result<(), Message> {
-    let start = system.clock();
-    loop {
-        match attempt() {
-            Err((_, NextAttempt::MaySucceed)) if system.clock().saturating_sub(start) < limit => {
-                system.sleep_uninterrupted(Duration::from_millis(500));
-            }
-            result => return result.map_err(|(why, _)| why),
-        }
-    }
+    let poll = Poll::new(system, limit, Duration::from_millis(500));
+    let result = poll.wait_until(attempt, |it| {
+        !matches!(it, Err((_, NextAttempt::MaySucceed)))
+    });
+    result.map_err(|(why, _)| why)
 }
 
 /// A failure after which [`retry`] makes another attempt.

@@ -1,7 +1,7 @@
 //! Keeps the two sides of a split brain apart where DRBD 9 connects them without a word.
 //! [`joined_rivals`] tells when it does.
 
-use super::with_retries;
+use super::ATTEMPTS;
 use crate::core::drbd::links::DrbdLink;
 use crate::core::drbd::{Peer, Replica, ResourceConfig};
 use crate::core::replication::connect::{ConnectIntent, LinkEnd, may_connect};
@@ -17,6 +17,7 @@ use crate::host::store::refused_resyncs;
 use crate::msg;
 use crate::peer::RemoteHost;
 use crate::system::System;
+use crate::system::poll::with_retries;
 
 /// Disconnects a replica that has writes of its own, and has joined the side of a Primary. Returns
 /// whether it has such writes.
@@ -93,7 +94,7 @@ pub(crate) fn attach_apart(
     }
     attach();
     for (link, permit) in left {
-        let connected = with_retries(system, || link.connect(system, permit.clone()));
+        let connected = with_retries(system, ATTEMPTS, || link.connect(system, permit.clone()));
         system.log_error(connected.map_err(Message::from));
     }
 }

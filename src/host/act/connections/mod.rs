@@ -27,10 +27,11 @@ use crate::host::observe::inspect::DrbdState;
 use crate::host::store::status_file;
 use crate::msg;
 use crate::system::System;
+use crate::system::poll::{Poll, with_retries};
 use permit::connect_permit;
 use std::time::Duration;
 
-/// How often [`with_retries`] tries.
+/// The attempts at a step that must not be left undone. DRBD may refuse it during another change.
 const ATTEMPTS: u32 = 5;
 
 /// How long a handshake may take. DRBD tries every ten seconds (`connect-int`), and the first
@@ -227,20 +228,10 @@ pub(crate) fn reconnect(
     // disconnect that has failed, which may have taken effect all the same.
     let disconnected = connection.disconnect(system);
     while_apart();
-    let connected = with_retries(system, || connection.connect(system, permit.clone()));
+    let connected = with_retries(system, ATTEMPTS, || {
+        connection.connect(system, permit.clone())
+    });
     Ok(disconnected.and(connected)?)
-}
-
-/// For a step that must not be left undone. DRBD may refuse it while another change is under way.
-fn with_retries<E>(system: &dyn System, step: impl Fn() -> Result<(), E>) -> Result<(), E> {
-    let mut result = step();
-    for _ in 1..ATTEMPTS {
-        if result.is_err() {
-            system.sleep_uninterrupted(Duration::from_secs(1));
-            result = step();
-        }
-    }
-    result
 }
 
 /// Waits until the resource is ready, or the time for a handshake is over, and returns it as it is
@@ -251,15 +242,14 @@ pub(crate) fn wait_until(
     name: &ResourceName,
     is_ready: impl Fn(&Replica) -> bool,
 ) -> Result<Replica, Message> {
-    let until = system.clock() + HANDSHAKE_TIMEOUT;
+    let poll = Poll::new(system, HANDSHAKE_TIMEOUT, Duration::from_millis(500));
     loop {
         let mut replicas = drbd.query_replicas(system)?.into_iter();
         let replica = replicas.find(|replica| replica.resource == *name);
         let replica = replica.ok_or_else(|| msg!("{} is gone", name))?;
-        if is_ready(&replica) || system.clock() >= until {
+        if is_ready(&replica) || !poll.pause() {
             return Ok(replica);
         }
-        system.sleep_uninterrupted(Duration::from_millis(500));
     }
 }
 

@@ -12,6 +12,7 @@ use crate::host::observe::inspect::{DrbdState, drbd_state};
 use crate::host::store::declared::GIVEN_UP;
 use crate::host::store::disk_jobs;
 use crate::system::System;
+use crate::system::poll::Poll;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -48,9 +49,8 @@ pub(crate) fn resume_and_await_peers(system: &dyn System) -> Result<(), Message>
             .map(|it| &it.resource),
     );
     resumed.retain(|name| resume(system, &here, name));
-    let until = system.clock() + TIME_TO_CONNECT;
-    while !resumed.is_empty() && system.clock() < until {
-        system.sleep_uninterrupted(Duration::from_millis(500));
+    let poll = Poll::new(system, TIME_TO_CONNECT, Duration::from_millis(500));
+    while !resumed.is_empty() && poll.pause() {
         let replicas = here.query_replicas(system)?;
         resumed.retain(|name| {
             !replicas

@@ -3,7 +3,7 @@
 //! Every command that waits for a resync calls this. It goes only by what it has watched itself,
 //! because two looks that are far apart may have met the beginnings of two healthy resyncs.
 
-use super::{reconnect, wait_until, with_retries};
+use super::{ATTEMPTS, reconnect, wait_until};
 use crate::core::drbd::links::links;
 use crate::core::drbd::{Peer, Replica};
 use crate::core::fleet::{Remedy, Standstill, is_resyncing, may_have_standstill, standstills};
@@ -20,6 +20,7 @@ use crate::host::observe::inspect::{DrbdState, HostState, drbd_state};
 use crate::host::peers::Peers;
 use crate::host::store::{domu_lists, owed_resyncs, resyncs};
 use crate::msg;
+use crate::system::poll::with_retries;
 use crate::system::{SleepEnd, System, To};
 use std::time::Duration;
 
@@ -215,7 +216,8 @@ fn end_one(
         peer: link.peer,
     };
     if link.remedy == Remedy::ResyncToPeer {
-        with_retries(system, || connection.resync(system)).map_err(|why| with_see(why.into()))?;
+        with_retries(system, ATTEMPTS, || connection.resync(system))
+            .map_err(|why| with_see(why.into()))?;
         return await_connection(system, drbd, name, link.peer).map_err(with_see);
     }
 
@@ -237,7 +239,7 @@ fn end_one(
             .map_err(with_see)?;
     }
     if is_owed {
-        with_retries(system, || connection.invalidate(system)).map_err(|why| {
+        with_retries(system, ATTEMPTS, || connection.invalidate(system)).map_err(|why| {
             let mut note = with_see(msg!("DRBD {} on {} may lack writes: {}", name, us, why));
             note.advice.push(recover_afterwards(domu));
             note
