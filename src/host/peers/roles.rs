@@ -13,10 +13,11 @@ use crate::host::observe::hostname;
 use crate::host::observe::inspect::{DrbdState, HostState};
 use crate::host::store::declared::{LAST_PRIMARIES, LAST_WRITERS, WATCHED_PEERS};
 use crate::host::store::{domu_lists, domu_notes};
-use crate::system::System;
+use crate::host::store::brief_lock::brief_lock;
+use crate::system::{LockGuard, System};
 use std::cell::LazyCell;
 use std::collections::BTreeMap;
-use std::time::UNIX_EPOCH;
+use std::time::{Duration, UNIX_EPOCH};
 
 pub(crate) fn note(system: &dyn System, host_state: &HostState) {
     note_with(system, &host_state.drbd, &|name| {
@@ -41,6 +42,7 @@ pub(crate) fn note_of_domu(system: &dyn System, snapshot: &DomuSnapshot) {
         is_used_here: &|_| snapshot.running_domain().is_some(),
         stops_on: &|name| stops.get(name).cloned().unwrap_or_default(),
     };
+    let _lock = lock(system);
     note_writers(system, &seen);
     let _ = LAST_PRIMARIES.update(system, |records| {
         let changed = last_primary::update(records, &seen);
@@ -51,6 +53,7 @@ pub(crate) fn note_of_domu(system: &dyn System, snapshot: &DomuSnapshot) {
 
 /// Drops what was kept of a host that is back, now that it has told of its guests itself.
 pub(crate) fn note_news_from(system: &dyn System, host: &HostName) {
+let _lock = lock(system);
     let _ = LAST_PRIMARIES.update(system, |records| {
         records.retain(|_, last| !last.has_let_go() || !last.host.same_host(host));
     });
@@ -70,6 +73,7 @@ fn note_with(system: &dyn System, drbd: &DrbdState, is_used_here: &dyn Fn(&Resou
         is_used_here,
         stops_on: &|name| stops.get(name).cloned().unwrap_or_default(),
     };
+    let _lock = lock(system);
     note_writers(system, &seen);
     let now = system.now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let _ = WATCHED_PEERS.update(system, |all| {
@@ -99,7 +103,8 @@ pub(crate) fn note_own_writes(system: &dyn System, names: Vec<ResourceName>) {
         system.log_error(delete(system, &path));
     }
     if let Ok(us) = hostname::host(system) {
-        let entries = names.into_iter().map(|name| (name, us.clone()));
+        let _lock = lock(system);
+let entries = names.into_iter().map(|name| (name, us.clone()));
         let _ = LAST_WRITERS.update(system, |all| all.extend(entries));
     }
 }
@@ -108,10 +113,16 @@ pub(crate) fn note_own_writes(system: &dyn System, names: Vec<ResourceName>) {
 /// its disks attached without ever running.
 pub(crate) fn note_own_writes_if_unknown(system: &dyn System, name: &ResourceName) {
     if let Ok(us) = hostname::host(system) {
-        let _ = LAST_WRITERS.update(system, |all| {
-            all.entry(name.clone()).or_insert(us);
+        let _lock = lock(system);
+let _ = LAST_WRITERS.update(system, |all| { all.entry(name.clone()).or_insert(us);
         });
     }
+}
+
+/// The starts of a failover note their writes side by side. A change is made even without the lock,
+/// because an entry that stays old could permit a start.
+fn lock(system: &dyn System) -> Option<Box<dyn LockGuard + '_>> {
+    brief_lock(system, "roles", "noting the roles", Duration::from_secs(2)).ok()
 }
 
 fn note_writers(system: &dyn System, seen: &SeenRoles<'_>) {
@@ -141,4 +152,22 @@ fn stops_by_resource(system: &dyn System) -> BTreeMap<ResourceName, StopSerials>
         }
     }
     stops
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::system::real::RealSystem;
+
+    #[test]
+    fn guests_that_start_side_by_side_all_leave_their_entry() {
+        let root = tempfile::tempdir().unwrap();
+        let system = RealSystem::new(Some(root.path().to_path_buf()));
+        system.replace("/proc/sys/kernel/hostname".as_ref(), b"alpha\n").unwrap();
+        let start = |number, own: &dyn System, _: &dyn Fn(_, &str)| {
+            note_own_writes(own, vec![format!("r{number}").parse().unwrap()]);
+        };
+        system.run_tasks(8, 8, &start, &|_, _| {});
+        assert_eq!(LAST_WRITERS.known_entries(&system).len(), 8);
+    }
 }
