@@ -33,7 +33,7 @@ pub(crate) fn run(context: Context<'_>, cli: &DrbdHelperCli) -> CommandResult<i3
         // Only DRBD 9 has this event, which also comes without fencing.
         "disconnected" => {
             connection.forget_all_split_brains();
-            connection.note_direction(false);
+            connection.forget_resync_to_here();
             lost_links::report(context, operand);
         }
         "initial-split-brain" => connection.judge_split_brain(),
@@ -42,15 +42,18 @@ pub(crate) fn run(context: Context<'_>, cli: &DrbdHelperCli) -> CommandResult<i3
             start_task(context, LEAVE_THIRDS, operand);
         }
         "before-resync-target" if connection.refuses_resync() => return Ok(REFUSED),
-        "before-resync-target" => connection.note_direction(true),
+        "before-resync-target" => connection.note_resync_to_here(),
         "before-resync-source" => {
-            connection.note_direction(false);
+            connection.forget_resync_to_here();
             connection.forget_split_brain();
             system.log_error(blank_peers::note(system, operand));
         }
         // A verify has found differences, and its marks have no direction.
-        "out-of-sync" => connection.note_direction(false),
-        "after-resync-target" => system.log_error(connection.finish_resync()),
+        "out-of-sync" => connection.forget_resync_to_here(),
+        "after-resync-target" => {
+            connection.note_cancelled_resyncs();
+            system.log_error(connection.finish_resync());
+        }
         TELL_STANDBYS => return lost_links::tell_standbys(context).map(|()| 0),
         LEAVE_THIRDS => return connection.leave_thirds().map(|()| 0).map_err(failed),
         FORCE_DISCONNECT => words = vec!["disconnect", "--force", operand],

@@ -101,10 +101,25 @@ impl<'a> EventLink<'a> {
         }
     }
 
-    /// Notes whether the last resync on this connection goes towards this host.
-    pub(super) fn note_direction(&self, is_towards_here: bool) {
+    pub(super) fn note_resync_to_here(&self) {
         if let Some(id) = self.peer_node_id {
-            resync_sources::set(self.system, self.operand, id, is_towards_here);
+            resync_sources::begin(self.system, self.operand, id);
+        }
+    }
+
+    pub(super) fn forget_resync_to_here(&self) {
+        if let Some(id) = self.peer_node_id {
+            resync_sources::forget(self.system, self.operand, id);
+        }
+    }
+
+    /// For `after-resync-target`, when DRBD has cancelled the other resyncs to this disk.
+    pub(super) fn note_cancelled_resyncs(&self) {
+        self.forget_resync_to_here();
+        if resync_sources::has_any(self.system, self.operand)
+            && let Ok(here) = self.inspect()
+        {
+            resync_sources::settle(self.system, &here.resource.replica);
         }
     }
 

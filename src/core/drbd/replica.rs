@@ -149,7 +149,7 @@ pub struct Replica {
     /// only if the replica [differs from a peer](Replica::differs_from_a_peer).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_writer: Option<HostName>,
-    /// The connections whose last resync DRBD has directed towards this disk. Read like `last_writer`.
+    /// The connections whose marks are from a cancelled resync towards this disk. Read like `last_writer`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub resync_sources: Vec<String>,
     /// Its backing device has not appeared since the boot, and is still expected.

@@ -31,8 +31,14 @@ impl<'a> Domu<'a> {
     /// Why the domU must not start on `host`, if another replica may have writes that its own lacks.
     pub(crate) fn objection_by_missed_writes(&self, host: &HostName) -> Option<Note> {
         let mut mismatches = self.mismatches().into_iter();
-        let found = mismatches.find(|it| it.has_missed_writes_on(host))?;
-        Some(found.note(&self.name))
+        if let Some(found) = mismatches.find(|it| it.has_missed_writes_on(host)) {
+            return Some(found.note(&self.name));
+        }
+        let fleet = self.fleet?;
+        let is_unseen = |host: &HostName| !fleet.has_answered(host);
+        let mut disks = self.on(host)?.disks.iter();
+        disks
+            .find_map(|it| mismatch::objection_to_unseen_end(it.replica, it.configured?, is_unseen))
     }
 
     /// For each resource, its replicas on the hosts that have answered.

@@ -21,6 +21,7 @@ use crate::core::drbd::{Peer, Replica, ResourceConfig, Role};
 use crate::core::replication::verify;
 use crate::core::snapshot::ResourceSnapshot;
 use crate::core::words::advice::{Advice, Note};
+use crate::core::words::command::OwnCommand;
 use crate::core::words::message::Message;
 use crate::core::words::names::{DomuName, HostName, ResourceName};
 use crate::msg;
@@ -133,7 +134,7 @@ impl<'a> ReplicaMismatch<'a> {
 
     /// Whether the two disks have one generation, and nothing shows which of them is right. Marks on
     /// both do not, however many they are. Nor do marks that speak against the last writer.
-    fn is_tie(&self) -> bool {
+    pub(crate) fn is_tie(&self) -> bool {
         let (source, target) = (self.source, self.target);
         let is_shown = self.generations_differ()
             || self.is_target_behind
@@ -190,12 +191,10 @@ impl<'a> ReplicaMismatch<'a> {
         if self.cause == OutOfSyncCause::MissedWrites {
             return target.host.same_host(host);
         }
-        // Blocks that a verify has found may be right on either disk, and lack no write.
-        let may_be_writes = self.cause == OutOfSyncCause::CancelledResync
-            || (self.cause == OutOfSyncCause::Unexplained && !source.may_have_verified(target));
+        // The marks of a verify cannot be told from those of missed writes.
         let is_suspect =
             target.host.same_host(host) || (self.is_tie() && source.host.same_host(host));
-        may_be_writes && is_suspect && !self.generations_differ()
+        self.cause != OutOfSyncCause::None && is_suspect && !self.generations_differ()
     }
 
     /// Whether a resync from the source to the target is known to overwrite nothing of value.
@@ -402,15 +401,14 @@ impl<'a> HostReplica<'a> {
         can_verify && !self.was_resync_source_of(other) && !other.was_resync_source_of(self)
     }
 
-    /// Whether the last resync between the two went from this disk, and no verify has marked
-    /// blocks since.
+    /// Whether the marks between the two are those of a cancelled resync from this disk.
     fn was_resync_source_of(self, other: HostReplica<'_>) -> bool {
         let is_noted_by = |target: HostReplica<'_>, source: HostReplica<'_>| {
             target
                 .peer(source)
                 .is_some_and(|it| target.replica.resync_sources.contains(&it.name))
         };
-        is_noted_by(other, self) && !is_noted_by(self, other)
+        is_noted_by(other, self) && !is_noted_by(self, other) && !other.is_last_writer(self)
     }
 
     /// Whether, as this host sees it, the two disks ought to be equal. The resource must have three
@@ -501,6 +499,33 @@ impl<'a> HostReplica<'a> {
         }
         verify::advice_if_disk_is_sound(self.host, command)
     }
+}
+
+/// The objection to a start on a standby's disk that has marks for a connected host, if that host's end
+/// cannot be seen. It may have writes that this disk has missed.
+pub(crate) fn objection_to_unseen_end(
+    replica: &Replica,
+    configured: &ResourceConfig,
+    is_unseen: impl Fn(&HostName) -> bool,
+) -> Option<Note> {
+    let writer = replica.last_writer.as_ref();
+    let has_written_last = writer.is_some_and(|it| configured.peer_on(it).is_none());
+    if has_written_last || replica.role == Role::Primary || !configured.has_three_disks() {
+        return None;
+    }
+    let mut marked = links(replica, Some(configured));
+    marked.retain(|link| link.peer.is_some_and(|it| it.differing_kib() > 0));
+    let host = marked
+        .iter()
+        .filter_map(DrbdLink::host)
+        // Marks for the last writer are a doubt of the gate.
+        .find(|it| is_unseen(it) && !writer.is_some_and(|writer| writer.same_host(it)))?;
+    let what = msg!(
+        "DRBD {} has blocks marked as out of sync with {}, whose replica cannot be seen",
+        replica.resource,
+        host
+    );
+    Some(Note::new(what, [OwnCommand::StatusOfFleet.as_see()]))
 }
 
 /// Whether `theirs` goes on alone, with writes that `ours` lacks. A replica with writes of

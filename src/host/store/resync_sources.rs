@@ -1,40 +1,79 @@
-//! The connections of DRBD 9 whose last resync went towards this host. Each is an empty file.
+//! The direction of the resyncs towards this host that DRBD 9 has cancelled.
 //!
 //! DRBD cancels a resync when another one to the same disk has ended, and leaves equal marks at both
-//! ends. Only its calls of the helper have shown which end was behind. A note ends with its
-//! connection, because the next one may exchange marks without such a call, and when a verify finds
-//! differences.
+//! ends. Only its calls of the helper have shown which end was behind. So each resync gets an empty
+//! file, and a cancelled one keeps it, with the KiB that were left. Any further marks may be writes
+//! that the source has missed since.
+//!
+//! A note ends with its connection, because the next one may exchange marks without such a call, and
+//! when a verify finds differences. Without one, the direction is only left to the operator.
 
-use crate::core::drbd::Replica;
+use crate::core::drbd::{Peer, Replica};
 use crate::drbd::{argv, parse_show_all};
 use crate::system::System;
 use std::path::{Path, PathBuf};
 
+const FOLDER: &str = "/run/xen-migrate";
+
+fn prefix(resource: &str) -> String {
+    format!("resync-source-{}@", resource.replace('/', "_"))
+}
+
 fn path(resource: &str, peer_node_id: &str) -> PathBuf {
-    let resource = resource.replace('/', "_");
-    Path::new("/run/xen-migrate").join(format!("resync-source-{resource}@{peer_node_id}"))
+    Path::new(FOLDER).join(prefix(resource) + peer_node_id)
 }
 
-/// Without the note, the direction is only left to the operator.
-pub(crate) fn set(system: &dyn System, resource: &str, peer_node_id: u32, is_source: bool) {
-    let path = path(resource, &peer_node_id.to_string());
-    let _ = if is_source {
-        system.replace(&path, b"")
-    } else {
-        system.remove(&path)
-    };
+pub(crate) fn begin(system: &dyn System, resource: &str, peer_node_id: u32) {
+    let _ = system.replace(&path(resource, &peer_node_id.to_string()), b"");
 }
 
-/// The names of those connections of this replica.
+pub(crate) fn forget(system: &dyn System, resource: &str, peer_node_id: u32) {
+    let _ = system.remove(&path(resource, &peer_node_id.to_string()));
+}
+
+pub(crate) fn has_any(system: &dyn System, resource: &str) -> bool {
+    let files = system.list(Path::new(FOLDER)).unwrap_or_default();
+    files.iter().any(|it| it.starts_with(&prefix(resource)))
+}
+
+/// After a resync has ended: notes what the cancelled ones have left.
+pub(crate) fn settle(system: &dyn System, replica: &Replica) {
+    for (peer, path) in paths(system, replica) {
+        if peer.is_in_sync() && system.read(&path).is_ok_and(|it| it.is_empty()) {
+            let _ = match peer.out_of_sync_kib() {
+                0 => system.remove(&path),
+                kib => system.replace(&path, kib.to_string().as_bytes()),
+            };
+        }
+    }
+}
+
+/// The names of the connections whose marks a cancelled resync explains.
 pub(crate) fn of(system: &dyn System, replica: &Replica) -> Vec<String> {
-    let name = replica.resource.as_str();
-    let shown = parse_show_all(system.run(&argv::show_all()));
     let mut sources = Vec::new();
-    for peer in &replica.peers {
-        let ids = shown.peer_node_ids(name, Some(&peer.name));
-        if ids.iter().any(|id| system.access(&path(name, id)).is_ok()) {
+    if !has_any(system, replica.resource.as_str()) {
+        return sources;
+    }
+    for (peer, path) in paths(system, replica) {
+        let left = system
+            .read_text(&path.to_string_lossy())
+            .unwrap_or_default()
+            .parse();
+        if left.is_ok_and(|kib: u64| peer.out_of_sync_kib() <= kib) {
             sources.push(peer.name.clone());
         }
     }
     sources
+}
+
+fn paths<'a>(system: &dyn System, replica: &'a Replica) -> Vec<(&'a Peer, PathBuf)> {
+    let name = replica.resource.as_str();
+    let shown = parse_show_all(system.run(&argv::show_all()));
+    let mut paths = Vec::new();
+    for peer in &replica.peers {
+        for id in shown.peer_node_ids(name, Some(&peer.name)) {
+            paths.push((peer, path(name, &id)));
+        }
+    }
+    paths
 }

@@ -7,10 +7,13 @@ use crate::core::drbd::links::{DrbdLink, links};
 use crate::core::drbd::outdating::objection_to_uncompared_disk;
 use crate::core::drbd::{Disk, PeerVolume, Replica, Replication, ResourceConfig};
 use crate::core::replication::forgotten_writes::owed_resync_paths;
+use crate::core::replication::mismatch::objection_to_unseen_end;
 use crate::core::replication::mismatch::{HostReplica, ReplicaMismatch};
 use crate::core::start::claim::{self, Proof};
 use crate::core::start::{StartCause, StartFacts, absent, shared};
 use crate::core::words::advice::{Advice, Note};
+use crate::core::words::command::OwnCommand;
+use crate::core::words::names::{HostName, has_host};
 use crate::msg;
 
 /// Refuses if the data here may be old or incomplete. `proof` is why no other host uses it.
@@ -171,9 +174,18 @@ fn check_no_writes_missed(
         if let Some(mismatch) = ReplicaMismatch::between(ours, theirs)
             && mismatch.has_missed_writes_on(us)
         {
-            let advice = Advice::recover(facts.domu);
-            return Err(Note::new(mismatch.message(), Some(advice)));
+            // A third host may know the direction.
+            let advice = if mismatch.is_tie() {
+                OwnCommand::StatusOfFleet.as_see()
+            } else {
+                Advice::recover(facts.domu)
+            };
+            return Err(Note::new(mismatch.message(), [advice]));
         }
     }
-    Ok(())
+    // `xl create` asks no host.
+    let is_unseen = |host: &HostName| {
+        facts.cause == StartCause::Hotplug || has_host(&facts.answers.unanswered_hosts, host)
+    };
+    objection_to_unseen_end(replica, configured, is_unseen).map_or(Ok(()), Err)
 }

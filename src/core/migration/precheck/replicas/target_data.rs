@@ -170,7 +170,7 @@ pub(crate) fn objections_of_thirds(
                 || (must_agree && !mismatch.has_missed_writes_on(&third.host)))
         {
             // Without a known direction there are several ways on, which `status` lists.
-            let advice = if mismatch.is_left_to_operator() {
+            let advice = if mismatch.is_tie() {
                 OwnCommand::StatusOfFleet.as_see()
             } else {
                 mismatch.advice(&source.domu)
