@@ -81,6 +81,10 @@ pub(super) fn start(
             .map_err(refused)?;
     }
 
+    if context.should_stop() {
+        return Err(cancelled());
+    }
+
     // All checks still hold. Prepare the state file, promote, and create the domU.
     system.log(&format!("failover {domu}: {}", job.reason));
     unfinished::remove_migration_leftovers(context, &check.host_state, domu)?;

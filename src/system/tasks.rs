@@ -2,12 +2,16 @@
 
 use crate::system::real::RealSystem;
 use crate::system::{System, Task, To};
+use rustix::process::{Resource, getrlimit, setrlimit};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::{self, Sender};
 use std::thread;
 
 /// The stack of a thread is as large as that of the main one, which runs the same code.
 const STACK_SIZE: usize = 8 << 20;
+
+/// The usual soft limit of a process.
+const FILES_OF_THREAD: u64 = 1024;
 
 pub(super) fn run(
     real: &RealSystem,
@@ -16,6 +20,14 @@ pub(super) fn run(
     task: &Task<'_>,
     say: &dyn Fn(To, &str),
 ) {
+    // Each thread may have as many pipes open as a process of its own.
+    let mut limit = getrlimit(Resource::Nofile);
+    let wanted = limit
+        .current
+        .map(|it| it.max(FILES_OF_THREAD * max_parallel as u64));
+    limit.current = wanted.map(|it| it.min(limit.maximum.unwrap_or(it)));
+    let _ = setrlimit(Resource::Nofile, limit);
+
     let next = AtomicUsize::new(0);
     let work = |sender: Sender<(To, String)>| {
         let mut own = RealSystem::new(real.root.clone());
