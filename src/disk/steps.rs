@@ -282,14 +282,11 @@ impl JobOnHost<'_> {
             "lvchange",
             &["--addtag", LEFT_BEHIND_TAG, &volume.to_string()],
         )?;
-        self.run(
-            "lvrename",
-            &[
-                &volume.group,
-                &volume.name,
-                &volume.left_behind(self.job.id).name,
-            ],
-        )
+        let left = match self.job.leaving_site() {
+            Some(site) if !site.host.same_host(&self.us) => volume.left_unfinished(self.job.id),
+            _ => volume.left_behind(self.job.id),
+        };
+        self.run("lvrename", &[&volume.group, &volume.name, &left.name])
     }
 
     fn write_file(&self, change: &FileChange) -> Result<(), Message> {

@@ -8,6 +8,9 @@ use std::fmt;
 const NEW: &str = "-new-";
 const LEFT: &str = "-left-";
 
+/// For the new volume of a cancelled move, which must not get the name of the old one on another host.
+const PART: &str = "-part-";
+
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct VolumeName {
     pub group: String,
@@ -91,8 +94,13 @@ impl VolumeName {
         self.with_suffix(LEFT, job_id)
     }
 
+    pub(crate) fn left_unfinished(&self, job_id: u32) -> VolumeName {
+        self.with_suffix(PART, job_id)
+    }
+
     pub(crate) fn before_it_was_left(&self) -> VolumeName {
-        let name = self.name.rsplit_once(LEFT).map_or(&*self.name, |it| it.0);
+        let end = self.name.rfind(LEFT).max(self.name.rfind(PART));
+        let name = &self.name[..end.unwrap_or(self.name.len())];
         VolumeName {
             group: self.group.clone(),
             name: name.to_string(),
@@ -153,7 +161,7 @@ impl LvmVolume {
         let id_after = |word| u32::from_str_radix(self.name.name.rsplit_once(word)?.1, 16).ok();
         let is_left = self.tags.iter().any(|tag| tag == LEFT_BEHIND_TAG);
         let incomplete = id_after(NEW).filter(|id| self.was_made_by(*id));
-        incomplete.or(id_after(LEFT).filter(|_| is_left))
+        incomplete.or(id_after(LEFT).or(id_after(PART)).filter(|_| is_left))
     }
 }
 

@@ -28,7 +28,7 @@ pub fn judge(lab: &Lab, ran: &Ran) -> Result<(), Breach> {
 fn loss(fleet: &mut Fleet, host: &str, volume: &str) -> Option<String> {
     fleet.hosts.get(host)?;
     let volume = fleet.logical_volume(host, volume)?.clone();
-    let name = volume.name.split("-left-").next()?;
+    let name = original_name(&volume.name);
     let resource = fleet.resource(name)?;
     let replica = resource.on.get(host)?;
     let mut guests = fleet.guests.values();
@@ -53,7 +53,7 @@ fn loss(fleet: &mut Fleet, host: &str, volume: &str) -> Option<String> {
 fn newest_write_elsewhere(fleet: &Fleet, resource: &Resource, host: &str) -> Option<u64> {
     let has_volume = |other: &str| {
         let mut volumes = fleet.host(other).volumes.iter();
-        volumes.any(|it| it.name.split("-left-").next() == Some(&resource.name))
+        volumes.any(|it| original_name(&it.name) == resource.name)
     };
     let others = resource.on.iter().filter(|(other, replica)| {
         *other != host && fleet.host(other).powered && is_whole(replica) && has_volume(other)
@@ -64,4 +64,9 @@ fn newest_write_elsewhere(fleet: &Fleet, resource: &Resource, host: &str) -> Opt
 pub fn is_whole(replica: &Replica) -> bool {
     let is_partial = |disk: &Disk| matches!(disk, Disk::Inconsistent | Disk::Diskless);
     !replica.blank && !replica.broken && !replica.disks.iter().any(is_partial)
+}
+
+fn original_name(volume: &str) -> &str {
+    let end = volume.find("-left-").or(volume.find("-part-"));
+    &volume[..end.unwrap_or(volume.len())]
 }
