@@ -12,6 +12,7 @@ use crate::host::context::Context;
 use crate::host::demotion;
 use crate::host::observe::inspect::{HostState, host_state};
 use crate::host::observe::xendomains;
+use crate::host::store::domu_lock::{lock_name, receive_lock_name};
 use crate::host::store::shutdown_mark;
 use crate::system::System;
 use crate::system::poll::Poll;
@@ -44,6 +45,8 @@ pub(crate) fn shut_down_domus(context: Context<'_>) -> CommandResult<i32> {
     loop {
         // A guest that reboots has no domain for a moment, and then one that has not been asked.
         let is_any_rebooting = names.iter().any(|name| xen::is_restarting(system, name));
+        // Nor may a migration lose one of its ends in the middle of the handover.
+        let is_any_migrating = names.iter().any(|name| is_migrating(system, name));
         let mut left =
             with_patience(system, || xen::domains(system, here.toolstack)).map_err(failed)?;
         left.retain(|domain| names.contains(&domain.name));
@@ -62,10 +65,17 @@ pub(crate) fn shut_down_domus(context: Context<'_>) -> CommandResult<i32> {
         // A paused domain may be one half of a migration, so it is never unpaused to be asked.
         // One that has powered off stays in the list if it has lost its `xl`.
         let is_any_ending = left.iter().any(|domain| domain.state.is_executing());
-        if !(is_any_ending || is_any_rebooting) || !poll.pause() {
+        if !(is_any_ending || is_any_rebooting || is_any_migrating) || !poll.pause() {
             return Ok(destroy(context, here.toolstack, &left));
         }
     }
+}
+
+fn is_migrating(system: &dyn System, name: &str) -> bool {
+    name.parse().is_ok_and(|domu| {
+        let locks = [lock_name(&domu), receive_lock_name(&domu)];
+        locks.iter().any(|it| system.lock_holder(it).is_some())
+    })
 }
 
 /// Repeats a query for up to a minute. There is no later chance for these guests.
@@ -74,12 +84,16 @@ fn with_patience<T, E>(system: &dyn System, query: impl Fn() -> Result<T, E>) ->
         .wait_until(query, Result::is_ok)
 }
 
-/// If DRBD cannot be read, any guest may be on it.
+/// If DRBD or the disks of a guest cannot be read, it may be on DRBD.
 fn names_on_drbd(system: &dyn System, here: &HostState) -> BTreeSet<String> {
     let is_drbd_unknown = !here.drbd.read_errors.is_empty();
     let mut names = BTreeSet::new();
     for domain in &here.domains {
-        if here.is_guest(system, domain) && (is_drbd_unknown || here.is_on_drbd(system, domain)) {
+        let is_unknown = is_drbd_unknown
+            || !here
+                .domains_with_disks(system)
+                .any(|(it, _)| it.id == domain.id);
+        if here.is_guest(system, domain) && (is_unknown || here.is_on_drbd(system, domain)) {
             // A domU that is just arriving is about to get its plain name.
             names.extend(crate::core::inventory::domu_of(&domain.name).map(|it| it.to_string()));
             names.insert(domain.name.clone());
@@ -127,7 +141,7 @@ pub(crate) fn set_images_aside(context: Context<'_>) -> CommandResult<i32> {
     if images.is_empty() {
         return Ok(0);
     }
-    let here = host_state(system, None)
+    let here = with_patience(system, || host_state(system, None))
         .ok()
         .filter(|it| it.drbd.read_errors.is_empty());
     let mut code = 0;

@@ -57,12 +57,12 @@ pub(super) fn pending(system: &dyn System, us: &HostName) -> Vec<DefaultChange> 
 
 /// dpkg knows whether the operator has edited the script of drbd-utils.
 fn has_stock_block_script(system: &dyn System) -> bool {
-    let is_edited = || {
+    let may_be_edited = || {
         system
             .run(&Call::new("dpkg", ["--verify", "drbd-utils"]))
-            .is_ok_and(|output| output.stdout.contains(BLOCK_DRBD))
+            .is_ok_and(|output| output.stdout.contains(BLOCK_DRBD) || !output.stderr.is_empty())
     };
-    hotplug_script::is_from_xen_drbd(system) == Some(false) && !is_edited()
+    hotplug_script::is_from_xen_drbd(system) == Some(false) && !may_be_edited()
 }
 
 fn lacks_sendpage_option(system: &dyn System) -> bool {

@@ -14,6 +14,7 @@ use crate::host::observe::inspect::{DrbdState, drbd_state, read_drbd_conf};
 use crate::system::System;
 use crate::{drbd, msg};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use std::fmt;
 
 pub(super) const COMMON_FILE: &str = "/etc/drbd.d/global_common.conf";
@@ -41,10 +42,10 @@ impl fmt::Display for DrbdOption {
 }
 
 /// A resource that `disk add` has made, as one of its hosts has it.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(super) struct OwnDisk {
     pub resource: ResourceName,
-    pub other_hosts: Vec<String>,
+    pub hosts: BTreeSet<String>,
     pub has_secret: bool,
 }
 
@@ -102,7 +103,7 @@ pub(super) fn add_common_options(system: &dyn System, us: &HostName) -> Result<S
     set_options(system, us, COMMON_FILE, "common", &options, apply_fencing)
 }
 
-pub(super) fn own_disks(system: &dyn System, drbd: &DrbdState) -> Vec<OwnDisk> {
+pub(super) fn own_disks(system: &dyn System, us: &HostName, drbd: &DrbdState) -> Vec<OwnDisk> {
     let mut disks = Vec::new();
     for configured in &drbd.conf.resources {
         let (name, text) = (
@@ -121,7 +122,11 @@ pub(super) fn own_disks(system: &dyn System, drbd: &DrbdState) -> Vec<OwnDisk> {
                 .filter(|it| it.resource == *name);
             disks.push(OwnDisk {
                 resource: name.clone(),
-                other_hosts: configured.hosts().cloned().collect(),
+                hosts: configured
+                    .hosts()
+                    .cloned()
+                    .chain([us.to_string()])
+                    .collect(),
                 has_secret: terms.all(|it| it.secret_checksum.is_some()),
             });
         }
@@ -204,9 +209,12 @@ fn start_fencing(
     let Some(version) = drbd.major_version else {
         return Ok(());
     };
-    let Some(running) = drbd::running_options(system, version, configured, None) else {
+    let name = &configured.resource;
+    if !drbd.kernel_replica(name).is_some_and(|it| it.is_up()) {
         return Ok(());
-    };
+    }
+    let running = drbd::running_options(system, version, configured, None);
+    let running = running.ok_or_else(|| msg!("cannot read {}: {}", name, "drbdsetup show"))?;
     let mut wanted = running.options.clone();
     wanted.fencing = Fencing::ResourceOnly;
     let change = OptionChange {

@@ -5,6 +5,7 @@ use super::all_hosts::FleetSetup;
 use super::defaults;
 use super::drbd_files;
 use super::steps::{SetupStep, StepReport};
+use crate::applets::setup::drbd_files::OwnDisk;
 use crate::core::words::message::Message;
 use crate::core::words::names::{HostName, ResourceName, join, unique};
 use crate::system::System;
@@ -14,7 +15,8 @@ use crate::{drbd, msg};
 pub(super) fn print_plan(setup: &FleetSetup<'_>) {
     let without_secret = disks_without_secret(setup);
     for (host, report) in setup.descriptions() {
-        let secrets = own_among(report, &without_secret).map(describe_secret);
+        let secrets = without_secret.iter().filter(|it| has_disk(report, it));
+        let secrets = secrets.map(|it| describe_secret(&it.resource));
         for change in report.pending_changes.iter().cloned().chain(secrets) {
             setup
                 .context
@@ -34,8 +36,12 @@ pub(super) fn install(setup: &mut FleetSetup<'_>) {
     let reports = Vec::from_iter(setup.descriptions().map(|(_, it)| it.clone()));
     let mut is_any_in_doubt = false;
     for (position, report) in reports.iter().enumerate() {
-        let mut own = Vec::from_iter(without_secret.iter().cloned().zip(secrets.iter().cloned()));
-        own.retain(|(resource, _)| has_disk(report, resource));
+        let mut own = Vec::new();
+        for (disk, secret) in without_secret.iter().zip(&secrets) {
+            if has_disk(report, disk) {
+                own.push((disk.resource.clone(), secret.clone()));
+            }
+        }
         if !report.pending_changes.is_empty() || !own.is_empty() {
             let done = setup.on_host(position, || SetupStep::Harden {
                 secrets: own.clone(),
@@ -45,26 +51,25 @@ pub(super) fn install(setup: &mut FleetSetup<'_>) {
         }
     }
     if is_any_in_doubt {
-        setup.context.err(msg!("WARNING: until setup has succeeded on all their hosts, these disks may not connect again after a lost link: {}", join(&without_secret, ", ")));
+        setup.context.err(msg!("WARNING: until setup has succeeded on all their hosts, these disks may not connect again after a lost link: {}", join(without_secret.iter().map(|it| &it.resource), ", ")));
     }
 }
 
 /// The disks that lack a secret on some host. One with a host that is left out has to wait, because
 /// that host could no longer connect.
-fn disks_without_secret(setup: &FleetSetup<'_>) -> Vec<ResourceName> {
+fn disks_without_secret(setup: &FleetSetup<'_>) -> Vec<OwnDisk> {
     let (mut found, mut waiting) = (Vec::new(), Vec::new());
     for disk in setup.descriptions().flat_map(|(_, it)| &it.own_disks) {
         let takes_part = |name: &String| {
             setup.descriptions().any(|(host, report)| {
-                name.parse().is_ok_and(|it: HostName| it.same_host(host))
-                    && has_disk(report, &disk.resource)
+                name.parse().is_ok_and(|it: HostName| it.same_host(host)) && has_disk(report, disk)
             })
         };
         if disk.has_secret {
             continue;
         }
-        if disk.other_hosts.iter().all(takes_part) {
-            found.push(disk.resource.clone());
+        if disk.hosts.iter().all(takes_part) {
+            found.push(disk.clone());
         } else {
             waiting.push(&disk.resource);
         }
@@ -78,15 +83,10 @@ fn disks_without_secret(setup: &FleetSetup<'_>) -> Vec<ResourceName> {
     unique(found)
 }
 
-fn has_disk(report: &StepReport, resource: &ResourceName) -> bool {
-    report.own_disks.iter().any(|it| it.resource == *resource)
-}
-
-fn own_among<'a>(
-    report: &'a StepReport,
-    resources: &'a [ResourceName],
-) -> impl Iterator<Item = &'a ResourceName> {
-    resources.iter().filter(|it| has_disk(report, it))
+/// Two pairs of hosts may each have a disk of the same name.
+fn has_disk(report: &StepReport, disk: &OwnDisk) -> bool {
+    let mut own = report.own_disks.iter();
+    own.any(|it| it.resource == disk.resource && it.hosts == disk.hosts)
 }
 
 fn describe_secret(resource: &ResourceName) -> Message {

@@ -194,7 +194,7 @@ fn describe(system: &dyn System, us: &HostName, report: &mut StepReport) -> Resu
         .iter()
         .map(|it| it.describe())
         .collect();
-    report.own_disks = drbd_files::own_disks(system, &drbd);
+    report.own_disks = drbd_files::own_disks(system, us, &drbd);
     report.former_hosts = retired::former_hosts(system);
     report.peers = unique(mem::take(&mut report.peers));
     Ok(())

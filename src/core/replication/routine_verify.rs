@@ -7,7 +7,7 @@
 //! for current although it has missed writes (docs/versions.md). So a host that has booted, has lost
 //! a link while no host was Primary, or has ended a stuck resync *owes* a verify of its own disk.
 
-use crate::core::drbd::{ConfiguredVolume, Peer, Replica, Replication, ResourceConfig, Role};
+use crate::core::drbd::{ConfiguredVolume, Disk, Peer, Replica, Replication, ResourceConfig, Role};
 use crate::core::words::names::{HostName, ResourceName};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
@@ -38,8 +38,8 @@ struct VerifyProgress {
     /// The position in drbd.conf of the volume to go on with, and the sector in it.
     volume: usize,
     sector: u64,
-    /// The slice at that place was begun, and counts if the next run finds all links up.
-    is_slice_begun: bool,
+    /// The slice at that place was begun, with these peers. It counts if the next run finds them connected.
+    begun_with: Vec<String>,
 }
 
 /// A guest's disk on this host.
@@ -87,10 +87,11 @@ impl VerifySchedule {
             progress.boot = boot.to_string();
             // A clock that was ahead must not put the next verify off.
             progress.due = progress.due.min(now + MONTH_SECONDS);
-            if has_booted || !replica.is_connected() {
-                progress.is_slice_begun = false;
+            let is_connected = |name: &String| replica.connected_peers().any(|it| it.name == *name);
+            if has_booted || !progress.begun_with.iter().all(is_connected) {
+                progress.begun_with.clear();
             }
-            if progress.is_slice_begun
+            if !progress.begun_with.is_empty()
                 && disk.is_at_rest()
                 && progress.advance(disk.configured, &size_of)
             {
@@ -139,10 +140,21 @@ impl VerifySchedule {
         })
     }
 
-    pub(crate) fn note_begun(&mut self, resource: &ResourceName) {
-        if let Some(progress) = self.disks.get_mut(resource) {
-            progress.is_slice_begun = true;
+    pub(crate) fn note_begun(&mut self, slice: &Slice<'_>) {
+        if let Some(progress) = self.disks.get_mut(&slice.configured.resource) {
+            progress.begun_with = Vec::from_iter(slice.peers.iter().map(|it| it.name.clone()));
+            progress.refused_at = None;
         }
+    }
+
+    /// The disks that DRBD refuses to verify, although that has been due for a month.
+    pub(crate) fn overdue(&self, now: u64) -> Vec<&ResourceName> {
+        let is_overdue = |it: &VerifyProgress| {
+            it.refused_at
+                .is_some_and(|at| at > it.due + MONTH_SECONDS && now < at + MONTH_SECONDS)
+        };
+        let overdue = self.disks.iter().filter(|(_, it)| is_overdue(it));
+        overdue.map(|(name, _)| name).collect()
     }
 
     /// Lets the other disks go first, after DRBD has refused to verify this one.
@@ -155,7 +167,8 @@ impl VerifySchedule {
 
 impl VerifyProgress {
     fn rewind(&mut self) {
-        (self.volume, self.sector, self.is_slice_begun) = (0, 0, false);
+        (self.volume, self.sector) = (0, 0);
+        self.begun_with.clear();
     }
 
     /// Moves behind the slice. Returns whether that was the last one.
@@ -164,7 +177,7 @@ impl VerifyProgress {
         configured: &ResourceConfig,
         size_of: impl Fn(&ConfiguredVolume) -> Option<u64>,
     ) -> bool {
-        self.is_slice_begun = false;
+        self.begun_with.clear();
         self.sector += SLICE_SECTORS;
         let size = configured.volumes.get(self.volume).and_then(size_of);
         if size.is_none_or(|size| self.sector >= size) {
@@ -184,13 +197,16 @@ impl<'a> DiskToVerify<'a> {
     /// resource, on which a block may be written on one host while the other reads it.
     fn can_be_compared(&self) -> bool {
         let replica = self.replica;
+        let peers = self.peers_to_compare();
+        let is_current = |peer: &&Peer| peer.volumes.iter().all(|it| it.disk == Disk::UpToDate);
         replica.is_up_to_date()
-            && replica.is_connected()
-            && replica.peers_are_up_to_date()
+            // A guest that runs on after a host's death cannot wait for that host.
+            && (replica.role == Role::Primary || (replica.is_connected() && replica.peers_are_up_to_date()))
+            && peers.iter().all(is_current)
             && !replica.differs_from_a_peer()
             && !(replica.role == Role::Primary && replica.peer_is_primary())
             && !self.configured.peers.iter().any(|it| it.has_no_verify_alg)
-            && !self.peers_to_compare().is_empty()
+            && !peers.is_empty()
     }
 
     /// Without a Primary, the first host by name does the monthly verify.
@@ -205,7 +221,7 @@ impl<'a> DiskToVerify<'a> {
     /// Two standbys get a write at different moments, so beside a Primary only that is compared.
     fn peers_to_compare(&self) -> Vec<&'a Peer> {
         let has_primary = self.replica.peer_is_primary();
-        let peers = self.replica.peers.iter().filter(|it| !it.is_client());
+        let peers = self.replica.connected_peers().filter(|it| !it.is_client());
         peers
             .filter(|it| !has_primary || it.role == Role::Primary)
             .collect()

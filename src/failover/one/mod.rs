@@ -33,6 +33,7 @@ use crate::core::words::message::{Message, ToMessage};
 use crate::core::words::names::{DomuName, HostName, ResourceName};
 use crate::failover::job::{Job, Voucher};
 use crate::fleet;
+use crate::host::act::routine_verify;
 use crate::host::context::Context;
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::HostState;
@@ -149,6 +150,12 @@ pub(super) fn attempt(
     let context = Context { reason, ..context };
     let started = start_with_history(context, &session, job, &checked, &first_snapshot, queued)?;
     session.may_have_changed.set(true);
+    // The survivors may have got different last writes of the dead host.
+    for disk in checked.snapshot.replicas.iter().map(|it| &it.replica) {
+        if disk.peers.len() > 1 && checked.plan.dead_peer_resources.contains(&disk.resource) {
+            routine_verify::owe(system, &disk.resource);
+        }
+    }
     let reminder = record_and_clean_up(context, &mut session, &checked, &first_snapshot, &started)?;
     if job.voucher != Voucher::Cluster
         && let Err(why) = tell_cluster::end_exception(system, domu)

@@ -5,10 +5,12 @@ use crate::core::config::migrate_tab;
 use crate::core::inventory::damage::OwnFile;
 use crate::core::inventory::{HostProblem, ProblemKind};
 use crate::core::stored::status_file::MigrationState;
+use crate::core::words::advice::Advice;
 use crate::core::words::command::OwnCommand;
 use crate::core::words::names::{DomuName, HostName, join};
 use crate::fleet::boot_domus;
 use crate::fleet::table_faults::table_faults;
+use crate::host::observe::conflicts;
 use crate::host::observe::renames;
 use crate::host::observe::{health, login_sessions};
 use crate::host::store::refused_resyncs;
@@ -49,6 +51,11 @@ impl LocalStatus {
             .collect();
         problems.extend(host_state.faulty_config_problems(system, snapshots, &failed));
         problems.extend(host_state.rival_config_problems(system, |_| true));
+        if conflicts::is_drbd_left_down(system) && !host_state.drbd.conf.resources.is_empty() {
+            let what = msg!("DRBD is not started at boot, so no domU on it is");
+            let fix = Advice::Fix("systemctl enable drbd".to_string());
+            problems.push(HostProblem::new(what, Some(fix)));
+        }
         problems
     }
 

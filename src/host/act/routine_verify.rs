@@ -27,6 +27,7 @@ pub(crate) fn go_on(system: &dyn System, here: &HostState) -> Result<(), Message
     }
     let disks = disks_of_guests(system, here);
     let now = Moment::from(system.now()).0;
+    let _lock = VERIFIES.lock(system)?;
     let before = VERIFIES.known_entries(system);
     let mut schedule = before.clone();
     schedule.keep_only(|name| here.drbd.configured_resource(name).is_some());
@@ -39,7 +40,7 @@ pub(crate) fn go_on(system: &dyn System, here: &HostState) -> Result<(), Message
         let verify =
             |peer| PeerConnection { configured, peer }.verify(system, slice.volume, &slice.sectors);
         match slice.peers.iter().copied().try_for_each(verify) {
-            Ok(()) => schedule.note_begun(name),
+            Ok(()) => schedule.note_begun(&slice),
             Err(why) => {
                 system.log(&format!("{name}: cannot verify: {why}"));
                 schedule.put_off(name, now);
@@ -54,9 +55,7 @@ pub(crate) fn go_on(system: &dyn System, here: &HostState) -> Result<(), Message
 
 /// Has the disk here compared from its beginning, as soon as that is possible.
 pub(crate) fn owe(system: &dyn System, resource: &ResourceName) {
-    let mut schedule = VERIFIES.known_entries(system);
-    schedule.owe(resource);
-    system.log_error(VERIFIES.save(system, &schedule));
+    system.log_error(VERIFIES.update(system, |schedule| schedule.owe(resource)));
 }
 
 /// Leaves out those that `disk` is working on.

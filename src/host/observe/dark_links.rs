@@ -2,14 +2,15 @@
 //!
 //! DRBD 9 keeps trying without its address. The timer does that in the place of DRBD 8.4, see
 //! `act/connections/resume.rs`. So such a link is no different from a cut one, whether the address
-//! is missing or back, and it is shown as `Connecting` to everything that decides.
+//! is missing or back, and it is shown as `Connecting` to everything that decides. Only one
+//! that could not be resumed is StandAlone, because it will not meet its peer.
 
 use super::addresses;
 use super::inspect::DrbdState;
 use crate::core::drbd::{Connection, DrbdVersion, Replica};
 use crate::core::words::names::ResourceName;
 use crate::drbd::kernel_log;
-use crate::host::store::declared::GIVEN_UP;
+use crate::host::store::declared::{GIVEN_UP, GivenUp};
 use crate::system::System;
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -58,9 +59,9 @@ fn mark_given_up(system: &dyn System, replicas: &mut [Replica]) {
     for replica in replicas.iter_mut().filter(|it| it.is_standalone()) {
         replica.has_given_up = match logged.get(&replica.resource) {
             Some(lacked_address) => *lacked_address,
-            None => noted.contains(&replica.resource),
+            None => noted.contains_key(&replica.resource),
         };
-        if replica.has_given_up {
+        if replica.has_given_up && noted.get(&replica.resource) != Some(&GivenUp::NotResumed) {
             for peer in &mut replica.peers {
                 peer.connection = Connection::Connecting;
             }

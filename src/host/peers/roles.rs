@@ -11,9 +11,9 @@ use crate::core::words::names::{HostName, ResourceName};
 use crate::host::act::services::{delete, exists};
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::{DrbdState, HostState};
+use crate::host::store::brief_lock::brief_lock;
 use crate::host::store::declared::{LAST_PRIMARIES, LAST_WRITERS, WATCHED_PEERS};
 use crate::host::store::{domu_lists, domu_notes};
-use crate::host::store::brief_lock::brief_lock;
 use crate::system::{LockGuard, System};
 use std::cell::LazyCell;
 use std::collections::BTreeMap;
@@ -53,7 +53,7 @@ pub(crate) fn note_of_domu(system: &dyn System, snapshot: &DomuSnapshot) {
 
 /// Drops what was kept of a host that is back, now that it has told of its guests itself.
 pub(crate) fn note_news_from(system: &dyn System, host: &HostName) {
-let _lock = lock(system);
+    let _lock = lock(system);
     let _ = LAST_PRIMARIES.update(system, |records| {
         records.retain(|_, last| !last.has_let_go() || !last.host.same_host(host));
     });
@@ -104,7 +104,7 @@ pub(crate) fn note_own_writes(system: &dyn System, names: Vec<ResourceName>) {
     }
     if let Ok(us) = hostname::host(system) {
         let _lock = lock(system);
-let entries = names.into_iter().map(|name| (name, us.clone()));
+        let entries = names.into_iter().map(|name| (name, us.clone()));
         let _ = LAST_WRITERS.update(system, |all| all.extend(entries));
     }
 }
@@ -114,7 +114,8 @@ let entries = names.into_iter().map(|name| (name, us.clone()));
 pub(crate) fn note_own_writes_if_unknown(system: &dyn System, name: &ResourceName) {
     if let Ok(us) = hostname::host(system) {
         let _lock = lock(system);
-let _ = LAST_WRITERS.update(system, |all| { all.entry(name.clone()).or_insert(us);
+        let _ = LAST_WRITERS.update(system, |all| {
+            all.entry(name.clone()).or_insert(us);
         });
     }
 }
@@ -163,7 +164,9 @@ mod tests {
     fn guests_that_start_side_by_side_all_leave_their_entry() {
         let root = tempfile::tempdir().unwrap();
         let system = RealSystem::new(Some(root.path().to_path_buf()));
-        system.replace("/proc/sys/kernel/hostname".as_ref(), b"alpha\n").unwrap();
+        system
+            .replace("/proc/sys/kernel/hostname".as_ref(), b"alpha\n")
+            .unwrap();
         let start = |number, own: &dyn System, _: &dyn Fn(_, &str)| {
             note_own_writes(own, vec![format!("r{number}").parse().unwrap()]);
         };

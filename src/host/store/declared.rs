@@ -9,7 +9,8 @@ use crate::core::stored::lost_replicas::LostReplicas;
 use crate::core::stored::watched_peers::WatchedPeer;
 use crate::core::words::names::{HostName, ResourceName};
 use crate::host::store::record::{Damage, IfFull, Record, Rules};
-use std::collections::BTreeSet;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 /// The hosts from which `disk move` has taken a replica. drbd.conf no longer names them, but they
 /// still have its volumes. An entry about this host keeps it from starting a guest on its old copy.
@@ -25,7 +26,7 @@ pub(crate) const FORMER_REPLICAS: Record<Vec<FormerReplica>> = Record::new(
 
 /// The resources whose link DRBD 8.4 had given up at the timer's last run. A peer may be off for
 /// longer than the kernel keeps its log.
-pub(crate) const GIVEN_UP: Record<BTreeSet<ResourceName>> = Record::new(
+pub(crate) const GIVEN_UP: Record<BTreeMap<ResourceName, GivenUp>> = Record::new(
     "/run/xen-migrate/given-up.json",
     Rules {
         if_full: IfFull::RemoveOld,
@@ -33,10 +34,19 @@ pub(crate) const GIVEN_UP: Record<BTreeSet<ResourceName>> = Record::new(
     },
 );
 
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum GivenUp {
+    /// It waits for its address, or for a move of the disk.
+    Waiting,
+    /// Its address is back, and the connect has failed or was not permitted.
+    NotResumed,
+}
+
 /// When each disk is to be compared with its replicas, and how far that has got.
 pub(crate) const VERIFIES: Record<VerifySchedule> = Record::new(
     "/var/lib/xen-migrate/verifies.json",
     Rules {
+        lock: Some("verifies"),
         if_full: IfFull::SpareFile,
         ..Rules::CACHE
     },

@@ -31,6 +31,7 @@ use crate::core::words::exit::{CommandResult, Exit, Failure};
 use crate::core::words::message::Message;
 use crate::core::words::names::{DomuName, HostName};
 use crate::fleet::{self, LocalStatus};
+use crate::host::act::connections::resume::resume_and_await_peers;
 use crate::host::context::Context;
 use crate::host::observe::inspect::HostState;
 use crate::host::peers::signs_of_life::inspect_host;
@@ -64,6 +65,9 @@ pub(crate) fn run(
     verbosity: Verbosity,
 ) -> CommandResult {
     verbosity::run_with(context, verbosity, &|context| {
+        context
+            .system
+            .log_error(resume_and_await_peers(context.system));
         let host_state = inspect_host(context)?;
         // A domU that this host has taken over may have been started elsewhere since. Its takeover
         // then passes to that host, or ends.

@@ -5,11 +5,13 @@ use crate::core::config::settings::shell_value;
 use crate::core::drbd::NO_DISK;
 use crate::core::inventory::HostProblem;
 use crate::core::storage::DiskKind;
+use crate::core::stored::status_file::Moment;
 use crate::core::words::advice::Advice;
 use crate::core::words::names::{ResourceName, join};
 use crate::host::observe::drbd_state::uptime;
 use crate::host::observe::inspect::HostState;
 use crate::host::observe::xendomains::{self, file_name, resolved};
+use crate::host::store::declared::VERIFIES;
 use crate::host::store::domu_lists;
 use crate::msg;
 use crate::system::{Call, System, quoted};
@@ -28,6 +30,16 @@ impl HostState {
             );
             let fix = Advice::Fix(format!("echo XENDOMAINS_MIGRATE= >> {file}"));
             problems.push(HostProblem::new(what, Some(fix)));
+        }
+        for name in VERIFIES
+            .known_entries(system)
+            .overdue(Moment::from(system.now()).0)
+        {
+            let what = msg!(
+                "DRBD has refused for a month to verify {}; the timer's log says why",
+                name
+            );
+            problems.push(HostProblem::new(what, None));
         }
         let left_down = resources_without_unit(system, &self.drbd.conf.resources);
         if !left_down.is_empty() {
