@@ -123,7 +123,7 @@ pub(crate) fn note_own_writes_if_unknown(system: &dyn System, name: &ResourceNam
 /// The starts of a failover note their writes side by side. A change is made even without the lock,
 /// because an entry that stays old could permit a start.
 fn lock(system: &dyn System) -> Option<Box<dyn LockGuard + '_>> {
-    brief_lock(system, "roles", "noting the roles", Duration::from_secs(2)).ok()
+    brief_lock(system, "roles", "noting the roles", Duration::from_secs(10)).ok()
 }
 
 fn note_writers(system: &dyn System, seen: &SeenRoles<'_>) {
@@ -164,9 +164,9 @@ mod tests {
     fn guests_that_start_side_by_side_all_leave_their_entry() {
         let root = tempfile::tempdir().unwrap();
         let system = RealSystem::new(Some(root.path().to_path_buf()));
-        system
-            .replace("/proc/sys/kernel/hostname".as_ref(), b"alpha\n")
-            .unwrap();
+        let kernel = root.path().join("proc/sys/kernel");
+        std::fs::create_dir_all(&kernel).unwrap();
+        std::fs::write(kernel.join("hostname"), "alpha").unwrap();
         let start = |number, own: &dyn System, _: &dyn Fn(_, &str)| {
             note_own_writes(own, vec![format!("r{number}").parse().unwrap()]);
         };
