@@ -201,8 +201,6 @@ impl Action {
                     msg!("saving that {} is on {}", entry.domu, entry.host)
                 }
                 MigrationState::Visiting => msg!("saving that {} is here", entry.domu),
-                // This includes `Here`, which does not always mean that the domU is here: a host
-                // that it has left also writes that state, to keep track of DRBD's options.
                 _ => msg!("saving migration state"),
             },
             Action::ExpectIncoming { .. } => msg!("saving migration state"),

@@ -70,8 +70,6 @@
 //! * **in flight**: begun, and its end is not recorded: `Leaving`, `Returning` or `Arriving`
 //!   (`MigrationState::is_in_flight`). **unfinished**: in flight, or DRBD's options are still to be
 //!   restored (`StateEntry::is_unfinished`).
-//! * **`Here`**: the state entry that only keeps track of a pending cleanup. Despite its name, a
-//!   host that does not have the domU can have one.
 //! * **end**: the source or the target. **settle**: inspect both ends and act, until the migration
 //!   is finished or rolled back (`Session::settle`).
 //! * **transport**: the command that `xl migrate -s` runs to carry the memory to the target.

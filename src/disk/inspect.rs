@@ -26,7 +26,7 @@ use crate::host::observe::{cluster_status, hostname};
 use crate::host::old_copies;
 use crate::host::peers::roles;
 use crate::host::placement::replica_move;
-use crate::host::store::declared::{FORMER_REPLICAS, LAST_PRIMARIES, WATCHED_PEERS};
+use crate::host::store::records::{FORMER_REPLICAS, LAST_PRIMARIES, WATCHED_PEERS};
 use crate::host::store::{
     dead_hosts, disk_jobs, domu_lists, domu_lock, growing_disks, remembered_fleet, status_file,
 };

@@ -4,6 +4,7 @@
 //! The host on which it is typed drives the work ([`hosts`], [`work`]). Each host, this one too,
 //! answers its orders ([`serve`]) by what it sees ([`inspect`]) and does ([`steps`]).
 
+mod dry_run;
 mod fill;
 mod hosts;
 mod image;
@@ -14,13 +15,12 @@ mod lvm;
 mod old_hosts;
 mod output;
 mod progress;
-mod rehearsal;
 mod request;
 mod resync_rate;
 mod serve;
+mod standby_check;
 mod steps;
 mod take_out;
-mod trial;
 mod verify;
 mod work;
 
@@ -83,7 +83,7 @@ fn do_jobs(hosts: &mut DiskHosts<'_>, verb: &DiskVerb, consent: DiskConsent) -> 
     }
     let plan = checked_plan(hosts, verb).map_err(unchanged)?;
     output::print_plan(context, &plan, &hosts.survey);
-    for warning in trial::warnings(hosts, &plan) {
+    for warning in standby_check::warnings(hosts, &plan) {
         context.warn(warning);
     }
     if plan.jobs.is_empty() && !plan.skipped.is_empty() {
@@ -116,7 +116,7 @@ fn checked_plan(hosts: &DiskHosts<'_>, verb: &DiskVerb) -> CommandResult<DiskPla
     let run = hosts.context.system.random_below(1 << 32) as u32;
     let plan = plan::plan(&request, &hosts.survey, run)?;
     work::probe_addresses(hosts, &plan)?;
-    rehearsal::rehearse_plan(hosts, &plan)?;
+    dry_run::rehearse_plan(hosts, &plan)?;
     Ok(plan)
 }
 

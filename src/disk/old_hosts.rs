@@ -6,8 +6,8 @@ use crate::core::words::message::Message;
 use crate::core::words::names::HostName;
 use crate::host::observe::hostname;
 use crate::host::old_copies;
-use crate::host::store::declared::FORMER_REPLICAS;
 use crate::host::store::record::IfFull;
+use crate::host::store::records::FORMER_REPLICAS;
 use crate::system::System;
 
 fn record_of_move(job: &DiskJob, from: &HostName) -> FormerReplica {

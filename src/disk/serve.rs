@@ -1,8 +1,8 @@
 //! What a host does for the one on which `disk` was typed. The order comes as `disk --step`, over
 //! root's own ssh.
 
-use super::trial::{self, Hardware, Trial};
-use super::{fill, image, inspect, old_hosts, rehearsal, resync_rate, steps, verify};
+use super::standby_check::{self, Hardware, Trial};
+use super::{dry_run, fill, image, inspect, old_hosts, resync_rate, steps, verify};
 use crate::core::disk::checks::clashing_job;
 use crate::core::disk::job::{DiskJob, DiskStep, DiskWork};
 use crate::core::disk::survey::HostDisks;
@@ -16,7 +16,7 @@ use crate::host::context::Context;
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::drbd_state;
 use crate::host::store::brief_lock::brief_lock;
-use crate::host::store::declared::{FORMER_REPLICAS, LAST_PRIMARIES};
+use crate::host::store::records::{FORMER_REPLICAS, LAST_PRIMARIES};
 use crate::host::store::{disk_jobs, growing_disks, record};
 use crate::peer::root_program::{RootStep, is_silence};
 use crate::system::{Call, System, To};
@@ -48,7 +48,7 @@ pub(super) enum DiskOrder {
     },
     /// Have LVM and `drbdadm` judge these steps, and change nothing.
     Rehearse(Box<DiskJob>, Vec<DiskStep>),
-    ReadHardware(trial::Configs),
+    ReadHardware(standby_check::Configs),
     /// Tell what these domUs would lack here.
     Try(Trial),
     Save(Vec<DiskJob>),
@@ -136,9 +136,11 @@ pub(super) fn perform(context: Context<'_>, order: &DiskOrder) -> Result<DiskAns
             return Ok(DiskAnswer::Host(Box::new(host)));
         }
         DiskOrder::ReadHardware(domus) => {
-            return trial::hardware_here(context, domus).map(DiskAnswer::Hardware);
+            return standby_check::hardware_here(context, domus).map(DiskAnswer::Hardware);
         }
-        DiskOrder::Try(domus) => return trial::try_here(context, domus).map(DiskAnswer::Obstacles),
+        DiskOrder::Try(domus) => {
+            return standby_check::try_here(context, domus).map(DiskAnswer::Obstacles);
+        }
         DiskOrder::ExamineImage(path) => {
             let image = image::examine(system, path)?;
             return Ok(DiskAnswer::Image {
@@ -150,7 +152,7 @@ pub(super) fn perform(context: Context<'_>, order: &DiskOrder) -> Result<DiskAns
         DiskOrder::Probe { own, others } => probe(system, *own, others)?,
         DiskOrder::Rehearse(job, steps) => {
             for step in steps {
-                rehearsal::rehearse(system, job, step)?;
+                dry_run::rehearse(system, job, step)?;
             }
         }
         DiskOrder::Save(jobs) => save(system, jobs)?,

@@ -2,7 +2,7 @@
 
 use super::hosts::DiskHosts;
 use super::serve::DiskOrder;
-use super::{output, rehearsal, unchanged};
+use super::{dry_run, output, unchanged};
 use crate::cli::disk::DiskConsent;
 use crate::core::disk::job::{DiskJob, DiskStep, DiskTask};
 use crate::core::disk::left_volumes::LeftVolumes;
@@ -70,7 +70,7 @@ fn carry_out(
 ) -> CommandResult {
     let context = hosts.context;
     for removal in removals {
-        rehearsal::rehearse_removal(hosts, removal).map_err(unchanged)?;
+        dry_run::rehearse_removal(hosts, removal).map_err(unchanged)?;
     }
     for removal in removals {
         print_plan(hosts, removal);

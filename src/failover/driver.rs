@@ -8,7 +8,7 @@
 //!
 //! This host keeps nothing about the failover, so the command can be repeated on any host.
 
-use super::job::{Job, Voucher};
+use super::job::{FencedBy, Job};
 use super::parts::PartRunner;
 use super::{declaration, report, survey};
 use crate::core::failover::{Plan, may_be_orphan};
@@ -45,7 +45,7 @@ pub(super) fn run(
     let mut confirmed = confirm(&runner, &plan)?;
     // Protocol 1 has no `--accept-old-data` in a share for failed disks.
     let is_elsewhere = |(_, host): &(DomuName, HostName)| *host != fleet.here.host;
-    if job.voucher == Voucher::Nobody && plan.room.starts.iter().any(is_elsewhere) {
+    if job.fenced_by == FencedBy::Nobody && plan.room.starts.iter().any(is_elsewhere) {
         confirmed.consent = Consent::NONE;
     }
     let job = &confirmed.with_consent_for(&plan.on_old_data);
@@ -75,7 +75,7 @@ fn make_plan<'a>(context: Context<'_>, job: &mut Job, fleet: &'a Fleet) -> Comma
     let on_failed_disks = job.with_intent(context, fleet, |it| Plan::after_failed_disks(fleet, it));
     let on_failed_disks = on_failed_disks.filter(|_| job.is_by_host_name);
     if on_failed_disks.is_some() {
-        job.voucher = Voucher::Nobody;
+        job.fenced_by = FencedBy::Nobody;
     } else {
         survey::check_are_lost(context, job, fleet)?;
     }
@@ -107,7 +107,7 @@ fn confirm(runner: &PartRunner<'_>, plan: &Plan<'_>) -> CommandResult<Job> {
     let mut why = msg!("How do you know that {} is off? (logged)", dead);
     let question = if starts_nothing && plan.to_tell.is_empty() {
         return Ok(job.clone());
-    } else if job.voucher == Voucher::Nobody {
+    } else if job.fenced_by == FencedBy::Nobody {
         why = msg!("What has happened to {}? (logged)", dead);
         if plan.needing_consent().is_empty() {
             msg!("Start them there? [y/N]")
@@ -161,7 +161,7 @@ fn start_planned(runner: &PartRunner<'_>, plan: RoomPlan) -> Starts {
         }
         tried.extend(commanded);
         starts.result.merge(runner.start_shares(&starts.last_plan));
-        if job.is_dry_run || job.voucher == Voucher::Nobody {
+        if job.is_dry_run || job.fenced_by == FencedBy::Nobody {
             return starts;
         }
         started_once.extend(starts.result.started_domus());

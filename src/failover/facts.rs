@@ -16,7 +16,7 @@ use crate::core::words::command::OwnCommand;
 use crate::core::words::exit::CommandResult;
 use crate::core::words::message::Message;
 use crate::core::words::names::HostName;
-use crate::failover::job::{Job, Voucher};
+use crate::failover::job::{FencedBy, Job};
 use crate::fleet::own_inventory;
 use crate::fleet::{self, FleetRequest, WithoutKey};
 use crate::host::context::Context;
@@ -180,7 +180,7 @@ pub(super) fn local_facts(system: &dyn System, gate: &StartCheck<'_>, job: &Job)
     LocalFacts {
         disks,
         consistent_but_newest_disks,
-        gives_up_failed_disks: job.voucher == Voucher::Nobody,
+        gives_up_failed_disks: job.fenced_by == FencedBy::Nobody,
         permit: gate.permit.clone(),
     }
 }

@@ -21,7 +21,7 @@ use crate::msg;
 #[derive(Debug, Clone)]
 pub(crate) struct Job {
     pub work: Work,
-    pub voucher: Voucher,
+    pub fenced_by: FencedBy,
     /// Empty in a dry run without one, and until it is asked for or a switch has given it.
     pub reason: String,
     /// It is `failover HOST`, which also takes a host that is up and has lost its disks.
@@ -43,7 +43,7 @@ pub(crate) struct Job {
 
 /// Who vouches that the dead hosts are off.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Voucher {
+pub(crate) enum FencedBy {
     Person,
     /// The failover first switches them off. Its other processes act as for a person.
     Switch,
@@ -117,11 +117,11 @@ impl Job {
         }
         Ok(Job {
             work,
-            voucher: match (args.unattended, args.power_off) {
-                _ if args.failed_disks => Voucher::Nobody,
-                (true, _) => Voucher::Cluster,
-                (_, true) => Voucher::Switch,
-                _ => Voucher::Person,
+            fenced_by: match (args.unattended, args.power_off) {
+                _ if args.failed_disks => FencedBy::Nobody,
+                (true, _) => FencedBy::Cluster,
+                (_, true) => FencedBy::Switch,
+                _ => FencedBy::Person,
             },
             reason: reason.to_string(),
             is_by_host_name: named_host.is_some(),
@@ -154,7 +154,7 @@ impl Job {
     pub(super) fn after_fence(work: Work, fenced: Vec<HostName>, reason: &str) -> Job {
         Job {
             work,
-            voucher: Voucher::Cluster,
+            fenced_by: FencedBy::Cluster,
             reason: reason.to_string(),
             is_by_host_name: false,
             dead: fenced,
@@ -257,9 +257,9 @@ impl Job {
     /// The hosts whose domUs are to start. The cluster has a failover for each death, in which the
     /// earlier ones only must not stand in the way.
     pub(super) fn failed_hosts(&self) -> &[HostName] {
-        match self.voucher {
-            Voucher::Cluster => &self.dead[..1],
-            Voucher::Person | Voucher::Switch | Voucher::Nobody => &self.dead,
+        match self.fenced_by {
+            FencedBy::Cluster => &self.dead[..1],
+            FencedBy::Person | FencedBy::Switch | FencedBy::Nobody => &self.dead,
         }
     }
 
@@ -285,7 +285,7 @@ impl Job {
 
     /// Whether the rules of [`crate::core::cluster::unattended`] apply.
     pub(super) fn is_unattended(&self) -> bool {
-        self.voucher == Voucher::Cluster && !matches!(self.work, Work::DomuOfPacemaker(_))
+        self.fenced_by == FencedBy::Cluster && !matches!(self.work, Work::DomuOfPacemaker(_))
     }
 
     pub(super) fn hosts_to_probe(&self) -> Vec<HostName> {
@@ -337,7 +337,7 @@ impl Job {
         for (flag, is_set) in [
             ("--yes", true),
             ("--accept-old-data", accepts_old_data),
-            ("--failed-disks", self.voucher == Voucher::Nobody),
+            ("--failed-disks", self.fenced_by == FencedBy::Nobody),
             ("--unattended", self.is_unattended()),
             ("--dry-run", self.is_dry_run),
             ("--verbose", self.verbosity.verbose),

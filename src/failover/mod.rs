@@ -44,7 +44,7 @@ use crate::migration::verbosity::{self, VerbosityFilter};
 use crate::msg;
 use crate::system::To;
 use crate::system::console::RedirectedConsole;
-use job::{Job, Reader, Voucher, Work};
+use job::{FencedBy, Job, Reader, Work};
 
 pub(crate) fn run(context: Context<'_>, args: &FailoverArgs) -> CommandResult {
     verbosity::run_with(context, args.verbosity, &|context| {
@@ -97,7 +97,7 @@ fn run_command(context: Context<'_>, job: &Job) -> CommandResult {
 
 fn perform(context: Context<'_>, job: &Job, result: &mut FailoverResult) -> CommandResult<()> {
     // A fence or a switch is better evidence than a link.
-    if job.voucher == Voucher::Person && !job.is_dry_run {
+    if job.fenced_by == FencedBy::Person && !job.is_dry_run {
         context
             .system
             .log_error(resume_and_await_peers(context.system));
@@ -106,7 +106,7 @@ fn perform(context: Context<'_>, job: &Job, result: &mut FailoverResult) -> Comm
         by_name::run(context, job, domu, result)
     } else if let Work::Part { part, .. } = &job.work {
         parts::run_part(context, job, part, result)
-    } else if job.voucher == Voucher::Switch {
+    } else if job.fenced_by == FencedBy::Switch {
         power_off::run(context, job, result)
     } else {
         driver::run(context, job, result)

@@ -3,7 +3,7 @@
 //! Each domU has a thread, which makes all checks again. The threads run side by side, but create
 //! their domUs one after the other, in the order of a [`Queue`].
 
-use super::job::{Job, Voucher};
+use super::job::{FencedBy, Job};
 use super::queue::Queue;
 use super::silence::SharedProbes;
 use super::{cluster_checks, one};
@@ -36,7 +36,7 @@ pub(super) fn start(
     let us = hostname::host(system)?;
     let mut job = job.clone();
     job.is_confirmed = true;
-    if job.voucher == Voucher::Nobody {
+    if job.fenced_by == FencedBy::Nobody {
         job.dead.clear();
     }
     // Without a person, each start needs a completed fence anyway.

@@ -11,7 +11,7 @@ use crate::core::words::advice::Advice;
 use crate::core::words::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::words::names::{HostName, add_host, has_host, join};
 use crate::failover::cluster_checks;
-use crate::failover::job::{Job, Voucher, Work};
+use crate::failover::job::{FencedBy, Job, Work};
 use crate::fleet::{self, FleetRequest, WithoutKey, inventory_for_failover};
 use crate::host::context::Context;
 use crate::host::observe::cluster_status;
@@ -98,12 +98,12 @@ pub(super) fn ask_for_job(
 /// Refuses if a dead host shows a sign of life.
 pub(super) fn check_are_lost(context: Context<'_>, job: &Job, fleet: &Fleet) -> CommandResult<()> {
     check_are_down(context, fleet, &job.dead)?;
-    let is_still_on = job.voucher == Voucher::Switch && job.is_dry_run;
+    let is_still_on = job.fenced_by == FencedBy::Switch && job.is_dry_run;
     // A part may come from a peer, whose word counts for nothing here.
     let must_be_lost = if matches!(job.work, Work::Part { .. }) {
         !job.is_dry_run
     } else {
-        job.voucher != Voucher::Cluster && !is_still_on
+        job.fenced_by != FencedBy::Cluster && !is_still_on
     };
     if must_be_lost {
         cluster_checks::wait_until_lost(context, fleet, &job.dead)?;

@@ -12,7 +12,7 @@ use crate::core::words::names::{DomuName, HostName, ResourceName, has_host};
 use crate::host::observe::inspect::HostState;
 use crate::host::observe::inventory;
 use crate::host::peers::{PeerState, Peers};
-use crate::host::store::declared::FORMER_REPLICAS;
+use crate::host::store::records::FORMER_REPLICAS;
 use crate::host::store::{dead_hosts, remembered_fleet};
 use crate::system::System;
 

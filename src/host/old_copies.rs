@@ -16,7 +16,7 @@ use crate::host::act::services::{exists, write};
 use crate::host::left_behind;
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::{DrbdState, read_drbd_conf};
-use crate::host::store::declared::FORMER_REPLICAS;
+use crate::host::store::records::FORMER_REPLICAS;
 use crate::host::store::{disk_jobs, record};
 use crate::msg;
 use crate::system::System;

@@ -20,8 +20,8 @@ use crate::core::words::message::{Message, ToMessage};
 use crate::core::words::names::{DomuName, HostName, ResourceName, has_host};
 use crate::core::words::similar::did_you_mean;
 use crate::host::context::Context;
-use crate::host::store::declared::LAST_PRIMARIES;
 use crate::host::store::history::HistoryRecorder;
+use crate::host::store::records::LAST_PRIMARIES;
 use crate::host::store::{
     autostart_files, config_copies, domu_lists, domu_notes, remembered_fleet, status_file,
 };

@@ -15,7 +15,7 @@ use crate::host::act::cluster_notes;
 use crate::host::observe::cluster_status::{self, run_tool};
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::{DrbdState, drbd_state};
-use crate::host::store::declared::FORMER_REPLICAS;
+use crate::host::store::records::FORMER_REPLICAS;
 use crate::system::System;
 
 /// Writes the notes that no handler has written, as when the operator has resumed the writes.

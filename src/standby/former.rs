@@ -7,8 +7,8 @@ use crate::core::stored::former_replica::{FormerReplica, MoveNews};
 use crate::core::words::message::Message;
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::drbd_state;
-use crate::host::store::declared::FORMER_REPLICAS;
 use crate::host::store::disk_jobs;
+use crate::host::store::records::FORMER_REPLICAS;
 use crate::peer::{PeerError, RemoteHost, ssh};
 use crate::system::System;
 

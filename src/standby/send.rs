@@ -36,7 +36,7 @@ use crate::host::observe::inspect::HostState;
 use crate::host::peers::signs_of_life::inspect_host;
 use crate::host::peers::{self};
 use crate::host::placement::end_starts_as_standby;
-use crate::host::store::declared::FORMER_REPLICAS;
+use crate::host::store::records::FORMER_REPLICAS;
 use crate::host::store::{disk_jobs, domu_lists, domu_notes};
 use crate::msg;
 use crate::peer::{PeerError, RemoteHost, ssh};

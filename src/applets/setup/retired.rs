@@ -12,9 +12,9 @@ use crate::core::words::command::OwnCommand;
 use crate::core::words::message::Message;
 use crate::core::words::names::{HostName, has_host, unique};
 use crate::host::act::services::{read, write};
-use crate::host::store::declared::FORMER_REPLICAS;
 use crate::host::store::domu_lists;
 use crate::host::store::record::IfFull;
+use crate::host::store::records::FORMER_REPLICAS;
 use crate::msg;
 use crate::system::System;
 

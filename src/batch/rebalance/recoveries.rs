@@ -93,7 +93,7 @@ fn hosts_to_recover_on<'a>(domu: &'a Domu<'_>, reporter: &'a HostName) -> Vec<&'
     // The host that runs the domU comes last, if it still has to tell the others where the domU is.
     // With two hosts there is no third one to tell.
     let has_third_host = domu.hosts.len() > 2;
-    let is_cleanup_pending = runner.has_state(MigrationState::Here);
+    let is_cleanup_pending = runner.has_state(MigrationState::Cleanup);
     if has_third_host && is_cleanup_pending && !hosts.contains(&runner.host) {
         hosts.push(runner.host);
     }

@@ -306,7 +306,7 @@ impl FailoverFacts<'_> {
         let here = self.domu.here();
         let has_left = here
             .state_entry
-            .is_some_and(|it| it.state != MigrationState::Here);
+            .is_some_and(|it| it.state != MigrationState::Cleanup);
         here.is_home() && !has_left && self.domu.location.host().is_none()
     }
 

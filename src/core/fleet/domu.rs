@@ -279,9 +279,9 @@ impl<'a> Domu<'a> {
             return false;
         };
         // The sender's entry shows what it has left behind: an interrupted migration, or, with
-        // `Here`, a domU that has stayed there and a cleanup that is pending.
+        // `Cleanup`, a domU that has stayed there and a cleanup that is pending.
         let has_left_entry =
-            sender.has_unfinished_migration() || sender.has_state(MigrationState::Here);
+            sender.has_unfinished_migration() || sender.has_state(MigrationState::Cleanup);
         sender.activity == Activity::Idle && has_left_entry
     }
 }

@@ -150,10 +150,15 @@ impl<'a> Domu<'a> {
 
     /// The unseen host on which a state file has the domU, unless DRBD contradicts that.
     fn recorded_host(&self, possible_links: &[&DrbdLink<'_>]) -> Option<&'a HostName> {
-        // `Visiting` and `Here` put the domU on the entry's own host, not on the one that it names.
+        // `Visiting` and `Cleanup` put the domU on the entry's own host, not on the one that it names.
         let host = self
             .state_entries()
-            .filter(|entry| !matches!(entry.state, MigrationState::Visiting | MigrationState::Here))
+            .filter(|entry| {
+                !matches!(
+                    entry.state,
+                    MigrationState::Visiting | MigrationState::Cleanup
+                )
+            })
             .map(|entry| &entry.host)
             .find(|host| self.answer_status(host) != AnswerStatus::Answered)?;
         self.does_drbd_allow(host, possible_links).then_some(host)

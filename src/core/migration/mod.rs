@@ -133,7 +133,7 @@ impl Migration {
             MigrationState::Leaving
             | MigrationState::Away
             | MigrationState::Returning
-            | MigrationState::Here => (entry.home.clone(), entry.previous_host.clone()),
+            | MigrationState::Cleanup => (entry.home.clone(), entry.previous_host.clone()),
         };
         Migration {
             home,
@@ -192,7 +192,7 @@ impl Migration {
             Some(entry) => entry,
             // A domU that has gone home leaves no entry here, unless options have to be restored.
             None if self.affected_resources.is_empty() => return None,
-            None => self.state_entry(domu, MigrationState::Here, &self.to),
+            None => self.state_entry(domu, MigrationState::Cleanup, &self.to),
         };
         Some(StateEntry {
             resources_to_restore: self.affected_resources.clone(),

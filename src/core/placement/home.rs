@@ -100,7 +100,7 @@ fn claimed_homes<'a>(hosts: &[HostRecords<'a>]) -> Vec<&'a HostName> {
 /// Whether the entry only tracks a cleanup, and records no home. Releases before 0.5.0 also leave
 /// such an entry on a host whose visitor has ended.
 fn is_only_cleanup(entry: &StateEntry) -> bool {
-    entry.state == MigrationState::Here && entry.home.is_none()
+    entry.state == MigrationState::Cleanup && entry.home.is_none()
 }
 
 /// The home among the hosts that have not answered or were not asked: by the lists that they have

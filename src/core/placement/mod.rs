@@ -219,12 +219,11 @@ fn keeper_of(hosts: &[HostRecords<'_>]) -> Keeper {
                 keeper = Keeper::VisitedHost(entry.host.clone());
             }
             // A host other than the home that has such an entry is being visited, also while the
-            // domU leaves or arrives. `Here` is treated alike, although it only shows a pending
-            // cleanup, which a host without the domU can have too.
+            // domU leaves or arrives. `Cleanup` is treated alike, although a host without the domU can have it too.
             MigrationState::Leaving
             | MigrationState::Arriving
             | MigrationState::Visiting
-            | MigrationState::Here => {
+            | MigrationState::Cleanup => {
                 if !records.is_home() {
                     return Keeper::VisitedHost(records.host.clone());
                 }

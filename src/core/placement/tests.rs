@@ -195,7 +195,7 @@ fn the_list_of_a_host_names_the_home_only_while_that_host_is_unseen() {
 
 #[test]
 fn a_cleanup_that_an_older_release_has_left_on_a_standby_makes_no_home() {
-    let mut hosts = trio().state_entry("beta", MigrationState::Here, "alpha");
+    let mut hosts = trio().state_entry("beta", MigrationState::Cleanup, "alpha");
     hosts.on("beta").state_entries[0].home = None;
     for here in ["alpha", "beta", "gamma"] {
         let fleet = hosts.asked(here, &[]);

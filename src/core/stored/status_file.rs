@@ -49,8 +49,9 @@ pub enum MigrationState {
     Visiting,
     /// Was visiting, and was forwarded to the host.
     Passed,
-    /// Only a cleanup is pending. Despite the name, the domU need not be on this host.
-    Here,
+    /// Only a cleanup is pending, wherever the domU is.
+    #[serde(rename = "here")]
+    Cleanup,
 }
 
 impl MigrationState {
@@ -62,7 +63,7 @@ impl MigrationState {
         (MigrationState::Arriving, "arriving"),
         (MigrationState::Visiting, "visiting"),
         (MigrationState::Passed, "passed"),
-        (MigrationState::Here, "here"),
+        (MigrationState::Cleanup, "here"),
     ];
 
     /// Whether a migration was begun, and its end was not recorded.
@@ -143,7 +144,10 @@ impl StateEntry {
 
     /// Whether the migration has ended, and has not taken the domU to another host.
     pub(crate) fn has_domu_here(&self) -> bool {
-        matches!(self.state, MigrationState::Here | MigrationState::Visiting)
+        matches!(
+            self.state,
+            MigrationState::Cleanup | MigrationState::Visiting
+        )
     }
 
     pub fn new(
@@ -197,7 +201,7 @@ impl StateEntry {
     /// The entry in a few words: `away on dom0-beta`.
     pub fn describe(&self) -> Message {
         match self.state {
-            MigrationState::Here => msg!("here, cleanup pending on {}", self.host),
+            MigrationState::Cleanup => msg!("here, cleanup pending on {}", self.host),
             MigrationState::Leaving => msg!("to {}", self.host),
             MigrationState::Away => msg!("away on {}", self.host),
             MigrationState::Returning => msg!("back from {}", self.host),

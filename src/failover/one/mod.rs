@@ -31,7 +31,7 @@ use crate::core::words::command::OwnCommand;
 use crate::core::words::exit::{CommandResult, Exit, Failure};
 use crate::core::words::message::{Message, ToMessage};
 use crate::core::words::names::{DomuName, HostName, ResourceName};
-use crate::failover::job::{Job, Voucher};
+use crate::failover::job::{FencedBy, Job};
 use crate::fleet;
 use crate::host::act::routine_verify;
 use crate::host::context::Context;
@@ -110,7 +110,7 @@ pub(super) fn attempt(
         host_state = better_replica::await_data(context, host_state, &config)?;
     }
     let checked = facts::check_failover(context, &host_state, &config, job)?;
-    if job.voucher == Voucher::Nobody
+    if job.fenced_by == FencedBy::Nobody
         && let Some(host) = checked.hosts_relied_on().first().cloned()
     {
         let silent = checked.plan.dead_hosts.clone();
@@ -157,7 +157,7 @@ pub(super) fn attempt(
         }
     }
     let reminder = record_and_clean_up(context, &mut session, &checked, &first_snapshot, &started)?;
-    if job.voucher != Voucher::Cluster
+    if job.fenced_by != FencedBy::Cluster
         && let Err(why) = tell_cluster::end_exception(system, domu)
     {
         context.err(msg!("Warning: {}", why));

@@ -87,7 +87,7 @@ pub(super) fn finish_at_home(
 /// The state entry of a domU at its home while `recover` has something left to do.
 fn cleanup_entry(entry: &StateEntry, unrestored: &[ResourceName]) -> StateEntry {
     StateEntry {
-        state: MigrationState::Here,
+        state: MigrationState::Cleanup,
         resources_to_restore: unrestored.to_vec(),
         ..entry.clone()
     }
@@ -172,7 +172,7 @@ fn update_earlier_entry(
         }
         // Only the cleanup of a migration is left. Its other host is dead, so this one does its own
         // part alone.
-        MigrationState::Here | MigrationState::Visiting
+        MigrationState::Cleanup | MigrationState::Visiting
             if entry.is_unfinished() && has_host(dead_hosts, &entry.host) =>
         {
             let now = Moment::from(session.context.system.now());
@@ -181,7 +181,7 @@ fn update_earlier_entry(
             }
         }
         // The entry is right, or its other host is not dead and can take part in `recover`.
-        MigrationState::Here | MigrationState::Visiting => {}
+        MigrationState::Cleanup | MigrationState::Visiting => {}
         // These are the states of a home. Another host has `Returning` only while it fetches back a
         // visitor that it had forwarded. That entry stays as it is.
         MigrationState::Away | MigrationState::Returning => {}

@@ -6,7 +6,7 @@ use crate::core::words::advice::Advice;
 use crate::core::words::command::OwnCommand;
 use crate::core::words::message::Message;
 use crate::core::words::names::{DomuName, HostName};
-use crate::failover::job::{Job, Voucher, Work};
+use crate::failover::job::{FencedBy, Job, Work};
 use crate::msg;
 use crate::system::quoted;
 
@@ -68,7 +68,7 @@ pub(crate) fn failover_all_for(job: &Job, fleet: &Fleet, host: &HostName) -> Adv
 /// The reason to repeat. That of `--power-off` is no word of the operator's, and would not be true
 /// after a dry run, or of another host.
 fn typed_reason(job: &Job) -> Option<String> {
-    (job.voucher != Voucher::Switch && !job.reason.is_empty()).then(|| quoted(&job.reason))
+    (job.fenced_by != FencedBy::Switch && !job.reason.is_empty()).then(|| quoted(&job.reason))
 }
 
 /// For a domU that is left down. `None` if no host could start it.

@@ -23,7 +23,7 @@ use crate::core::words::advice::{Advice, Note};
 use crate::core::words::command::OwnCommand;
 use crate::core::words::exit::{Exit, Failure};
 use crate::core::words::names::{DomuName, HostName, join, unique};
-use crate::failover::job::{Job, Voucher};
+use crate::failover::job::{FencedBy, Job};
 use crate::host::context::Context;
 use crate::host::observe::cluster_status;
 use crate::host::store::config_copies;
@@ -106,7 +106,7 @@ pub(super) fn report_on_this_host(context: Context<'_>, job: &Job, result: &mut 
 pub(super) fn print_plan(runner: &PartRunner<'_>, plan: &Plan<'_>, result: &mut FailoverResult) {
     let (context, job, fleet) = (runner.context, runner.job, runner.fleet);
     let shares = runner.offered_shares(&plan.room);
-    if job.voucher == Voucher::Nobody {
+    if job.fenced_by == FencedBy::Nobody {
         context.err(msg!(
             "WARNING: {} is up, but the disks of these domUs have failed there: {}\nOnly what was written there while DRBD was disconnected will be lost.",
             job.host(),
@@ -298,7 +298,7 @@ fn print_risks(
         dead_names
     );
     // With `--power-off` the hosts are off, and their risks were told before that. So are fenced ones.
-    if job.voucher == Voucher::Person {
+    if job.fenced_by == FencedBy::Person {
         context.err(text);
     }
     let named: Vec<_> = shares
@@ -345,7 +345,7 @@ pub(super) fn warn_of_old_data(context: Context<'_>, job: &Job, fleet: &Fleet, d
         ));
     }
     print_ages(context, fleet, domus, 0);
-    if job.voucher != Voucher::Nobody {
+    if job.fenced_by != FencedBy::Nobody {
         context.err(dead_host_went_on_warning());
     }
 }

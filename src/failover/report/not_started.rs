@@ -11,7 +11,7 @@ use crate::core::words::command::OwnCommand;
 use crate::core::words::message::Message;
 use crate::core::words::names::{DomuName, HostName, join, unique};
 use crate::failover::driver::Starts;
-use crate::failover::job::{Job, Voucher, Work};
+use crate::failover::job::{FencedBy, Job, Work};
 use crate::failover::parts::PartRunner;
 use crate::host::context::Context;
 use crate::msg;
@@ -60,7 +60,7 @@ pub(in crate::failover) fn report_outcome(
     }
     // What a host has found in trying says more than the plan.
     result.merge(starts.result);
-    if job.is_for_fleet() && job.voucher != Voucher::Nobody {
+    if job.is_for_fleet() && job.fenced_by != FencedBy::Nobody {
         overlooked::report_cut_off_survivors(context, job, fleet, result);
     }
     if !is_declared {
@@ -87,7 +87,7 @@ fn print_summary(context: Context<'_>, job: &Job, result: &FailoverResult) {
             down_count,
             dead
         ));
-        if started > 0 && job.voucher != Voucher::Nobody {
+        if started > 0 && job.fenced_by != FencedBy::Nobody {
             context.err(msg!("When {} is back: {}", dead, OwnCommand::Rebalance));
         }
     }
@@ -155,7 +155,7 @@ fn advice_for_part(
 ) -> Vec<Advice> {
     let (fleet, room) = (runner.fleet, &starts.last_plan);
     let share = room.shares().remove(host).unwrap_or_default();
-    if runner.job.voucher == Voucher::Nobody {
+    if runner.job.fenced_by == FencedBy::Nobody {
         let by_name = |domu| {
             let mut command = failover_command(runner.job, domu);
             if plan.needing_consent().contains(domu) {
@@ -270,7 +270,7 @@ fn report_without_host(runner: &PartRunner<'_>, domus: &[DomuName], result: &mut
         return;
     }
     let (context, fleet, names) = (runner.context, runner.fleet, join(domus, ", "));
-    let why = if runner.job.voucher == Voucher::Nobody {
+    let why = if runner.job.fenced_by == FencedBy::Nobody {
         let text = msg!(
             "No host has room, the config and current disks for: {}",
             names

@@ -10,8 +10,8 @@ use crate::core::words::names::ResourceName;
 use crate::drbd::PeerConnection;
 use crate::host::observe::block_layers::sectors_of;
 use crate::host::observe::inspect::HostState;
-use crate::host::store::declared::VERIFIES;
 use crate::host::store::growing_disks::{self, BOOT_ID};
+use crate::host::store::records::VERIFIES;
 use crate::host::store::{disk_jobs, domu_lists, settings};
 use crate::system::System;
 

@@ -13,7 +13,7 @@ use crate::core::words::names::{HostName, ResourceName, unique};
 use crate::host::cut_links;
 use crate::host::left_behind::{self, Disks};
 use crate::host::observe::inspect::{DrbdState, HostState};
-use crate::host::store::declared::LAST_WRITERS;
+use crate::host::store::records::LAST_WRITERS;
 use crate::host::store::resync_sources;
 use crate::system::System;
 use std::cell::LazyCell;

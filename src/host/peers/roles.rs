@@ -12,7 +12,7 @@ use crate::host::act::services::{delete, exists};
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::{DrbdState, HostState};
 use crate::host::store::brief_lock::brief_lock;
-use crate::host::store::declared::{LAST_PRIMARIES, LAST_WRITERS, WATCHED_PEERS};
+use crate::host::store::records::{LAST_PRIMARIES, LAST_WRITERS, WATCHED_PEERS};
 use crate::host::store::{domu_lists, domu_notes};
 use crate::system::{LockGuard, System};
 use std::cell::LazyCell;

@@ -9,7 +9,7 @@ use crate::core::words::names::HostName;
 use crate::host::context::Context;
 use crate::host::cut_links;
 use crate::host::observe::inspect::{self, DrbdState, HostState, InspectError};
-use crate::host::store::declared::LOST_REPLICAS;
+use crate::host::store::records::LOST_REPLICAS;
 use crate::host::store::{dead_hosts, last_probes, remembered_fleet};
 use crate::peer::ssh::SshFailure;
 use crate::peer::{PeerError, PeerFault, RemoteHost};

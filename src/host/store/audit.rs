@@ -7,8 +7,8 @@ use crate::core::inventory::UnfinishedDisk;
 use crate::core::inventory::damage::OwnFile;
 use crate::core::words::message::Message;
 use crate::host::left_behind;
-use crate::host::store::declared::{FORMER_REPLICAS, LAST_PRIMARIES};
 use crate::host::store::record::{Record, owners};
+use crate::host::store::records::{FORMER_REPLICAS, LAST_PRIMARIES};
 use crate::host::store::{
     autostart_files, caps, cluster_maintenance, dead_hosts, disk_jobs, domu_lists, domu_notes,
     history, maintenance, rewritten_uuids, shutdown_list, status_file,

@@ -52,7 +52,7 @@ impl NewDisk<'_> {
             return true;
         };
         match entry.state {
-            MigrationState::Here | MigrationState::Visiting => true,
+            MigrationState::Cleanup | MigrationState::Visiting => true,
             // The entry may be outdated: a peer without a migration key can send the domU back,
             // but cannot correct the state file here. If all peers are connected and Secondary,
             // none of them runs the guest.

@@ -29,7 +29,7 @@ fn is_state_entry_settled(here: &DomuSnapshot, there: Option<&DomuSnapshot>) -> 
         // The migration is in flight.
         MigrationState::Leaving | MigrationState::Returning | MigrationState::Arriving => false,
         // A cleanup is pending.
-        MigrationState::Here => false,
+        MigrationState::Cleanup => false,
     }
 }
 

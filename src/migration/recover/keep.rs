@@ -192,10 +192,15 @@ impl SplitRepair<'_> {
                 context.out(msg!("  {}", start));
             }
             // The operator may have paused it while it ran twice.
-            if let Some(kept) = domu.on(self.keeper) && kept.domains.iter().any(|it| it.domain.state.paused) {
+            if let Some(kept) = domu.on(self.keeper)
+                && kept.domains.iter().any(|it| it.domain.state.paused)
+            {
                 let unpause = format!("{} unpause {}", kept.toolstack, domu.name);
                 let unpause = Advice::If(msg!("{} should run", domu.name), unpause).on(self.keeper);
-                context.out(msg!("  {}", context.advice(&unpause, &self.fleet.here.host)));
+                context.out(msg!(
+                    "  {}",
+                    context.advice(&unpause, &self.fleet.here.host)
+                ));
             }
         }
         if exits.contains(&Exit::Done) {

@@ -157,7 +157,7 @@ fn must_peer_recover(there: &DomuSnapshot, here: &DomuSnapshot) -> bool {
     // The peer waits for this host to clean up its side, as after a failover there. If this host
     // waits in the same way, each would leave the recovery to the other, so neither does.
     let state_here = here.state_entry.as_ref().map(|entry| entry.state);
-    if waits_since_failover_for(there, &here.host) && state_here != Some(MigrationState::Here) {
+    if waits_since_failover_for(there, &here.host) && state_here != Some(MigrationState::Cleanup) {
         return true;
     }
     // Only the home can end both entries of a domU that no longer exists.
@@ -181,10 +181,10 @@ fn must_peer_recover(there: &DomuSnapshot, here: &DomuSnapshot) -> bool {
 }
 
 /// Whether the domU was started there while `host` was dead, and the state file there still waits
-/// for `host` to clean up its side. [`MigrationState::Here`] is the state for that wait.
+/// for `host` to clean up its side. [`MigrationState::Cleanup`] is the state for that wait.
 pub(super) fn waits_since_failover_for(there: &DomuSnapshot, host: &HostName) -> bool {
     let waits =
-        |entry: &StateEntry| entry.state == MigrationState::Here && entry.host.same_host(host);
+        |entry: &StateEntry| entry.state == MigrationState::Cleanup && entry.host.same_host(host);
     there.state_entry.as_ref().is_some_and(waits)
 }
 

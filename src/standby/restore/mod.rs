@@ -30,7 +30,7 @@ use crate::core::words::xen::Toolstack;
 use crate::host::context::Context;
 use crate::host::observe::inspect::HostState;
 use crate::host::placement;
-use crate::host::store::declared::LOST_REPLICAS;
+use crate::host::store::records::LOST_REPLICAS;
 use crate::host::store::{domu_lists, status_file};
 use crate::msg;
 use crate::peer::RemoteHost;

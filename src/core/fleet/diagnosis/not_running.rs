@@ -29,10 +29,10 @@ impl<'a> Domu<'a> {
     /// The problem of a domU that has no domain on `on`, and whose state file there does not say
     /// where it is.
     pub(super) fn absence_problem(&self, on: &DomuOnHost<'a>) -> Option<Problem> {
-        // An entry `Here` only stands for a pending cleanup, and does not explain an absence.
+        // An entry `Cleanup` only stands for a pending cleanup, and does not explain an absence.
         let is_recorded = on
             .state_entry
-            .is_some_and(|entry| entry.state != MigrationState::Here);
+            .is_some_and(|entry| entry.state != MigrationState::Cleanup);
         if !on.domains.is_empty() || is_recorded {
             return None;
         }

@@ -38,11 +38,12 @@ impl<'a> Domu<'a> {
                 waits_for: (!is_up).then_some(host),
             });
         }
-        // An entry `Here` without options to restore means that the peer is still to be told where
+        // An entry `Cleanup` without options to restore means that the peer is still to be told where
         // the domU runs. If there is a split brain, only that is reported: the `recover` for it
         // tells the peer as well.
         let is_split = on.links().any(DrbdLink::is_standalone);
-        (entry.state == MigrationState::Here && !is_split).then_some(Problem::PeerNotNotified(host))
+        (entry.state == MigrationState::Cleanup && !is_split)
+            .then_some(Problem::PeerNotNotified(host))
     }
 
     /// The problem of a domU that is not where the state file says.

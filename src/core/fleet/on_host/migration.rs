@@ -56,7 +56,7 @@ impl<'a> DomuOnHost<'a> {
         let entry = self.state_entry?;
         let is_here = match entry.state {
             // Only the cleanup is left.
-            MigrationState::Here => true,
+            MigrationState::Cleanup => true,
             // The domU has arrived. There is something to end only if options are to be restored.
             MigrationState::Visiting => entry.is_unfinished(),
             // The domU belongs on another host.

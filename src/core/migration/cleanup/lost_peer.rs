@@ -30,9 +30,9 @@ pub(crate) fn steps_without_peer(
         }),
         // It has arrived, and the other host is not there to say so.
         MigrationState::Arriving | MigrationState::Returning => Action::RecordArrival,
-        // `Here` has only waited for this cleanup. No caller passes the other two states, in which
+        // `Cleanup` has only waited for this cleanup. No caller passes the other two states, in which
         // the domU belongs on another host.
-        MigrationState::Here | MigrationState::Away | MigrationState::Passed => {
+        MigrationState::Cleanup | MigrationState::Away | MigrationState::Passed => {
             Action::RemoveStateEntry
         }
     });

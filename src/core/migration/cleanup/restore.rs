@@ -161,9 +161,9 @@ impl ConnectSteps {
     /// Adds the steps that connect the peer, and then this host.
     fn add_for(&mut self, resource: &ResourceSnapshot, there: &DomuSnapshot) {
         let connect = Action::Connect(resource.replica.resource.clone());
-        // A host removes an entry in the state `Here` when its last resource has been restored.
+        // A host removes an entry in the state `Cleanup` when its last resource has been restored.
         let restoring_clears_peer_entry =
-            there.state_entry.as_ref().map(|entry| entry.state) == Some(MigrationState::Here);
+            there.state_entry.as_ref().map(|entry| entry.state) == Some(MigrationState::Cleanup);
         if restoring_clears_peer_entry && is_standalone(resource, &there.host) {
             // Without an entry the peer refuses to connect, so it connects before its options are
             // restored. That is safe: this host is StandAlone, and DRBD compares nothing until it

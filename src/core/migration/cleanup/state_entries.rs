@@ -4,7 +4,7 @@
 //! the resources that are not restored yet, so that `recover` can go on after an interruption. The
 //! *final* entry comes last, and lists none.
 //!
-//! An entry in the state [`MigrationState::Here`] only keeps track of a pending cleanup. Despite
+//! An entry in the state [`MigrationState::Cleanup`] only keeps track of a pending cleanup. Despite
 //! its name, a host that does not have the domU can have one, too.
 //!
 //! For a domU that has arrived or stayed, the methods are called in this order:
@@ -44,7 +44,7 @@ impl Cleanup<'_> {
         };
         match entry.state {
             // This only keeps track of a cleanup, and says nothing of where the domU has been.
-            MigrationState::Here => false,
+            MigrationState::Cleanup => false,
             // `Arriving` alone only shows that the domU was expected. But with a previous host it
             // has replaced a `Passed`, so the domU was forwarded from here earlier.
             MigrationState::Arriving => entry.previous_host.is_some(),
@@ -68,7 +68,8 @@ impl Cleanup<'_> {
             // A host that will end up without an entry still needs one until all is done.
             None if is_anything_left => {
                 let (domu, to) = (&self.here.domu, &self.migration.to);
-                self.migration.state_entry(domu, MigrationState::Here, to)
+                self.migration
+                    .state_entry(domu, MigrationState::Cleanup, to)
             }
             None => return,
         };
@@ -163,11 +164,11 @@ impl Cleanup<'_> {
         }
         // Say web was visiting beta when beta died, and a failover has started it on alpha, which
         // is this host. Now beta is back. It has no domain of web, but its entry still says
-        // `Visiting`. The failover has left the entry `Here` on alpha, as a reminder to have beta
+        // `Visiting`. The failover has left the entry `Cleanup` on alpha, as a reminder to have beta
         // drop that visit.
         let entry_here = self.here.state_entry.as_ref();
         let is_cleanup_pending =
-            entry_here.is_some_and(|entry| entry.state == MigrationState::Here);
+            entry_here.is_some_and(|entry| entry.state == MigrationState::Cleanup);
         let visits = |entry: &StateEntry| entry.is_visiting_from(&self.here.host);
         let has_stale_visit =
             there.domains.is_empty() && there.state_entry.as_ref().is_some_and(visits);

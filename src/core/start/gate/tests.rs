@@ -135,7 +135,7 @@ fn a_healthy_domu_is_claimed() {
         "r1",
     );
     expect(
-        |s| s.state_entry = Some(state_entry(MigrationState::Here)),
+        |s| s.state_entry = Some(state_entry(MigrationState::Cleanup)),
         "claim",
         "r1",
     );

@@ -4,8 +4,8 @@
 //! [`record_arrival`] or [`end_arrival_or_visit`] changes it, depending on how the migration ends.
 //!
 //! An entry lists the resources whose DRBD options are still to be restored, and must stay until
-//! they are. So these functions end an entry by giving it the state `Here`, which only means
-//! "cleanup pending". [`set_or_remove`] removes such an entry as soon as its list is empty.
+//! they are. So these functions end an entry by giving it the state `Cleanup`.
+//! [`set_or_remove`] removes such an entry as soon as its list is empty.
 
 use super::ActionContext;
 use crate::core::stored::status_file::{MigrationState, Moment, StateEntry, StateFile};
@@ -93,14 +93,14 @@ pub(super) fn record_arrival(
         }
         forget_restored_resources(system, &drbd, &mut entry);
         let is_home = match (entry.state, &entry.home) {
-            (MigrationState::Returning | MigrationState::Here, _) => true,
+            (MigrationState::Returning | MigrationState::Cleanup, _) => true,
             // The source has said where the home is.
             (_, Some(home)) => home.same_host(this_host),
             // An entry may lack that, and then the table here decides.
             (_, None) => is_in_table,
         };
         entry.state = if is_home {
-            MigrationState::Here
+            MigrationState::Cleanup
         } else {
             MigrationState::Visiting
         };
@@ -113,10 +113,10 @@ pub(super) fn record_arrival(
 /// Whether the entry waits for `peer` to clean up after a failover.
 ///
 /// The peer died while it sent the domU, and a failover has started the domU here. This host has
-/// kept a `Here` entry since. When the peer is back and has cleaned up its side, it asks for
+/// kept a `Cleanup` entry since. When the peer is back and has cleaned up its side, it asks for
 /// [`record_arrival`] to end that entry.
 fn waits_since_failover_for(entry: &StateEntry, peer: &HostName) -> bool {
-    entry.state == MigrationState::Here && entry.host.same_host(peer)
+    entry.state == MigrationState::Cleanup && entry.host.same_host(peer)
 }
 
 /// Notes that the domU is not on this host, and is not coming. A migration to this host is taken
@@ -153,7 +153,7 @@ pub(super) fn end_arrival_or_visit(
             },
             MigrationState::Visiting | MigrationState::Passed => end_keeping_home(&mut entry, &us),
             // These are neither an arrival nor a visit.
-            MigrationState::Leaving | MigrationState::Away | MigrationState::Here => return,
+            MigrationState::Leaving | MigrationState::Away | MigrationState::Cleanup => return,
         }
         set_or_remove(file, entry);
     })
@@ -164,7 +164,7 @@ pub(super) fn end_arrival_or_visit(
 fn end_keeping_home(entry: &mut StateEntry, us: &HostName) {
     let home = entry.home_for(us);
     entry.home = (!home.same_host(us)).then(|| home.clone());
-    entry.state = MigrationState::Here;
+    entry.state = MigrationState::Cleanup;
 }
 
 /// Takes the resources off the entry's list that are down, or have the options of drbd.conf again.
@@ -190,7 +190,7 @@ fn set_keeping_time(file: &mut StateFile, entry: &StateEntry) {
 
 /// Sets an entry, or removes it if it has ended and has no options left to restore.
 fn set_or_remove(file: &mut StateFile, entry: StateEntry) {
-    if entry.state == MigrationState::Here && entry.resources_to_restore.is_empty() {
+    if entry.state == MigrationState::Cleanup && entry.resources_to_restore.is_empty() {
         file.remove_entry(&entry.domu)
     } else {
         file.set_entry(entry)

@@ -15,7 +15,7 @@ use crate::core::stored::status_file::StateEntry;
 use crate::core::words::names::{HostName, ResourceName};
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::DrbdState;
-use crate::host::store::declared::LOST_REPLICAS;
+use crate::host::store::records::LOST_REPLICAS;
 use crate::host::store::{dead_hosts, status_file};
 use crate::system::System;
 

@@ -17,8 +17,8 @@ use crate::host::context::Context;
 use crate::host::cut_links;
 use crate::host::observe::health;
 use crate::host::observe::inspect::{HostState, InspectError};
-use crate::host::store::declared::{FORMER_REPLICAS, LAST_PRIMARIES};
 use crate::host::store::disk_jobs;
+use crate::host::store::records::{FORMER_REPLICAS, LAST_PRIMARIES};
 use crate::host::store::{
     autostart_files, domu_lock, domu_notes, maintenance, remembered_fleet, resyncs, shutdown_mark,
 };
