@@ -4,8 +4,8 @@
 //! the resources that are not restored yet, so that `recover` can go on after an interruption. The
 //! *final* entry comes last, and lists none.
 //!
-//! An entry in the state [`MigrationState::Cleanup`] only keeps track of a pending cleanup. Despite
-//! its name, a host that does not have the domU can have one, too.
+//! An entry in the state [`MigrationState::Cleanup`] only keeps track of a pending cleanup. A host
+//! that does not have the domU can have one, too.
 //!
 //! For a domU that has arrived or stayed, the methods are called in this order:
 //!

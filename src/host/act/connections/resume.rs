@@ -36,7 +36,7 @@ fn resume_all(system: &dyn System) -> Result<Vec<ResourceName>, Message> {
         }
     }
     if GIVEN_UP.known_entries(system) != given_up {
-        GIVEN_UP.save(system, &given_up)?;
+        GIVEN_UP.save_or_log(system, &given_up);
     }
     Ok(resumed)
 }
