@@ -65,7 +65,7 @@ pub(super) fn run(
         job.is_dry_run || has_responder || runner.declare(&plan, now, may_be_back, result);
     report::report_outcome(&runner, &plan, starts, is_declared, result);
     if !job.is_for_fleet() {
-        report::report_on_this_host(context, job, result);
+        report::report_on_this_host(context, job, &host_state, result);
     }
     Ok(())
 }

@@ -63,7 +63,7 @@ pub(super) fn run_part(
         return Ok(());
     }
     declaration::declare_and_repair(context, job, fleet, &plan.declaration, result);
-    report::report_on_this_host(context, job, result);
+    report::report_on_this_host(context, job, &host_state, result);
     Ok(())
 }
 

@@ -26,6 +26,7 @@ use crate::core::words::names::{DomuName, HostName, join, unique};
 use crate::failover::job::{FencedBy, Job};
 use crate::host::context::Context;
 use crate::host::observe::cluster_status;
+use crate::host::observe::inspect::HostState;
 use crate::host::store::config_copies;
 use crate::msg;
 use crate::system::To;
@@ -96,10 +97,15 @@ pub(super) fn report_responders(
 }
 
 /// What only a survivor itself can tell, at the end of its part.
-pub(super) fn report_on_this_host(context: Context<'_>, job: &Job, result: &mut FailoverResult) {
+pub(super) fn report_on_this_host(
+    context: Context<'_>,
+    job: &Job,
+    here: &HostState,
+    result: &mut FailoverResult,
+) {
     super::warn_of_maintenance(context);
     // A config that cannot be read may be that of a domU of the dead host.
-    overlooked::report_broken_configs(context, job, result);
+    overlooked::report_broken_configs(context, job, here, result);
 }
 
 /// Prints what the operator is to agree to.

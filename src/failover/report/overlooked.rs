@@ -22,7 +22,7 @@ use crate::core::words::names::{DomuName, HostName, ResourceName, has_host, join
 use crate::failover::job::Job;
 use crate::host::context::Context;
 use crate::host::observe::cluster_status::own_cluster;
-use crate::host::observe::inspect;
+use crate::host::observe::inspect::HostState;
 use crate::host::peers;
 use crate::host::peers::signs_of_life::inspect_host;
 use crate::host::placement;
@@ -404,26 +404,20 @@ fn warn_of_unused_volumes(context: Context<'_>, here: &Inventory, dead: &[HostNa
 
 /// Names the configs that cannot be read, or whose volume cannot be used. Their domUs may be
 /// those of the dead host.
-pub(super) fn report_broken_configs(context: Context<'_>, job: &Job, result: &mut FailoverResult) {
-    let mut cannot_check = |why: Message| {
-        let text = msg!(
-            "Other domUs may be down: the configs here cannot be checked.\n  {}",
-            why
-        );
-        report_problem(context, text, result);
-    };
-    let here = match inspect::host_state(context.system, context.toolstack) {
-        Ok(here) => here,
-        Err(error) => {
-            cannot_check(error.message_after_changes());
-            return;
-        }
-    };
-    let boot_configs = match autostart_files::configs(context.system, &here) {
+pub(super) fn report_broken_configs(
+    context: Context<'_>,
+    job: &Job,
+    here: &HostState,
+    result: &mut FailoverResult,
+) {
+    let boot_configs = match autostart_files::configs(context.system, here) {
         Ok(configs) => configs,
         Err(why) => {
-            cannot_check(why);
-            return;
+            let text = msg!(
+                "Other domUs may be down: the configs here cannot be checked.\n  {}",
+                why
+            );
+            return report_problem(context, text, result);
         }
     };
     let mut unusable = Vec::new();
