@@ -418,6 +418,9 @@ impl Files {
     /// The sorted names in a directory.
     pub fn list(&self, folder: &str) -> std::io::Result<Vec<String>> {
         let mut names: Vec<String> = match self {
+            Files::Memory(map) if map.contains_key(folder) => {
+                return Err(std::io::ErrorKind::NotADirectory.into());
+            }
             Files::Memory(map) => {
                 let prefix = format!("{}/", folder.trim_end_matches('/'));
                 map.keys()
