@@ -10,7 +10,6 @@
 use rustix::process::{Pid, Signal, kill_process};
 use sim::processes::{Folder, Programs};
 use sim::{Action, Lab, Stage, When};
-use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::path::PathBuf;
 use std::process::{Child, Stdio};
@@ -110,7 +109,7 @@ fn all_of_them_go_and_come_back() {
 }
 
 #[test]
-fn those_of_a_dead_host_start_side_by_side() {
+fn those_of_a_dead_host_start_in_one_process() {
     let hosts = Hosts::new();
     let dies = |lab: &Lab| {
         lab.perform(&Action::PowerOff(A.into()), None);
@@ -124,12 +123,11 @@ fn those_of_a_dead_host_start_side_by_side() {
     for domu in ["web", "mail"] {
         assert_eq!(hosts.runs_on(domu), [B], "{}", hosts.journal());
     }
-    // Both are at work before the first is created.
     let journal = hosts.journal();
-    let before = journal.split("xl create /run").next().unwrap();
-    let programs = before.split("dom0-beta[").skip(1);
-    let processes: BTreeSet<&str> = programs.filter_map(|it| it.split(']').next()).collect();
-    assert!(processes.len() >= 3, "{journal}");
+    let promotions = journal.split("dom0-beta[").skip(1);
+    let promotions = promotions.filter_map(|it| it.split_once("] run drbdadm primary "));
+    let processes = Vec::from_iter(promotions.map(|(pid, _)| pid));
+    assert_eq!(processes, [processes[0]; 2], "{journal}");
 }
 
 #[test]

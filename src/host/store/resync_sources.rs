@@ -72,7 +72,7 @@ fn paths<'a>(system: &dyn System, replica: &'a Replica) -> Vec<(&'a Peer, PathBu
     let mut paths = Vec::new();
     for peer in &replica.peers {
         for id in shown.peer_node_ids(name, Some(&peer.name)) {
-            paths.push((peer, path(name, &id)));
+            paths.push((peer, path(name, id)));
         }
     }
     paths
