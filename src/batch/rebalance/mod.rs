@@ -36,7 +36,7 @@ use crate::migration::{recover, session, verbosity};
 use crate::msg;
 use crate::peer::RemoteHost;
 use crate::system::{Console, To};
-use recoveries::{RecoveryTask, domus_to_recover, domus_to_repair};
+use recoveries::{RecoveryTask, domus_to_recover, domus_to_repair, running_recovery};
 use std::time::Duration;
 use visitors::{VisitorSelection, away_from_home, select_visitors};
 
@@ -51,7 +51,7 @@ pub(crate) fn run(context: Context<'_>, args: &RebalanceArgs) -> CommandResult {
 }
 
 fn rebalance(context: Context<'_>, args: &RebalanceArgs) -> CommandResult {
-    let fleet = fleet::ask_all(context, ALL_DOMUS)?;
+    let fleet = ask_after_running_recoveries(context, args)?;
     fleet::check_except_option(context, &args.except, KnownNames::InFleet(&fleet), |domu| {
         away_from_home(&fleet.domu(domu)).is_some()
     })?;
@@ -61,6 +61,30 @@ fn rebalance(context: Context<'_>, args: &RebalanceArgs) -> CommandResult {
         // That code would promise that nothing has changed.
         Exit::Refused if has_sent_marks => Ok(Exit::PartlyFailed),
         exit => Ok(exit),
+    }
+}
+
+/// A home that has just booted resyncs marked blocks by itself. That holds the domU's lock, and
+/// answers from the middle of it contradict each other.
+fn ask_after_running_recoveries(
+    context: Context<'_>,
+    args: &RebalanceArgs,
+) -> CommandResult<Fleet> {
+    let poll = context.poll(LONGEST_RESYNC, Duration::from_secs(2));
+    let mut has_announced_wait = false;
+    loop {
+        let fleet = fleet::ask_all(context, ALL_DOMUS)?;
+        let holder = running_recovery(context.system, &fleet, args);
+        let Some(holder) = holder.filter(|_| !args.dry_run) else {
+            return Ok(fleet);
+        };
+        if !has_announced_wait {
+            has_announced_wait = true;
+            context.warn(msg!("Waiting for {} ...", holder.purpose));
+        }
+        if !poll.pause() {
+            return Ok(fleet);
+        }
     }
 }
 

@@ -11,6 +11,8 @@ use crate::core::stored::status_file::MigrationState;
 use crate::core::words::names::{DomuName, HostName};
 use crate::host::context::Context;
 use crate::host::observe::conflicts::ExternallyManagedDomus;
+use crate::host::store::domu_lock;
+use crate::system::{LockHolder, System};
 
 /// One run of `recover`.
 pub(super) struct RecoveryTask {
@@ -133,6 +135,23 @@ pub(super) fn domus_to_repair(
         }
     }
     repairs
+}
+
+/// A `recover` that is at work on a domU. One on this host may have begun while the others were asked.
+pub(super) fn running_recovery(
+    system: &dyn System,
+    fleet: &Fleet,
+    args: &RebalanceArgs,
+) -> Option<LockHolder> {
+    let mut holders = Vec::new();
+    for domu in fleet.domus() {
+        if !args.except.contains(&domu.name) {
+            let snapshots = domu.hosts.iter().filter_map(|on| on.snapshot);
+            holders.extend(snapshots.filter_map(|it| it.domu_lock_holder.clone()));
+            holders.extend(system.lock_holder(&domu_lock::lock_name(&domu.name)));
+        }
+    }
+    holders.into_iter().find(LockHolder::is_recovering)
 }
 
 /// Whether the domU is named in `--except`, or Pacemaker or libvirt may be managing it.

@@ -59,6 +59,11 @@ impl LockHolder {
             && verbs.iter().any(|verb| self.purpose.starts_with(verb))
     }
 
+    /// Whether it is a `recover` that is at work, and will end by itself.
+    pub(crate) fn is_recovering(&self) -> bool {
+        self.state == LockHolderState::Running && self.purpose.starts_with("xen-migrate recover ")
+    }
+
     pub(crate) fn is_restart(&self) -> bool {
         self.purpose.starts_with("xen-migrate restart ")
     }
