@@ -25,6 +25,7 @@ use crate::host::context::Context;
 use crate::host::observe::inspect::{HostState, SnapshotPurpose};
 use crate::host::peers::signs_of_life::inspect_host;
 use crate::host::store::domu_lists;
+use crate::host::store::record;
 use crate::msg;
 use crate::peer::ssh;
 use crate::standby::restore::{self, Restoration};
@@ -38,6 +39,9 @@ const NEW_ENTRY_OPTIONS: &str = "--live";
 /// Prints the entries that the table lacks, and adds them with `--write`.
 pub(crate) fn run(context: Context<'_>, args: &InitArgs) -> CommandResult {
     let (system, console) = (context.system, context.console);
+    if args.write {
+        record::begin_anew_if_lost(system).map_err(failed)?;
+    }
     let host_state = inspect_host(context)?;
     if let Some(why) = host_state.drbd.conf_read_error() {
         return Err(failed(Message::plain(why)));
@@ -51,6 +55,7 @@ pub(crate) fn run(context: Context<'_>, args: &InitArgs) -> CommandResult {
     find_lost_replicas(system, &mut fleet);
     if args.write {
         restore::save_lost_replicas(system, &fleet).map_err(failed)?;
+        restore::lost_record::take_back(context, &fleet).map_err(failed)?;
     }
     let us = host_state.host.clone();
     let host_state = host_state.prefetch_for_many_domus(system);

@@ -3,6 +3,7 @@
 use crate::applets::history;
 use crate::applets::migrate;
 use crate::applets::{every_host, init, maintenance, migrate2, ping, setup};
+use crate::autostart;
 use crate::cli::migrate::{DomuArgument, MigrateArgs};
 use crate::cli::status::{CheckFormat, StatusFormat};
 use crate::cli::xen_migrate::{KeepArgs, XenMigrateVerb};
@@ -31,7 +32,7 @@ pub(crate) fn run(context: Context<'_>, verb: &XenMigrateVerb) -> CommandResult<
         XenMigrateVerb::Check(args) if args.sync_only => {
             let synced = standby::send::sync_by_timer(context);
             replicas::resync_missed_writes(context);
-            synced
+            autostart::service::replace_older_daemon(context).and(synced)
         }
         XenMigrateVerb::Check(args) if args.fleet => every_host::check(context, args),
         XenMigrateVerb::Check(args) => check::run(context, args),

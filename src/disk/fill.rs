@@ -4,34 +4,35 @@ use super::image;
 use crate::core::disk::job::{DiskJob, DiskStep, DiskWork};
 use crate::core::words::message::Message;
 use crate::core::words::names::HostName;
-use crate::host::store::record::{Record, Rules};
+use crate::host::store::record;
 use crate::msg;
 use crate::system::System;
+use serde::Deserialize;
 use std::collections::BTreeMap;
 
-/// Without this file, the volume is filled from its beginning.
-fn record(job: &DiskJob) -> Record<(u32, DiskStep)> {
-    Record::at(
-        format!("/var/lib/xen-migrate/filled/{}.json", job.resource),
-        Rules::CACHE,
-    )
-}
-
+/// Without this note, the volume is filled from its beginning.
 pub(super) fn note_done(
     system: &dyn System,
     job: &DiskJob,
     step: &DiskStep,
 ) -> Result<(), Message> {
-    record(job).save(system, &(job.id, step.clone()))
+    let fill = serde_json::to_value((job.id, step))?;
+    record::update(system, |record| {
+        record.disk_fills.insert(job.resource.clone(), fill.clone());
+    })
 }
 
 pub(super) fn forget(system: &dyn System, job: &DiskJob) -> Result<(), Message> {
-    record(job).remove(system)
+    record::update(system, |record| {
+        record.disk_fills.remove(&job.resource);
+    })
 }
 
 pub(super) fn last_fills(system: &dyn System, jobs: &[DiskJob]) -> BTreeMap<u32, DiskStep> {
+    let record = record::known(system);
     jobs.iter()
-        .filter_map(|job| record(job).known(system))
+        .filter_map(|job| record.disk_fills.get(&job.resource))
+        .filter_map(|fill| <(u32, DiskStep)>::deserialize(fill).ok())
         .collect()
 }
 

@@ -26,7 +26,8 @@ use crate::host::observe::{cluster_status, hostname};
 use crate::host::old_copies;
 use crate::host::peers::roles;
 use crate::host::placement::replica_move;
-use crate::host::store::records::{FORMER_REPLICAS, LAST_PRIMARIES, WATCHED_PEERS};
+use crate::host::store::record;
+use crate::host::store::run_files::WATCHED_PEERS;
 use crate::host::store::{
     dead_hosts, disk_jobs, domu_lists, domu_lock, growing_disks, remembered_fleet, status_file,
 };
@@ -79,7 +80,7 @@ pub(super) fn inspect(
             .into_iter()
             .map(|it| it.host)
             .collect(),
-        former_replicas: FORMER_REPLICAS.known_entries(system),
+        former_replicas: record::known(system).former_replicas.clone(),
         has_migration_key: ssh::has_key(system, &us),
         is_in_cluster,
         handler_program: wants_handlers
@@ -106,7 +107,7 @@ pub(super) fn inspect(
         inconsistent_volumes: Vec::new(),
         busy_domus: Vec::new(),
         jobs,
-        cancelled_jobs: disk_jobs::CANCELLED.known_entries(system),
+        cancelled_jobs: record::known(system).cancelled_disk_jobs.clone(),
         running_command: system
             .lock_holder(COMMAND_LOCK)
             .map(|holder| holder.purpose),
@@ -356,7 +357,7 @@ fn add_domus(
 
 fn data_of_disks(system: &dyn System, drbd: &DrbdState, host: &HostDisks) -> DataOfDisks {
     let mut data = DataOfDisks {
-        last_primaries: LAST_PRIMARIES.known_entries(system),
+        last_primaries: record::known(system).last_primaries.clone(),
         hosts_with_lists: domu_lists::all_received(system).into_keys().collect(),
         watched_peers: WATCHED_PEERS.known_entries(system),
         abandoned: old_copies::abandoned_by_failovers(system, drbd),

@@ -6,8 +6,7 @@ use crate::core::words::message::Message;
 use crate::core::words::names::HostName;
 use crate::host::observe::hostname;
 use crate::host::old_copies;
-use crate::host::store::record::IfFull;
-use crate::host::store::records::FORMER_REPLICAS;
+use crate::host::store::record;
 use crate::system::System;
 
 fn record_of_move(job: &DiskJob, from: &HostName) -> FormerReplica {
@@ -34,7 +33,8 @@ pub(super) fn remember(
     if job.leaving_site().is_some() {
         old_copies::note_presence(system, &job.resource);
     }
-    FORMER_REPLICAS.update_with(system, IfFull::KeepOld, |all| {
+    record::update(system, |saved| {
+        let all = &mut saved.former_replicas;
         let mut records = Vec::new();
         if job.is_new(own) {
             all.retain(|it| it.resource != job.resource || !it.host.same_host(&us));
@@ -75,5 +75,7 @@ pub(super) fn remember_leaving(system: &dyn System, job: &DiskJob) -> Result<(),
         left_at: Some(system.now().into()),
         ..record_of_move(job, &old.host)
     };
-    FORMER_REPLICAS.update_with(system, IfFull::KeepOld, |all| record.put_into(all))
+    record::update(system, |saved| {
+        record.clone().put_into(&mut saved.former_replicas)
+    })
 }

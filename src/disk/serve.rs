@@ -2,7 +2,7 @@
 //! root's own ssh.
 
 use super::standby_check::{self, Hardware, Trial};
-use super::{dry_run, fill, image, inspect, old_hosts, resync_rate, steps, verify};
+use super::{dry_run, image, inspect, old_hosts, resync_rate, steps, verify};
 use crate::core::disk::checks::clashing_job;
 use crate::core::disk::job::{DiskJob, DiskStep, DiskWork};
 use crate::core::disk::survey::HostDisks;
@@ -16,7 +16,8 @@ use crate::host::context::Context;
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::drbd_state;
 use crate::host::store::brief_lock::brief_lock;
-use crate::host::store::records::{FORMER_REPLICAS, LAST_PRIMARIES};
+use crate::host::store::json_file::refusal;
+use crate::host::store::write_probe;
 use crate::host::store::{disk_jobs, growing_disks, record};
 use crate::peer::root_program::{RootStep, is_silence};
 use crate::system::{Call, System, To};
@@ -127,11 +128,8 @@ pub(super) fn perform(context: Context<'_>, order: &DiskOrder) -> Result<DiskAns
             with_domus,
             with_records,
         } => {
-            // What these lack is taken as permission.
-            FORMER_REPLICAS.require(system)?;
-            LAST_PRIMARIES.require(system)?;
-            let cancelled = disk_jobs::CANCELLED.read_whole(system);
-            cancelled.map_err(|why| record::refusal(system, why))?;
+            // What the record lacks is taken as permission.
+            record::read(system).map_err(|why| refusal(system, why))?;
             let host = inspect::inspect(context, *with_domus, *with_records)?;
             return Ok(DiskAnswer::Host(Box::new(host)));
         }
@@ -203,21 +201,17 @@ pub(super) fn perform(context: Context<'_>, order: &DiskOrder) -> Result<DiskAns
 }
 
 fn is_saved(system: &dyn System, job: &DiskJob) -> bool {
-    let saved = disk_jobs::record::<DiskJob>(&job.name()).known(system);
+    let saved = disk_jobs::read::<DiskJob>(system, &job.name());
     saved.is_some_and(|saved| (saved.id, saved.run) == (job.id, job.run))
 }
 
 fn save(system: &dyn System, jobs: &[DiskJob]) -> Result<(), Message> {
     let _lock = brief_lock(system, STEP_LOCK, "xen-migrate disk", STEP_LOCK_WAIT)?;
-    let (us, mut others) = (hostname::host(system)?, Vec::new());
-    for name in disk_jobs::names(system) {
-        match disk_jobs::record(&name).read(system) {
-            Ok(other) => others.extend(other),
-            // Saving the job mends its file. Any other damaged job might clash.
-            Err(_) if jobs.iter().any(|job| job.name() == name) => {}
-            Err(why) => return Err(record::refusal(system, why)),
-        }
+    // The record would take the job on a full disk, but its steps need room for copies of files.
+    if let Some(why) = write_probe::why_unwritable(system, steps::COPIES_FOLDER) {
+        return Err(msg!("{}: {}", steps::COPIES_FOLDER, why));
     }
+    let (us, others) = (hostname::host(system)?, disk_jobs::read_all(system));
     for job in jobs {
         if let Some(other) = clashing_job(job, &us, &others) {
             return Err(msg!(
@@ -229,7 +223,7 @@ fn save(system: &dyn System, jobs: &[DiskJob]) -> Result<(), Message> {
         if verify::is_owed(system, job) || (job.is_watched && others.iter().any(is_unwatched)) {
             verify::watch(system, job, true)?;
         }
-        disk_jobs::record(&job.name()).save(system, job)?;
+        disk_jobs::save(system, &job.name(), job)?;
     }
     Ok(())
 }
@@ -269,8 +263,10 @@ fn end_job(system: &dyn System, job: &DiskJob) -> Result<(), Message> {
     if let Err(why) = resync_rate::restore(system, job) {
         system.log(&format!("disk {}: {}", job.resource, why.english()));
     }
-    fill::forget(system, job)?;
-    disk_jobs::record::<DiskJob>(&job.name()).remove(system)
+    record::note(system, |record| {
+        record.disk_fills.remove(&job.resource);
+        record.disk_jobs.remove(&job.name());
+    })
 }
 
 /// Nothing listens at the other end yet, so a refused connection is the good answer.

@@ -150,9 +150,9 @@ pub(super) fn recall(inventories: &[&Inventory], scopes: &[InventoryScope]) -> R
 
 /// Saves the records that the other hosts have sent with their answers.
 pub(crate) fn take_records_of_others(system: &dyn System, fleet: &Fleet) {
-    let others = fleet.others.iter().flat_map(|other| &other.answer);
+    let others = Vec::from_iter(fleet.others.iter().flat_map(|other| &other.answer));
     remembered_fleet::update(system, &fleet.here.host, |remembered| {
-        merge_records(remembered, &Vec::from_iter(others));
+        merge_records(remembered, &others);
     });
 }
 

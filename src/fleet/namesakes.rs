@@ -12,7 +12,7 @@ use crate::core::words::names::{DomuName, HostName, ResourceName, has_host};
 use crate::host::observe::inspect::HostState;
 use crate::host::observe::inventory;
 use crate::host::peers::{PeerState, Peers};
-use crate::host::store::records::FORMER_REPLICAS;
+use crate::host::store::record;
 use crate::host::store::{dead_hosts, remembered_fleet};
 use crate::system::System;
 
@@ -48,9 +48,7 @@ pub(crate) fn catch_up(
     loop {
         let mut next = remembered.other_hosts(us);
         let are_all_peers = next.iter().all(|host| has_host(&own_peers, host));
-        if remembered.is_empty() && remembered_fleet::is_damaged(system) {
-            next = own_peers.clone();
-        } else if are_all_peers && dead.is_empty() {
+        if are_all_peers && dead.is_empty() {
             return remembered;
         }
         if !peers.has_key() {
@@ -94,10 +92,7 @@ pub(crate) fn silent_host_with_the_name(
     domu: &DomuName,
     resources: Vec<ResourceName>,
 ) -> Option<HostName> {
-    let mut remembered = remembered_fleet::read(system);
-    if remembered.is_empty() && remembered_fleet::is_damaged(system) {
-        remembered = catch_up(system, host_state, peers);
-    }
+    let remembered = remembered_fleet::read(system);
     let host = host_that_took_the_name(system, host_state, &remembered, peers, domu, resources)?;
     if matches!(peers.state(&host), PeerState::NotAsked) {
         peers.inventories(
@@ -125,7 +120,7 @@ fn own_guest<'a>(
         }
         disk_hosts.extend(configured.peers.iter().flat_map(hosts_of_section));
     }
-    for former in FORMER_REPLICAS.known_entries(system) {
+    for former in record::known(system).former_replicas.clone() {
         if resources.contains(&former.resource) {
             disk_hosts.push(former.host);
         }

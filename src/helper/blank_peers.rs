@@ -5,7 +5,7 @@ use crate::core::drbd::{Disk, Replica, Replication, ResourceConfig, Role};
 use crate::core::words::message::Message;
 use crate::drbd::{get_gi, replica_of};
 use crate::host::observe::{cluster_drbd, hostname};
-use crate::host::store::filled_peers;
+use crate::host::store::record;
 use crate::peer::ssh;
 use crate::system::System;
 
@@ -32,7 +32,9 @@ pub(super) fn note(system: &dyn System, operand: &str) -> Result<(), Message> {
                 continue;
             }
             for host in &link.hosts {
-                filled_peers::note(system, name, host)?;
+                record::note(system, |record| {
+                    record.filled_peers.insert((name.clone(), host.clone()));
+                })?;
             }
         }
     }

@@ -12,14 +12,15 @@ use crate::core::stored::left_behind::{LeftBehind, OldGeneration};
 use crate::core::stored::status_file::Moment;
 use crate::core::words::message::Message;
 use crate::core::words::names::{HostName, ResourceName, unique};
-use crate::host::act::services::{delete, exists, write};
+use crate::host::act::services::{delete, exists};
 use crate::host::left_behind::{Disks, own_notes};
 use crate::host::observe::inspect::{DrbdState, drbd_state};
 use crate::host::store::brief_lock::brief_lock;
-use crate::host::store::record::{IfFull, Record, Rules};
-use crate::host::store::records::WATCHED_PEERS;
+use crate::host::store::json_file::{JsonFile, Rules};
+use crate::host::store::record;
+use crate::host::store::refused_resyncs;
 use crate::host::store::resyncs;
-use crate::host::store::{filled_peers, refused_resyncs};
+use crate::host::store::run_files::WATCHED_PEERS;
 use crate::peer::RemoteHost;
 use crate::system::{LockGuard, System};
 use crate::{drbd, msg};
@@ -30,30 +31,13 @@ use std::time::Duration;
 /// So many fit into a request, with names of up to 55 characters.
 const RESOURCES_IN_A_REQUEST: usize = 40;
 
-/// A bid is an empty file, which even a full disk may take. The second place is for when it does not.
-fn bid_paths(name: &ResourceName) -> [String; 2] {
-    [
-        format!("/var/lib/xen-migrate/bid-{name}"),
-        format!("/etc/xen/.unsaved-bid-{name}"),
-    ]
-}
-
-/// When the timer has last seen each replica here UpToDate beside another.
-pub(crate) const LAST_REPLICATED: Record<BTreeMap<ResourceName, Moment>> = Record::new(
-    "/var/lib/xen-migrate/last-replicated.json",
-    Rules {
-        if_full: IfFull::SpareFile,
-        ..Rules::CACHE
-    },
-);
-
 /// The replicas here that a start has outdated, which has then written nothing. DRBD cannot take its
 /// mark back. This host would not hear of a start while it is off, so a reboot ends that.
-const UNWRITTEN: Record<Vec<OldGeneration>> = Record::new(
+const UNWRITTEN: JsonFile<Vec<OldGeneration>> = JsonFile::new(
     "/run/xen-migrate/unwritten.json",
     Rules {
         lock: Some("unwritten"),
-        if_full: IfFull::RemoveOld,
+        must_be_current: true,
         ..Rules::CACHE
     },
 );
@@ -71,7 +55,7 @@ pub(crate) fn may_have_slept_through_writes(
     absent.retain(|link| !link.has_fencing);
     if absent.is_empty()
         || !here.kernel_replica(name).is_some_and(is_idle)
-        || !LAST_REPLICATED.known_entries(system).contains_key(name)
+        || !record::known(system).last_replicated.contains_key(name)
     {
         return false;
     }
@@ -126,8 +110,9 @@ pub(crate) fn answer(
 ) -> Result<(), Message> {
     let _lock = lock(system)?;
     let names = Vec::from_iter(request.generations.keys().cloned());
-    let mut bids = names.iter().flat_map(bid_paths);
-    let has_bid = bids.any(|path| exists(system, &path));
+    let has_bid = record::read(system).map_or(true, |record| {
+        names.iter().any(|name| record.bids.contains(name))
+    });
     let read = || {
         let mut here = drbd_state(system, us);
         let mut generations = here.generations(system, &names);
@@ -197,12 +182,8 @@ pub(crate) fn outdate_for_claim(
             return Err(msg!("the data of DRBD {} here may be old", name));
         }
     }
-    let make_bid = |name| {
-        bid_paths(name)
-            .iter()
-            .any(|path| write(system, path, b"").is_ok())
-    };
-    let has_bid = needs_bid && names.iter().all(make_bid);
+    let make_bids = || record::update(system, |record| record.bids.extend(names.clone()));
+    let has_bid = needs_bid && make_bids().is_ok();
     drop(guard);
     let kind = if has_bid {
         OutdateKind::Bid
@@ -342,27 +323,30 @@ pub(crate) fn note_connections(system: &dyn System, here: &DrbdState) {
     resyncs::note_progress(system, &here.replicas);
     refused_resyncs::forget_settled(system, &here.replicas);
     let now = Moment::from(system.now());
-    let mut all = LAST_REPLICATED.known_entries(system);
-    all.retain(|name, _| !here.read_errors.is_empty() || here.configured_resource(name).is_some());
     for replica in &here.replicas {
-        let mut links = replica.peers.iter().map(|peer| DrbdLink::of(peer, None));
-        if replica.is_up_to_date() && links.any(|link| link.is_up_to_date()) {
-            all.insert(replica.resource.clone(), now);
-        }
         // A consent to a discard that has not happened must not cover later writes.
         let consent = consent_path(&replica.resource);
         if replica.role == Role::Primary && exists(system, &consent) {
             system.log_error(delete(system, &consent));
         }
-        for bid in bid_paths(&replica.resource) {
-            if replica.is_connected() && exists(system, &bid) {
-                let _ = delete(system, &bid);
+    }
+    let may_exist = |name: &ResourceName| {
+        !here.read_errors.is_empty() || here.configured_resource(name).is_some()
+    };
+    let _ = record::note(system, |record| {
+        record.last_replicated.retain(|name, _| may_exist(name));
+        for replica in &here.replicas {
+            let name = &replica.resource;
+            let mut links = replica.peers.iter().map(|peer| DrbdLink::of(peer, None));
+            if replica.is_up_to_date() && links.any(|link| link.is_up_to_date()) {
+                record.last_replicated.insert(name.clone(), now);
+            }
+            if replica.is_connected() {
+                record.bids.remove(name);
+            }
+            if replica.role == Role::Primary || replica.peer_is_primary() {
+                record.filled_peers.retain(|(filled, _)| filled != name);
             }
         }
-    }
-    let _ = LAST_REPLICATED.update(system, |saved| *saved = all);
-    let is_in_use = |it: &Replica| it.role == Role::Primary || it.peer_is_primary();
-    filled_peers::forget(system, |it| {
-        here.kernel_replica(&it.resource).is_some_and(is_in_use)
     });
 }

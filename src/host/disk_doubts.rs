@@ -13,16 +13,15 @@ use crate::core::storage::{
 };
 use crate::core::stored::left_behind::{LeftBehind, OldGeneration};
 use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, HostName, ResourceName, has_host};
+use crate::core::words::names::{HostName, ResourceName, has_host};
+use crate::host::left_behind::Disks;
 use crate::host::left_behind::own_notes::left_with;
-use crate::host::left_behind::{self, Disks};
 use crate::host::observe::inspect::HostState;
 use crate::host::observe::lvm::MappingCheck;
 use crate::host::old_copies;
 use crate::host::store::autostart_files::PlannedStart;
-use crate::host::store::filled_peers;
-use crate::host::store::records::{FORMER_REPLICAS, LAST_WRITERS};
-use crate::host::store::{dead_hosts, domu_notes, growing_disks, remembered_fleet};
+use crate::host::store::record;
+use crate::host::store::{dead_hosts, growing_disks};
 use crate::msg;
 use crate::system::System;
 
@@ -58,24 +57,18 @@ pub(super) fn stale_mappings(
 pub(crate) fn old_data_doubt(
     disks: Disks<'_>,
     record: &LeftBehind,
-    domu: &DomuName,
     name: &ResourceName,
 ) -> Option<DiskDoubt> {
     let (system, (replica, file)) = (disks.system, disks.find(name)?);
     if let Some(doubt) = old_copies::doubt(system, replica, file) {
         return Some(doubt);
     }
-    if replica.may_be_newest()
-        && let Err(why) = left_behind::RECORD.read_whole(system)
-    {
-        return Some(DiskDoubt::MaybeOldCopy(why));
+    match disks.old_data(record, name) {
+        Ok(old) => old.map(DiskDoubt::OldData),
+        Err(why) => Some(DiskDoubt::UnreadGeneration {
+            why: Message::plain(why.to_string()),
+        }),
     }
-    let why = match disks.old_data(record, name) {
-        Ok(Some(old)) => return Some(DiskDoubt::OldData(old)),
-        Ok(None) => domu_notes::why_incomplete(system, domu)?,
-        Err(why) => Message::plain(why.to_string()),
-    };
-    Some(DiskDoubt::UnreadGeneration { why })
 }
 
 /// The doubts about the peers that DRBD has filled from here, and that are not among the `answers`.
@@ -84,15 +77,13 @@ pub(crate) fn filled_peers(
     names: &[&ResourceName],
     answers: &[DomuSnapshot],
 ) -> Vec<DiskDoubt> {
-    let mut notes = filled_peers::read(system);
-    notes.retain(|note| {
-        names.contains(&&note.resource) && !answers.iter().any(|it| it.host.same_host(&note.host))
-    });
-    Vec::from_iter(
-        notes
-            .into_iter()
-            .map(|it| DiskDoubt::FilledPeer(it.resource, it.host)),
-    )
+    let mut doubts = Vec::new();
+    for (name, host) in &record::known(system).filled_peers {
+        if names.contains(&name) && !answers.iter().any(|it| it.host.same_host(host)) {
+            doubts.push(DiskDoubt::FilledPeer(name.clone(), host.clone()));
+        }
+    }
+    doubts
 }
 
 /// The doubt if a standby has a later config from this host than this host knows of.
@@ -157,8 +148,7 @@ pub(super) fn left_open_by_silent_hosts(
     if !answers.were_asked {
         silent.extend(dead_hosts::read(system).into_iter().map(|it| it.host));
     }
-    let first = silent.first()?.clone();
-    for former in old_copies::possible_runners(system, us, Vec::new) {
+    for former in old_copies::possible_runners(system, us) {
         if has_host(&silent, &former.host)
             && all_resources_of(&planned.disks).contains(&&former.resource)
             && old_copies::may_have_been_needed(system, &former.resource)
@@ -170,11 +160,7 @@ pub(super) fn left_open_by_silent_hosts(
             return Some(DiskDoubt::Unanswered(former.host, why));
         }
     }
-    let is_record_lost =
-        remembered_fleet::is_damaged(system) || FORMER_REPLICAS.read(system).is_err();
-    let why = msg!("the record here of the hosts that may be running it is damaged");
-    (is_record_lost && answers.were_asked && answers.snapshots.is_empty())
-        .then_some(DiskDoubt::Unanswered(first, why))
+    None
 }
 
 /// Finds the disks that may differ from the replica to which the guest has last written.
@@ -204,6 +190,6 @@ pub(crate) fn unverified_disk(
     let mut theirs = others.iter().filter_map(|there| there.replica(name));
     let is_owed = growing_disks::owed_verify(system, name).is_some()
         || theirs.any(|it| it.owed_verify.is_some());
-    let last_writer = || LAST_WRITERS.known_entries(system).remove(name);
+    let last_writer = || record::known(system).last_writers.get(name).cloned();
     DiskDoubt::unverified(here, is_owed, last_writer)
 }

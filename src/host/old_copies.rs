@@ -1,35 +1,33 @@
 //! The replicas of this host that `disk move` has replaced while it was dead. See
 //! [`crate::core::stored::former_replica`].
 
-use crate::core::drbd::links::{DrbdLink, links};
 use crate::core::drbd::{Replica, ResourceConfig};
-use crate::core::inventory::damage::OwnFile;
-use crate::core::inventory::{HostProblem, Inventory, UnfinishedDisk, unfinished_move};
+use crate::core::inventory::{Inventory, UnfinishedDisk, unfinished_move};
 use crate::core::start::DiskDoubt;
 use crate::core::stored::former_replica::{FormerReplica, MoveNews};
 use crate::core::stored::left_behind::OldGeneration;
 use crate::core::words::advice::{Advice, Note};
-use crate::core::words::command::OwnCommand;
 use crate::core::words::message::Message;
 use crate::core::words::names::{HostName, ResourceName, join};
 use crate::host::act::services::{exists, write};
 use crate::host::left_behind;
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::{DrbdState, read_drbd_conf};
-use crate::host::store::records::FORMER_REPLICAS;
-use crate::host::store::{disk_jobs, record};
+use crate::host::store::disk_jobs;
+use crate::host::store::record;
 use crate::msg;
 use crate::system::System;
 
-/// The doubt that this replica is an old copy.
+/// The doubt that this replica is an old copy. Every start asks for it, so it also enforces that a
+/// host without its record starts nothing.
 pub(crate) fn doubt(
     system: &dyn System,
     replica: &Replica,
     configured: &ResourceConfig,
 ) -> Option<DiskDoubt> {
-    let mut records = match FORMER_REPLICAS.read(system) {
-        Ok(records) => records.unwrap_or_default(),
-        Err(why) => return unless_connected(replica, configured, why),
+    let mut records = match record::read(system) {
+        Ok(record) => record.former_replicas.clone(),
+        Err(why) => return Some(DiskDoubt::MaybeOldCopy(why)),
     };
     records.retain(|it| it.resource == configured.resource);
     if !records.is_empty()
@@ -40,42 +38,18 @@ pub(crate) fn doubt(
     {
         return Some(DiskDoubt::OldCopy(own));
     }
-    let why = if let Some(sign) = FORMER_REPLICAS.lost_change(system) {
-        let what = msg!("this host was told of a move, and could not save that");
-        // The other hosts tell it again.
-        let ask = OwnCommand::StatusOfFleet.as_see();
-        Note::new(what, [ask, OwnFile::FormerReplicas.advice(&sign)])
-    } else if replica.is_up_to_date() || replica.is_connected() {
+    // The other hosts never connect to an old copy again.
+    if replica.is_up_to_date() || replica.is_connected() || record::is_writable(system) {
         return None;
-    } else if record::is_nothing_writable(system) {
-        let what = msg!("this host could not have saved the news of a move");
-        Note::new(
-            what,
-            [Advice::Do(msg!("Make /var writable, and try again."))],
-        )
-    } else {
-        return None;
-    };
-    unless_connected(replica, configured, why)
+    }
+    let what = msg!("this host could not have saved the news of a move");
+    let advice = Advice::Do(msg!("Make /var writable, and try again."));
+    Some(DiskDoubt::MaybeOldCopy(Note::new(what, [advice])))
 }
 
-/// The other hosts never connect to an old copy again.
-fn unless_connected(replica: &Replica, conf: &ResourceConfig, why: Note) -> Option<DiskDoubt> {
-    let is_connected = links(replica, Some(conf))
-        .iter()
-        .all(DrbdLink::is_connected);
-    (!is_connected).then_some(DiskDoubt::MaybeOldCopy(why))
-}
-
-/// The records of the other hosts that may run a domU on an old copy. `of_peers` fetches the
-/// records of other hosts, if those here are lost.
-pub(crate) fn possible_runners(
-    system: &dyn System,
-    us: &HostName,
-    of_peers: impl FnOnce() -> Vec<FormerReplica>,
-) -> Vec<FormerReplica> {
-    let own = FORMER_REPLICAS.read(system);
-    let mut records = own.map_or_else(|_| of_peers(), Option::unwrap_or_default);
+/// The records of the other hosts that may run a domU on an old copy.
+pub(crate) fn possible_runners(system: &dyn System, us: &HostName) -> Vec<FormerReplica> {
+    let mut records = record::known(system).former_replicas.clone();
     records.retain(|it| it.may_run_a_domu(us));
     records
 }
@@ -92,24 +66,12 @@ pub(crate) fn note_presence(system: &dyn System, resource: &ResourceName) {
 /// Whether this host was down in an unfinished move, so that an old copy was the last whole one.
 pub(crate) fn may_have_been_needed(system: &dyn System, resource: &ResourceName) -> bool {
     let jobs: Vec<UnfinishedDisk> = disk_jobs::read_all(system);
-    let is_any_damaged = jobs.len() < disk_jobs::names(system).len();
-    let may_be_moving = is_any_damaged || unfinished_move(&jobs, resource).is_some();
-    may_be_moving && !exists(system, &presence_mark(resource))
-}
-
-/// The problem of a host that knows of its old copies only until it reboots.
-pub(crate) fn unsaved_problem(system: &dyn System) -> Option<HostProblem> {
-    let what = msg!(
-        "/var is full or read-only: after a reboot, a failover could start a domU on an old copy here"
-    );
-    FORMER_REPLICAS
-        .is_only_in_memory(system)
-        .then(|| HostProblem::new(what, None))
+    unfinished_move(&jobs, resource).is_some() && !exists(system, &presence_mark(resource))
 }
 
 /// The records of all old copies here.
 pub(crate) fn all(system: &dyn System, us: &HostName, drbd: &DrbdState) -> Vec<FormerReplica> {
-    let mut records = FORMER_REPLICAS.known_entries(system);
+    let mut records = record::known(system).former_replicas.clone();
     records.retain(|it| {
         drbd.configured_resource(&it.resource)
             .is_some_and(|configured| it.bars(us, configured, drbd.kernel_replica(&it.resource)))
@@ -132,7 +94,7 @@ pub(crate) fn abandoned_by_failovers(system: &dyn System, drbd: &DrbdState) -> V
 
 /// Like [`all`], for this host's inventory.
 pub(crate) fn in_inventory(system: &dyn System, here: &Inventory) -> Vec<FormerReplica> {
-    let mut records = FORMER_REPLICAS.known_entries(system);
+    let mut records = record::known(system).former_replicas.clone();
     records.retain(|it| {
         let mut configured = here.configured.iter();
         configured.any(|conf| it.bars(&here.host, conf, here.replica(&it.resource)))
@@ -178,7 +140,7 @@ pub(crate) fn learn_from_answers<'a>(
 }
 
 fn save(system: &dyn System, us: &HostName, news: &MoveNews) -> Result<(), Message> {
-    let Some(record) = news.record_for(us, &FORMER_REPLICAS.known_entries(system)) else {
+    let Some(record) = news.record_for(us, &record::known(system).former_replicas) else {
         return Ok(());
     };
     system.log(&format!(
@@ -186,6 +148,7 @@ fn save(system: &dyn System, us: &HostName, news: &MoveNews) -> Result<(), Messa
         news.resource,
         join(&news.now_on, ", ")
     ));
-    FORMER_REPLICAS.forget_lost_change(system);
-    FORMER_REPLICAS.update(system, |all| record.put_into(all))
+    record::note(system, |saved| {
+        record.clone().put_into(&mut saved.former_replicas)
+    })
 }

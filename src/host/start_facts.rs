@@ -163,7 +163,7 @@ impl<'a> WantedStart<'a> {
         if is_down_here {
             let other_hosts = Vec::from_iter(&answers.snapshots);
             for name in &resources {
-                doubts.extend(disk_doubts::old_data_doubt(disks, &record, domu, name));
+                doubts.extend(disk_doubts::old_data_doubt(disks, &record, name));
             }
             if answers.were_asked {
                 doubts.extend(disk_doubts::filled_peers(

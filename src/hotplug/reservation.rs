@@ -15,7 +15,7 @@ use crate::core::words::message::Message;
 use crate::core::words::names::ResourceName;
 use crate::host::act::hotplug_tasks;
 use crate::host::context::Context;
-use crate::host::store::record::{Record, Rules};
+use crate::host::store::json_file::{JsonFile, Rules};
 use crate::hotplug::caller::XlProcess;
 use crate::hotplug::resource::LockedResource;
 use crate::system::System;
@@ -84,8 +84,8 @@ impl Reservation {
 }
 
 /// Its writers hold the lock of the resource.
-fn record(name: &ResourceName) -> Record<Vec<Reservation>> {
-    Record::at(format!("/run/xen-migrate/disk-{name}.json"), Rules::CACHE)
+fn record(name: &ResourceName) -> JsonFile<Vec<Reservation>> {
+    JsonFile::at(format!("/run/xen-migrate/disk-{name}.json"), Rules::CACHE)
 }
 
 /// All reservations of a resource, also those that are no longer valid. A file that is missing or

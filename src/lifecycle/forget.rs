@@ -21,7 +21,7 @@ use crate::core::words::names::{DomuName, HostName, ResourceName, has_host};
 use crate::core::words::similar::did_you_mean;
 use crate::host::context::Context;
 use crate::host::store::history::HistoryRecorder;
-use crate::host::store::records::LAST_PRIMARIES;
+use crate::host::store::record;
 use crate::host::store::{
     autostart_files, config_copies, domu_lists, domu_notes, remembered_fleet, status_file,
 };
@@ -56,8 +56,8 @@ fn forget(context: Context<'_>, args: &ForgetArgs) -> CommandResult {
         .collect();
     // If all its hosts are dead, the domU is only remembered.
     let is_remembered = fleet.here.remembered.host_with(domu.as_str()).is_some();
-    let was_in_use = LAST_PRIMARIES
-        .known_entries(context.system)
+    let was_in_use = record::known(context.system)
+        .last_primaries
         .keys()
         .any(|name| is_disk_of(here, name));
     let exit =
@@ -320,7 +320,11 @@ pub(super) fn forget_here(system: &dyn System, here: &DomuSnapshot) -> Result<()
     }
     domu_lists::forget(system, domu)?;
     remembered_fleet::update(system, &here.host, |fleet| fleet.forget_domu(domu));
-    let _ = LAST_PRIMARIES.update(system, |all| all.retain(|name, _| !is_disk_of(here, name)));
+    let _ = record::note(system, |record| {
+        record
+            .last_primaries
+            .retain(|name, _| !is_disk_of(here, name))
+    });
     config_copies::remove_all(system, domu)?;
     status_file::remove_entry(system, domu)?;
     // Without a config of the operator nothing can start the domU again, so no note has to stay.

@@ -14,7 +14,7 @@ use crate::core::words::message::Message;
 use crate::core::words::names::{DomuName, HostName};
 use crate::host::act::shutdown::{OnSignal, shut_down};
 use crate::host::context::Context;
-use crate::host::left_behind::{in_domu_notes, own_notes};
+use crate::host::left_behind::own_notes;
 use crate::host::placement;
 use crate::host::store::config_copies;
 use crate::host::store::history::HistoryRecorder;
@@ -107,9 +107,7 @@ fn act(
     match request {
         // The steps of `stop`, `start`, `forget` and a failover.
         LifecycleRequest::Mark(mark) => {
-            placement::record_here(system, here, PlacementEvent::MarkReceived(mark))?;
-            in_domu_notes::settle_lost_notes(system, here);
-            Ok(())
+            placement::record_here(system, here, PlacementEvent::MarkReceived(mark))
         }
         LifecycleRequest::Stop(timeout) => {
             let recorder = begin_history_entry(Operation::Stop).with_source(&here.host);

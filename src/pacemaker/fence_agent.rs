@@ -14,7 +14,7 @@ use crate::core::words::names::HostName;
 use crate::core::words::stored_note::StoredMessage;
 use crate::host::context::Context;
 use crate::host::observe::{cluster_status, hostname};
-use crate::host::store::records::failed_fence;
+use crate::host::store::run_files::failed_fence;
 use crate::host::store::switch_checks::SwitchChecks;
 use crate::msg;
 use crate::power::guard::{self, Guard};

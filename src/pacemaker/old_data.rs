@@ -15,7 +15,7 @@ use crate::host::act::cluster_notes;
 use crate::host::observe::cluster_status::{self, run_tool};
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::{DrbdState, drbd_state};
-use crate::host::store::records::FORMER_REPLICAS;
+use crate::host::store::record;
 use crate::system::System;
 
 /// Writes the notes that no handler has written, as when the operator has resumed the writes.
@@ -64,7 +64,7 @@ fn remove_disproved(
     if notes.is_empty() {
         return Ok(());
     }
-    let (drbd, former) = (inspect(), FORMER_REPLICAS.read(system));
+    let (drbd, record) = (inspect(), record::read(system));
     for (resource, note) in notes {
         let Some(replica) = drbd.kernel_replica(&resource) else {
             continue;
@@ -72,9 +72,9 @@ fn remove_disproved(
         let configured = drbd.configured_resource(&resource);
         // DRBD says nothing about a host from which the replica has moved.
         let is_about_it = |it: &FormerReplica| it.is_old_copy(&resource, &note.host);
-        let may_have_moved = former
+        let may_have_moved = record
             .as_ref()
-            .map_or(true, |all| all.iter().flatten().any(is_about_it));
+            .map_or(true, |it| it.former_replicas.iter().any(is_about_it));
         if may_have_moved && !configured.is_some_and(|it| it.has_host(&note.host)) {
             continue;
         }

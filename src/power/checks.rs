@@ -8,7 +8,7 @@ use crate::core::words::message::{Message, ToMessage};
 use crate::core::words::names::{HostName, has_host};
 use crate::host::observe::{cluster_status, hostname};
 use crate::host::store::switch_checks::SwitchChecks;
-use crate::host::store::{power_tab, record};
+use crate::host::store::{json_file, power_tab};
 use crate::peer::RemoteHost;
 use crate::system::System;
 
@@ -16,7 +16,7 @@ const LOCK: &str = "ask-switches";
 
 /// For `setup`, which has just reached all these hosts.
 pub(crate) fn ask_all(system: &dyn System, members: &[HostName]) -> Result<(), Message> {
-    let table = power_tab::read(system).map_err(|why| record::refusal(system, why))?;
+    let table = power_tab::read(system).map_err(|why| json_file::refusal(system, why))?;
     let mut ways = Vec::from_iter(&table.ways);
     ways.retain(|way| has_host(members, &way.host));
     save(system, &table, &super::read(system, &ways))

@@ -8,12 +8,12 @@ use crate::core::words::message::Message;
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::drbd_state;
 use crate::host::store::disk_jobs;
-use crate::host::store::records::FORMER_REPLICAS;
+use crate::host::store::record;
 use crate::peer::{PeerError, RemoteHost, ssh};
 use crate::system::System;
 
 pub(super) fn tell_former_hosts(system: &dyn System) -> Result<(), Message> {
-    let mut waiting = FORMER_REPLICAS.known_entries(system);
+    let mut waiting = record::known(system).former_replicas.clone();
     waiting.retain(|it| {
         let is_about_us = !it.now_on.is_empty();
         it.has_old_copy && !it.is_retired && (is_about_us || it.needs_outdating || !it.is_told)
@@ -46,9 +46,9 @@ pub(super) fn tell_former_hosts(system: &dyn System) -> Result<(), Message> {
             }
         }
         // A `disk` command may have changed the record meanwhile.
-        FORMER_REPLICAS.update(system, |all| {
-            if let Some(saved) = all.iter_mut().find(|it| **it == before) {
-                *saved = after;
+        record::note(system, |record| {
+            if let Some(saved) = record.former_replicas.iter_mut().find(|it| **it == before) {
+                saved.clone_from(&after);
             }
         })?;
     }

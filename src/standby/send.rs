@@ -36,8 +36,8 @@ use crate::host::observe::inspect::HostState;
 use crate::host::peers::signs_of_life::inspect_host;
 use crate::host::peers::{self};
 use crate::host::placement::end_starts_as_standby;
-use crate::host::store::records::FORMER_REPLICAS;
-use crate::host::store::{disk_jobs, domu_lists, domu_notes};
+use crate::host::store::domu_lists;
+use crate::host::store::record;
 use crate::msg;
 use crate::peer::{PeerError, RemoteHost, ssh};
 use crate::standby::former;
@@ -53,9 +53,7 @@ pub(crate) fn sync_by_timer(context: Context<'_>) -> CommandResult {
     if let Err(why) = sync(context, &SyncCause::Timer) {
         domu_lists::note_sync_failure(system, Some(&why.english())).map_err(failed)?;
     }
-    FORMER_REPLICAS.mend(system);
-    domu_notes::mend_all(system);
-    disk_jobs::CANCELLED.mend(system);
+    record::mend(system);
     former::tell_former_hosts(system).map_err(failed)?;
     let problems = domu_lists::problems(system);
     for problem in &problems {
@@ -289,7 +287,7 @@ fn deliver(
 ) -> Result<(), Message> {
     let now = Moment::from(system.now());
     let fleet = memory::remember_this_host(system, host_state, &RememberedFleet::default());
-    let moves = FORMER_REPLICAS.known_entries(system);
+    let moves = record::known(system).former_replicas.clone();
     let record = left_behind::read(system);
     let mut due = Vec::new();
     for host in standbys {

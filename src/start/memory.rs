@@ -2,13 +2,13 @@
 
 use crate::core::words::xen::{Domain, Toolstack};
 use crate::host::store::autostart_files::PlannedStart;
-use crate::host::store::record::{Record, Rules};
+use crate::host::store::json_file::{JsonFile, Rules};
 use crate::system::System;
 use crate::xen;
 
 /// The ids of the domains that a start has waited for in vain. No later start waits for them.
-const STUCK_DOMAINS: Record<Vec<u32>> =
-    Record::new("/run/xen-migrate/stuck-domains.json", Rules::CACHE);
+const STUCK_DOMAINS: JsonFile<Vec<u32>> =
+    JsonFile::new("/run/xen-migrate/stuck-domains.json", Rules::CACHE);
 
 /// Whether Xen is still freeing the memory of one of `domains`, and the domU may not fit beside it.
 pub(crate) fn must_wait(

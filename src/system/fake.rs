@@ -180,8 +180,10 @@ impl System for FakeSystem {
         unimplemented!()
     }
 
-    fn list(&self, _: &Path) -> io::Result<Vec<String>> {
-        unimplemented!()
+    fn list(&self, folder: &Path) -> io::Result<Vec<String>> {
+        let inside = self.files.keys().filter(|it| it.parent() == Some(folder));
+        let names = inside.filter_map(|it| Some(it.file_name()?.to_str()?.to_string()));
+        Ok(names.collect())
     }
 
     fn replace(&self, _: &Path, _: &[u8]) -> io::Result<()> {

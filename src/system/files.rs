@@ -6,7 +6,7 @@
 
 use crate::system::FileAccess;
 use crate::system::real::RealSystem;
-use rustix::fs::{AtFlags, FileType, Gid, MemfdFlags, Mode, OFlags, Stat, Uid};
+use rustix::fs::{AtFlags, FallocateFlags, FileType, Gid, MemfdFlags, Mode, OFlags, Stat, Uid};
 use rustix::io::Errno;
 use std::ffi::{OsStr, OsString};
 use std::fs::{self, DirBuilder, File};
@@ -245,6 +245,29 @@ pub(crate) fn replace(file: &FileInFolder, text: &[u8]) -> io::Result<()> {
         Ok(()) | Err(Errno::INVAL) => Ok(()),
         Err(why) => Err(why.into()),
     }
+}
+
+/// See [`crate::system::System::overwrite`].
+pub(crate) fn overwrite(file: &FileInFolder, text: &[u8]) -> io::Result<()> {
+    const SPARE_ROOM: u64 = 256 * 1024;
+    let is_too_large = |old: Stat| old.st_size as u64 > MAX_FILE_SIZE;
+    if file.stat()?.is_none_or(is_too_large) {
+        replace(file, text)?;
+    }
+    let file = file.open(OFlags::WRONLY)?;
+    // A disk that is full already has the room of the last time.
+    let room = 2 * text.len() as u64 + SPARE_ROOM;
+    let _ = rustix::fs::fallocate(&file, FallocateFlags::KEEP_SIZE, 0, room);
+
+    // The file grows before its text is touched, so that a lack of room leaves the old one.
+    let length = file.metadata()?.len() as usize;
+    let growth = vec![b'\n'; text.len().saturating_sub(length)];
+    file.write_all_at(&growth, length as u64)?;
+    // Truncating it would give up the reserved room.
+    let mut padded = text.to_vec();
+    padded.resize(length.max(text.len()), b'\n');
+    file.write_all_at(&padded, 0)?;
+    file.sync_data()
 }
 
 /// Writes and syncs the text. The file gets the mode and owner of the old one that it will replace.

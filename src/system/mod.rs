@@ -264,6 +264,13 @@ pub trait System {
     /// not replaced.
     fn replace(&self, path: &Path, text: &[u8]) -> io::Result<()>;
 
+    /// Writes over a file in place, and syncs it. Room for growth is reserved, so this works on a
+    /// full disk too, but a power failure can leave a mix of both texts. A longer file is padded with
+    /// line ends, and a missing one is created as by [`System::replace`].
+    fn overwrite(&self, path: &Path, text: &[u8]) -> io::Result<()> {
+        self.replace(path, text)
+    }
+
     /// Removes a regular file. It is no error if there is none.
     fn remove(&self, path: &Path) -> io::Result<()> {
         let _ = path;

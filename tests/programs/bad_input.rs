@@ -76,15 +76,23 @@ fn state_of(lab: &Lab) -> Vec<String> {
         for path in [TABLE, STATE_FILE] {
             lines.push(format!("{host}:{path}: {:?}", lab.file(host, path)));
         }
+        let record = lab.with(|f| f.host(host).record());
+        for (part, value) in record.as_object().into_iter().flatten() {
+            let is_cache = ["fleet", "last_primaries", "last_writers"].contains(&part.as_str());
+            let empty = ["null", "[]", "{}", r#"{"names":[]}"#, r#"{"disks":{}}"#];
+            if !is_cache && !empty.contains(&value.to_string().as_str()) {
+                lines.push(format!("{host}: {part} = {value}"));
+            }
+        }
     }
     flatten("", &fleet, &mut lines);
     // Whatever looks at a host may fill its caches.
     let caches = [
         "/run/xen-migrate/configs/",
         "/run/xen-migrate/watched-peers.json",
-        "/var/lib/xen-migrate/fleet.json",
-        "/var/lib/xen-migrate/last-primaries.json",
-        "/var/lib/xen-migrate/last-writers.json",
+        "/run/xen-migrate/host-record.lock",
+        "/var/lib/xen-migrate/host.json",
+        "/var/lib/xen-migrate/outdated.json",
     ];
     lines.retain(|line| !caches.iter().any(|path| line.contains(path)));
     lines

@@ -121,7 +121,7 @@ shows_the_cluster() {
 	local host hosts='' story=${log%.log}
 	local state='xl list; drbdsetup status --verbose; drbdsetup events2 --now --statistics all; drbdadm get-gi all
 		timeout 30 crm_mon -1 --exclude=all --include=dc,nodes,attributes,failures,fencing
-		grep -s "" /run/xen-migrate/fences.json /var/lib/xen-migrate/dead-hosts.json; true'
+		grep -s "" /run/xen-migrate/fences.json /var/lib/xen-migrate/host.json; true'
 	for host in $(living); do is_hung "$host" || hosts+=" $host"; done
 	[ ! -e "$JOURNAL" ] || cp "$JOURNAL" "$story.journal"
 	[ -n "$hosts" ] || return 0

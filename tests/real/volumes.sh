@@ -27,7 +27,7 @@ common_section() {
 storage_state() {
 	local host
 	for host in a b c; do
-		dom0 $host 'lvs -o vg_name,lv_name,lv_size; cat /etc/drbd.d/*; drbdsetup show; ls /var/lib/xen-migrate/disk-jobs' </dev/null 2>/dev/null
+		dom0 $host 'lvs -o vg_name,lv_name,lv_size; cat /etc/drbd.d/*; drbdsetup show; cat /var/lib/xen-migrate/host.json' </dev/null 2>/dev/null
 	done
 }
 

@@ -13,8 +13,7 @@ use crate::core::words::message::Message;
 use crate::core::words::names::{HostName, has_host, unique};
 use crate::host::act::services::{read, write};
 use crate::host::store::domu_lists;
-use crate::host::store::record::IfFull;
-use crate::host::store::records::FORMER_REPLICAS;
+use crate::host::store::record;
 use crate::msg;
 use crate::system::System;
 
@@ -123,7 +122,7 @@ impl<'a> Retirement<'a> {
 
 /// The hosts that this one has had replicas with, and has not dropped.
 pub(super) fn former_hosts(system: &dyn System) -> Vec<HostName> {
-    let records = FORMER_REPLICAS.known_entries(system).into_iter();
+    let records = record::known(system).former_replicas.clone().into_iter();
     unique(
         records
             .filter(|it| !it.is_retired && it.now_on.is_empty())
@@ -141,8 +140,12 @@ pub(super) fn drop_here(system: &dyn System, host: &HostName) -> Result<(), Mess
         system.log(&format!("setup: {host} is retired, and its key is dropped"));
     }
     domu_lists::discard_received(system, host)?;
-    FORMER_REPLICAS.update_with(system, IfFull::KeepOld, |all| {
-        for record in all.iter_mut().filter(|it| it.host.same_host(host)) {
+    record::update(system, |saved| {
+        for record in saved
+            .former_replicas
+            .iter_mut()
+            .filter(|it| it.host.same_host(host))
+        {
             record.is_retired = true;
             record.needs_outdating = false;
         }

@@ -76,7 +76,7 @@ impl Daemon {
         system: &dyn System,
         trigger: RoundTrigger,
     ) -> Result<Daemon, Failure> {
-        let lock = lock(system, autostart_files::DAEMON, "xen-drbd-auto waiting")?;
+        let lock = lock(system, autostart_files::DAEMON, "xen-drbd-auto daemon")?;
         Ok(Daemon {
             lock: Some(lock),
             checks_all: matches!(trigger, RoundTrigger::Start(_)),

@@ -104,10 +104,6 @@ impl RememberedFleet {
         self.0.is_empty()
     }
 
-    pub(crate) fn knows_only(&self, us: &HostName) -> bool {
-        self.0.keys().all(|host| host == us)
-    }
-
     /// Changes the record of a host, and raises its serial if that makes a difference.
     fn update(&mut self, host: &HostName, change: impl FnOnce(&mut RememberedHost)) {
         let record = self.0.entry(host.clone()).or_default();

@@ -15,7 +15,6 @@ use crate::failover::facts::CheckedFailover;
 use crate::host::context::Context;
 use crate::host::left_behind::own_notes;
 use crate::host::placement;
-use crate::host::store::domu_notes;
 use crate::msg;
 use crate::peer::RemoteHost;
 use crate::system::To;
@@ -25,11 +24,8 @@ use crate::system::console::RedirectedConsole;
 pub(super) fn record_start(context: Context<'_>, us: &HostName, checked: &CheckedFailover<'_>) {
     let domu = checked.domu_in_fleet();
     accept_old_data(context, checked);
-    // The stop mark comes before the takeover, which is kept in the same file. If that file is
-    // damaged, only writing a mark replaces it.
     let command = placement::stop_or_start_command(context, domu.here().host);
     placement::record(context, &domu, PlacementEvent::Started(&command));
-    domu_notes::record(&domu.name).forget_lost_change(context.system);
     // Pacemaker decides itself where a domU belongs, and has its own rules for absent hosts.
     if checked.plan.permit.cause().is_for_cluster() {
         return;
@@ -41,8 +37,7 @@ pub(super) fn record_start(context: Context<'_>, us: &HostName, checked: &Checke
     }
 }
 
-/// The domU goes on from its data here, so what calls that old no longer holds. Nor does what a peer
-/// has lost.
+/// The domU goes on from its data here, so what calls that old no longer holds.
 fn accept_old_data(context: Context<'_>, checked: &CheckedFailover<'_>) {
     let (mut accepted, here) = (Vec::new(), &checked.snapshot);
     for doubt in checked.plan.permit.doubts() {
@@ -60,7 +55,7 @@ fn accept_old_data(context: Context<'_>, checked: &CheckedFailover<'_>) {
     if let Err(why) = own_notes::note_all(context.system, accepted) {
         context.warn(msg!("Warning: {}", why));
     }
-    // A list would bring them the consent, but not end the signs of notes that they have lost.
+    // A list would bring them the consent, but 0.9.0 ends its signs of lost notes only on request.
     let domu = checked.domu_in_fleet();
     for there in &domu.hosts[1..] {
         if !there.disks.is_empty() {

@@ -181,19 +181,14 @@ pub(crate) fn ask_with_optional_hosts(
     for host in optional_hosts.iter().chain(&remembered_hosts) {
         add_host(&mut asked_first, host);
     }
-    for former in old_copies::possible_runners(system, &here.host, Vec::new) {
+    for former in old_copies::possible_runners(system, &here.host) {
         add_host(&mut asked_first, &former.host);
     }
     let mut peers = Peers::new(system, &here.host);
     let all_answers =
         transitive::ask_through(system, &mut peers, &here, asked_first, request, |there| {
             let remembered_there = there.remembered.other_hosts(&there.host);
-            let mut named = [there.known_hosts(), remembered_there].concat();
-            let of_peer = || there.former_replicas.clone();
-            for former in old_copies::possible_runners(system, &here.host, of_peer) {
-                add_host(&mut named, &former.host);
-            }
-            named
+            [there.known_hosts(), remembered_there].concat()
         });
     for there in all_answers.iter().flat_map(|asked| &asked.answer) {
         for host in &hosts_that_may_have_domus(there) {

@@ -8,11 +8,11 @@ use crate::core::snapshot::DomuSnapshot;
 use crate::core::words::names::{DomuName, HostName, ResourceName, add_missing};
 use crate::fleet::own_inventory;
 use crate::host::context::Context;
-use crate::host::left_behind::in_domu_notes;
 use crate::host::observe::cluster_status;
 use crate::host::observe::generations;
 use crate::host::observe::inspect::{HostState, InspectError};
 use crate::host::store::notifier;
+use crate::host::store::record;
 use crate::msg;
 use crate::system::System;
 use std::collections::HashSet;
@@ -102,9 +102,11 @@ impl LocalStatus {
         mut listed: Vec<DomuName>,
         scope: &InventoryScope,
     ) -> Result<LocalStatus, InspectError> {
-        // A standby does not list a domU, but a start elsewhere has to hear of its notes.
-        let in_doubt = in_domu_notes::domus_in_doubt(context.system, &host_state);
-        add_missing(&mut listed, in_doubt);
+        // A standby does not list a domU, but a start elsewhere has to hear that its record is lost.
+        if record::read(context.system).is_err() {
+            let owners = host_state.resource_owners(context.system).into_iter();
+            add_missing(&mut listed, Vec::from_iter(owners.map(|(_, domu)| domu)));
+        }
         listed.retain(|domu| scope.includes(domu));
         let mut status = LocalStatus::without_snapshots(context, host_state, listed, scope)?;
         // The inventory is usable without the snapshot of a domU.

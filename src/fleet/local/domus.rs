@@ -8,13 +8,12 @@ use crate::core::words::names::DomuName;
 use crate::fleet::boot_domus;
 use crate::host::context::Context;
 use crate::host::observe::inspect::HostState;
-use crate::host::store::domu_notes;
 use crate::msg;
 use crate::system::System;
 use std::collections::HashSet;
 
-/// The domUs that `status` lists if none is named: the [`known_domus`], those that should have
-/// started at boot, and those whose notes are damaged.
+/// The domUs that `status` lists if none is named: the [`known_domus`], and those that should have
+/// started at boot.
 pub(super) fn default_listed_domus(context: Context<'_>, host_state: &HostState) -> Vec<DomuName> {
     let mut domus = known_domus(context, host_state);
     domus.extend(boot_domus::expected_to_run(
@@ -22,12 +21,6 @@ pub(super) fn default_listed_domus(context: Context<'_>, host_state: &HostState)
         host_state,
         &domus,
     ));
-    // A domU with a config here and damaged notes is listed too, so that the damage is shown.
-    for domu in domu_notes::damaged(context.system) {
-        if !domus.contains(&domu) && host_state.has_config(context.system, &domu) {
-            domus.push(domu);
-        }
-    }
     domus
 }
 

@@ -2,7 +2,6 @@
 
 use super::LocalStatus;
 use crate::core::config::migrate_tab;
-use crate::core::inventory::damage::OwnFile;
 use crate::core::inventory::{HostProblem, ProblemKind};
 use crate::core::stored::status_file::MigrationState;
 use crate::core::words::advice::Advice;
@@ -13,9 +12,11 @@ use crate::fleet::table_faults::table_faults;
 use crate::host::observe::conflicts;
 use crate::host::observe::renames;
 use crate::host::observe::{health, login_sessions};
+use crate::host::old_copies;
+use crate::host::store::audit;
+use crate::host::store::record;
 use crate::host::store::refused_resyncs;
-use crate::host::store::{domu_lists, domu_notes, growing_disks, settings, write_probe};
-use crate::host::{left_behind, old_copies};
+use crate::host::store::{domu_lists, growing_disks, settings, write_probe};
 use crate::msg;
 use crate::system::System;
 
@@ -115,7 +116,7 @@ impl LocalStatus {
     /// * a state file in which a failover could not be recorded,
     /// * unfinished work of `disk`, old copies, and domUs with their disks on different standbys,
     /// * table entries that this host has lost,
-    /// * damaged files, lost notes, and errors in the settings,
+    /// * damaged files, a record that cannot be read or saved, and errors in the settings,
     /// * domUs in login sessions.
     pub(crate) fn setup_problems(&self, system: &dyn System) -> Vec<HostProblem> {
         let mut problems = self.failed_disk_problems();
@@ -134,7 +135,6 @@ impl LocalStatus {
                 problems.push(HostProblem::of_old_copy(record, &abandoned));
             }
         }
-        problems.extend(old_copies::unsaved_problem(system));
         problems.extend(here.old_copy_problems(|_| true));
         problems.extend(here.split_disk_problems());
         problems.extend(refused_resyncs::problems(system, &here.replicas));
@@ -142,43 +142,16 @@ impl LocalStatus {
         if !problems.iter().any(HostProblem::is_fixed_by_init) {
             problems.extend(self.fleet.lost_entries_problem(here));
         }
-        for damaged in self.host_state.damaged_files(system) {
-            if !damaged.is_problem_of_domu() {
-                problems.push(damaged.problem);
-            }
+        for damaged in audit::damaged_files(system) {
+            problems.push(damaged.problem);
         }
-        problems.extend(self.lost_note_problems(system));
+        problems.extend(record::problem(system));
         for error in settings::errors(system) {
             problems.push(HostProblem::new(error, None));
         }
         let is_listed = |domu: &DomuName| self.listed.contains(domu);
         for domu in login_sessions::domus_in_login_session(system, &self.host_state, is_listed) {
             problems.push(HostProblem::of_login_session(&domu));
-        }
-        problems
-    }
-
-    /// A lost note keeps domUs from starting here and on the peers, which would otherwise show only
-    /// after the next boot. For a listed domU that is down, the gate tells it.
-    fn lost_note_problems(&self, system: &dyn System) -> Vec<HostProblem> {
-        let why = |sign: &str| msg!("{} tells that a note could not be saved", sign);
-        // Either note guards against the old data that a replaced disk gets from its peer.
-        let advice = |sign: &str| Some(OwnFile::OutdatedData.advice(sign));
-        let mut problems = Vec::new();
-        for (domu, sign) in domu_notes::lost_changes(system) {
-            let mut snapshots = self.fleet.here.snapshots.iter();
-            if !snapshots.any(|it| it.domu == domu && it.may_be_down()) {
-                let what = msg!(
-                    "{}: {}",
-                    domu,
-                    msg!("would not start again: {}", why(&sign))
-                );
-                problems.push(HostProblem::new(what, advice(&sign)));
-            }
-        }
-        if let Some(sign) = left_behind::RECORD.lost_change(system) {
-            let what = msg!("{}: {}", why(&sign), msg!("no domU starts here"));
-            problems.push(HostProblem::new(what, advice(&sign)));
         }
         problems
     }

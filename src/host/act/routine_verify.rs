@@ -10,10 +10,12 @@ use crate::core::words::names::ResourceName;
 use crate::drbd::PeerConnection;
 use crate::host::observe::block_layers::sectors_of;
 use crate::host::observe::inspect::HostState;
+use crate::host::store::brief_lock::brief_lock;
 use crate::host::store::growing_disks::{self, BOOT_ID};
-use crate::host::store::records::VERIFIES;
+use crate::host::store::record;
 use crate::host::store::{disk_jobs, domu_lists, settings};
-use crate::system::System;
+use crate::system::{LockGuard, System};
+use std::time::Duration;
 
 /// Begins the next slice, if one is due.
 pub(crate) fn go_on(system: &dyn System, here: &HostState) -> Result<(), Message> {
@@ -27,8 +29,8 @@ pub(crate) fn go_on(system: &dyn System, here: &HostState) -> Result<(), Message
     }
     let disks = disks_of_guests(system, here);
     let now = Moment::from(system.now()).0;
-    let _lock = VERIFIES.lock(system)?;
-    let before = VERIFIES.known_entries(system);
+    let _lock = lock(system)?;
+    let before = record::known(system).verifies.clone();
     let mut schedule = before.clone();
     schedule.keep_only(|name| here.drbd.configured_resource(name).is_some());
     let size_of = |volume: &ConfiguredVolume| sectors_of(system, &volume.device);
@@ -50,12 +52,19 @@ pub(crate) fn go_on(system: &dyn System, here: &HostState) -> Result<(), Message
     if schedule == before {
         return Ok(());
     }
-    VERIFIES.save(system, &schedule)
+    record::note(system, |record| record.verifies.clone_from(&schedule))
+}
+
+/// The schedule has a lock of its own, because DRBD is called between its reading and its saving.
+fn lock(system: &dyn System) -> Result<Box<dyn LockGuard + '_>, Message> {
+    let limit = Duration::from_secs(10);
+    Ok(brief_lock(system, "verifies", "planning verifies", limit)?)
 }
 
 /// Has the disk here compared from its beginning, as soon as that is possible.
 pub(crate) fn owe(system: &dyn System, resource: &ResourceName) {
-    system.log_error(VERIFIES.update(system, |schedule| schedule.owe(resource)));
+    let owe = |_lock| record::note(system, |record| record.verifies.owe(resource));
+    system.log_error(lock(system).and_then(owe));
 }
 
 /// Leaves out those that `disk` is working on.

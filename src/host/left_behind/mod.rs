@@ -1,15 +1,12 @@
 //! Keeps this host's record of the generations that were left behind, and compares the disks here
 //! with it. [`crate::core::stored::left_behind`] has the rules.
 //!
-//! [`own_notes`] writes what this host sees and does, and [`in_domu_notes`] brings in what earlier
-//! releases have stored elsewhere.
+//! [`own_notes`] writes what this host sees and does.
 
-pub(crate) mod in_domu_notes;
 pub(crate) mod own_notes;
 
 use crate::core::drbd::generation::{DataGeneration, VolumeUuids};
 use crate::core::drbd::{Peer, Replica, ResourceConfig, Role};
-use crate::core::inventory::damage::OwnFile;
 use crate::core::stored::dead_host::BitmapUuids;
 use crate::core::stored::left_behind::{LeftBehind, OldGeneration};
 use crate::core::stored::status_file::Moment;
@@ -17,45 +14,17 @@ use crate::core::words::message::Message;
 use crate::core::words::names::{HostName, ResourceName};
 use crate::drbd::DrbdError;
 use crate::drbd::get_gi::ReadAhead;
-use crate::host::store::record::{Damage, IfFull, Record, Rules};
+use crate::host::store::record;
 use crate::system::System;
 
-pub(crate) const RECORD: Record<LeftBehind> = Record::new(
-    "/var/lib/xen-migrate/outdated.json",
-    Rules {
-        lock: Some("outdated"),
-        if_full: IfFull::KeepTwice,
-        audit: Some(OwnFile::OutdatedData),
-        damage: Damage::UsesDuplicate,
-    },
-);
-
-/// What can be read of the record. A permission also needs [`Record::read_whole`] to succeed.
+/// What can be read of them. A permission also needs [`record::read`] to succeed.
 pub(crate) fn read(system: &dyn System) -> LeftBehind {
-    // In this order, an entry that is being moved is in one of the two.
-    let in_notes = in_domu_notes::read(system);
-    let mut record = RECORD.known_entries(system);
-    record.merge(&in_notes);
-    record
+    record::known(system).left_behind.clone()
 }
 
-/// Most changes need only [`IfFull::SpareFile`]: after a reboot, DRBD or a peer tells them again.
-fn change(
-    system: &dyn System,
-    if_full: IfFull,
-    edit: impl FnOnce(&mut LeftBehind, Moment),
-) -> Result<(), Message> {
-    let mut has_moved_entries = false;
-    RECORD.update_with(system, if_full, |record| {
-        let in_notes = in_domu_notes::read(system);
-        has_moved_entries = !in_notes.is_empty();
-        record.merge(&in_notes);
-        edit(record, Moment::from(system.now()));
-    })?;
-    if has_moved_entries {
-        in_domu_notes::clear(system)?;
-    }
-    Ok(())
+fn change(system: &dyn System, edit: impl Fn(&mut LeftBehind, Moment)) -> Result<(), Message> {
+    let now = Moment::from(system.now());
+    record::note(system, |record| edit(&mut record.left_behind, now))
 }
 
 /// The replicas of this host, and the way to their metadata.
@@ -138,17 +107,21 @@ impl<'a> Disks<'a> {
         names
     }
 
-    /// Ends the entries that all replicas have outgrown. With `may_accept`, data that is in use
-    /// counts as chosen.
-    fn end_outgrown(self, record: &mut LeftBehind, may_accept: bool, now: Moment) {
-        for replica in self.replicas {
-            if record.may_be_outgrown(replica)
-                && let Some((_, file)) = self.find(&replica.resource)
-                && let Some(current) = self.current(&replica.resource)
-            {
+    /// The generations that may have outgrown entries of the `record`.
+    fn newer_generations(self, record: &LeftBehind) -> Vec<OldGeneration> {
+        let replicas = self.replicas.iter().filter(|it| record.may_be_outgrown(it));
+        Vec::from_iter(replicas.filter_map(|it| self.current(&it.resource)))
+    }
+
+    /// Ends the entries that those have outgrown. With `may_accept`, data that is in use counts as
+    /// chosen.
+    fn end_outgrown(self, record: &mut LeftBehind, newer: &[OldGeneration], may_accept: bool) {
+        let now = Moment::from(self.system.now());
+        for current in newer {
+            if let Some((replica, file)) = self.find(&current.resource) {
                 let is_in_use = replica.role == Role::Primary || replica.peer_is_primary();
                 let user = is_in_use.then_some(&replica.role);
-                record.end_outgrown(current, file, user, may_accept, now);
+                record.end_outgrown(current.clone(), file, user, may_accept, now);
             }
         }
     }
@@ -177,13 +150,14 @@ impl<'a> Disks<'a> {
             merged.contains(entry) && !known.entries_of(&entry.data.resource).contains(entry)
         });
         // A peer may know that it has gone on before DRBD here does, so nothing is accepted.
-        self.end_outgrown(&mut news, false, Moment::from(self.system.now()));
+        let newer = self.newer_generations(&news);
+        self.end_outgrown(&mut news, &newer, false);
         merged.clone_from(&known);
         merged.merge(&news);
         if merged == known {
             return false;
         }
-        let saved = change(self.system, IfFull::SpareFile, |all, _| all.merge(&news));
+        let saved = change(self.system, |all, _| all.merge(&news));
         self.system.log_error(saved);
         true
     }

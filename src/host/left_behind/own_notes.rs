@@ -1,6 +1,6 @@
 //! Notes the generations from which this host goes on, and the consents that are given here.
 
-use super::{Disks, RECORD, change, read};
+use super::{Disks, change, read};
 use crate::core::drbd::links::{DrbdLink, links};
 use crate::core::drbd::outdating::OutdateRequest;
 use crate::core::drbd::{Replica, ResourceConfig, Role};
@@ -10,26 +10,16 @@ use crate::core::words::message::Message;
 use crate::core::words::names::{DomuName, HostName, ResourceName};
 use crate::drbd::get_gi::ReadAhead;
 use crate::host::observe::inspect::HostState;
-use crate::host::store::domu_notes;
-use crate::host::store::record::IfFull;
+use crate::host::store::record;
 use crate::system::System;
 
 pub(crate) fn note_all(system: &dyn System, entries: Vec<Entry>) -> Result<(), Message> {
-    note(system, IfFull::SpareFile, entries)
-}
-
-/// For what nobody could tell this host again after a reboot.
-fn note_for_good(system: &dyn System, entries: Vec<Entry>) -> Result<(), Message> {
-    note(system, IfFull::KeepTwice, entries)
-}
-
-fn note(system: &dyn System, if_full: IfFull, entries: Vec<Entry>) -> Result<(), Message> {
     if entries.is_empty() {
         return Ok(());
     }
-    change(system, if_full, |record, now| {
-        for entry in entries {
-            record.note(entry, now);
+    change(system, |record, now| {
+        for entry in &entries {
+            record.note(entry.clone(), now);
         }
     })
 }
@@ -101,7 +91,7 @@ impl Disks<'_> {
             .iter()
             .map(|it| (it.data.resource.clone(), it.data.host.clone()))
             .collect();
-        self.system.log_error(note_for_good(self.system, found));
+        self.system.log_error(note_all(self.system, found));
         links
     }
 
@@ -112,11 +102,12 @@ impl Disks<'_> {
         let found = Vec::from_iter(self.replicas.iter().flat_map(of_replica));
         let is_configured =
             |name: &ResourceName| self.configured.iter().any(|it| it.resource == *name);
-        let _ = change(self.system, IfFull::SpareFile, |record, now| {
+        let newer = self.newer_generations(&read(self.system));
+        let _ = change(self.system, |record, now| {
             record.retain(|entry| !is_all_read || is_configured(&entry.data.resource));
-            self.end_outgrown(record, true, now);
-            for entry in found {
-                record.note(entry, now);
+            self.end_outgrown(record, &newer, true);
+            for entry in &found {
+                record.note(entry.clone(), now);
             }
         });
         // An entry that was lost would have ended by now, whatever it was about.
@@ -127,7 +118,7 @@ impl Disks<'_> {
             })
         };
         if is_all_read && self.configured.iter().all(is_settled) {
-            RECORD.forget_lost_change(self.system);
+            record::forget_lost_change(self.system);
         }
     }
 
@@ -153,33 +144,24 @@ impl Disks<'_> {
                 found.push(Entry::new(EntryCause::Absent, data));
             }
         }
-        if found.is_empty() {
-            return Ok(());
-        }
-        let saved = note_for_good(self.system, found.clone());
-        let known = RECORD.known_entries(self.system);
-        if found.iter().all(|it| known.contains(it)) && !RECORD.is_only_in_memory(self.system) {
-            return Ok(());
-        }
-        saved
+        note_all(self.system, found)
     }
 }
 
 /// Takes back what [`Disks::note_outdated`] has noted of this generation.
 pub(crate) fn take_back_outdated(system: &dyn System, own: &OldGeneration) -> Result<(), Message> {
-    change(system, IfFull::SpareFile, |record, _| {
+    change(system, |record, _| {
         record.retain(|it| it.cause != EntryCause::Absent || it.data != *own);
     })
 }
 
-/// Drops the entries of a domU's resources, and the signs of those that were lost.
+/// Drops the entries of a domU's resources.
 pub(crate) fn forget(
     system: &dyn System,
     domu: &DomuName,
     is_its_disk: impl Fn(&ResourceName) -> bool,
 ) -> Result<(), Message> {
-    domu_notes::record(domu).forget_lost_change(system);
-    change(system, IfFull::SpareFile, |record, _| {
+    change(system, |record, _| {
         record.retain(|it| {
             it.cause == EntryCause::Accepted
                 || !is_its_disk(&it.data.resource)
@@ -207,7 +189,7 @@ pub(crate) fn note_failover(
             ));
         }
     }
-    note_for_good(system, entries)
+    note_all(system, entries)
 }
 
 /// Notes the forks of these resources. DRBD shows one only until it connects, which at a boot may be
@@ -233,7 +215,7 @@ pub(crate) fn note_forks(disks: Disks<'_>, names: &[ResourceName]) {
             }
         }
     }
-    system.log_error(note_for_good(system, forks));
+    system.log_error(note_all(system, forks));
 }
 
 pub(crate) fn note_forks_of_running_domus(system: &dyn System, here: &HostState) {

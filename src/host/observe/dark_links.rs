@@ -10,7 +10,7 @@ use super::inspect::DrbdState;
 use crate::core::drbd::{Connection, DrbdVersion, Replica};
 use crate::core::words::names::ResourceName;
 use crate::drbd::kernel_log;
-use crate::host::store::records::{GIVEN_UP, GivenUp};
+use crate::host::store::run_files::{GIVEN_UP, GivenUp};
 use crate::system::System;
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};

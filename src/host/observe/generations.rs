@@ -13,7 +13,7 @@ use crate::core::words::names::{HostName, ResourceName, unique};
 use crate::host::cut_links;
 use crate::host::left_behind::{self, Disks};
 use crate::host::observe::inspect::{DrbdState, HostState};
-use crate::host::store::records::LAST_WRITERS;
+use crate::host::store::record;
 use crate::host::store::resync_sources;
 use crate::system::System;
 use std::cell::LazyCell;
@@ -53,11 +53,11 @@ impl DrbdState {
         });
         let names = unique(wanted.iter().map(|replica| replica.resource.clone()));
         let generations = self.metadata.generations(system, &names);
-        let writers = LazyCell::new(|| LAST_WRITERS.known_entries(system));
+        let record = LazyCell::new(|| record::known(system));
         for replica in wanted {
             replica.data_generation = generations.get(&replica.resource).cloned();
             if replica.differs_from_a_peer() {
-                replica.last_writer = writers.get(&replica.resource).cloned();
+                replica.last_writer = record.last_writers.get(&replica.resource).cloned();
                 if replica.role == Role::Secondary && replica.peers.len() > 1 {
                     replica.resync_sources = resync_sources::of(system, replica);
                 }

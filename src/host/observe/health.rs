@@ -13,6 +13,7 @@ use crate::host::observe::inspect::{DrbdState, HostState, InspectError, Snapshot
 use crate::host::observe::nested_groups;
 use crate::host::observe::xendomains::Xendomains;
 use crate::host::observe::{carrier, conflicts, hotplug_script, login_sessions};
+use crate::host::store::audit;
 use crate::host::store::autostart_files;
 use crate::peer::{PeerError, RemoteHost, ssh};
 use crate::system::{Call, System};
@@ -116,7 +117,7 @@ pub(super) fn inspect(
         managed_by_linstor: drbd.conf.managed_by_linstor.clone(),
         with_our_handler: drbd.conf.with_our_handler.clone(),
         without_handler: drbd.conf.without_handler.clone(),
-        damaged_files: host_state.damaged_files(system),
+        damaged_files: audit::damaged_files(system),
         in_login_session: login_sessions::domus_in_login_session(system, host_state, |domu| {
             scope.includes(domu)
         }),

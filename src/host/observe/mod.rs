@@ -13,7 +13,6 @@ pub(crate) mod cluster_installation;
 pub(crate) mod cluster_status;
 pub(crate) mod config_search;
 pub(crate) mod conflicts;
-mod damage;
 mod dark_links;
 pub(crate) mod details;
 mod direct_disks;

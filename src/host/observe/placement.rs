@@ -36,10 +36,7 @@ impl HostState {
         domu: &DomuName,
         config_path: Option<&str>,
     ) -> Placement {
-        // Notes that cannot be read may hold a stop mark, so `resolve` is told of the error.
         let notes = domu_notes::read(system, domu);
-        let notes_read_error = notes.as_ref().err().map(|why| why.english());
-        let notes = notes.unwrap_or_default();
 
         let lists = self.received_lists(system).values();
         let in_received_lists: Vec<_> = lists.filter_map(|list| list.domus.get(domu)).collect();
@@ -59,7 +56,6 @@ impl HostState {
             has_accepted_local_disks: notes.has_accepted_local_disks,
             ignores_disks,
             stop_mark: notes.mark.as_ref(),
-            notes_read_error: notes_read_error.as_deref(),
             in_own_list: self.own_list(system).current_record(domu),
             in_received_lists: &in_received_lists,
             listed_homes: listed_homes(self.received_lists(system), domu, &[]),
@@ -256,7 +252,7 @@ impl HostState {
     /// Any saved takeover counts, whatever DRBD shows. Without one, a domU that was started here
     /// may go to its home.
     pub(crate) fn fallback_hosts(&self, system: &dyn System, domu: &DomuName) -> Vec<HostName> {
-        let Some(takeover) = domu_notes::takeover(system, domu) else {
+        let Some(takeover) = domu_notes::read(system, domu).takeover else {
             return Vec::from_iter(self.home_of_started_domu(system, domu));
         };
         let mut hosts: Vec<HostName> = takeover.home.into_iter().collect();

@@ -9,7 +9,7 @@ use crate::core::power::PowerTable;
 use crate::core::stored::status_file::Moment;
 use crate::core::words::names::HostName;
 use crate::core::words::stored_note::StoredNote;
-use crate::host::store::records::failed_fence;
+use crate::host::store::run_files::failed_fence;
 use crate::host::store::switch_checks::SwitchChecks;
 use crate::host::store::{power_tab, settings};
 use crate::system::System;

@@ -6,7 +6,7 @@ use crate::core::stored::rename::{HostRename, peer_of_key};
 use crate::core::words::names::{HostName, has_host};
 use crate::host::observe::inspect::{DrbdState, HostState};
 use crate::host::store::domu_lists;
-use crate::host::store::records::FORMER_REPLICAS;
+use crate::host::store::record;
 use crate::msg;
 use crate::peer::ssh;
 use crate::system::System;
@@ -40,7 +40,7 @@ pub(crate) fn own_old_name(system: &dyn System, us: &HostName) -> Option<HostNam
 /// A peer with a key that has left drbd.conf without a move, and one without a key that is in it.
 fn names_of_renamed_peer(system: &dyn System, state: &HostState) -> Option<(HostName, HostName)> {
     let new = peers_without_key(system, &state.drbd).pop()?;
-    let former = FORMER_REPLICAS.known_entries(system);
+    let former = record::known(system).former_replicas.clone();
     let old = domu_lists::all_received(system).into_keys().find(|host| {
         let has_moved = former.iter().any(|it| it.host.same_host(host));
         !state.drbd.is_in_conf(host) && ssh::rights_of_peer(system, host).is_some() && !has_moved

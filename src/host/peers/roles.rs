@@ -1,7 +1,5 @@
 //! Notes the roles that DRBD shows of the other hosts, for the time when it has lost them.
 
-use crate::core::drbd::ResourceConfig;
-use crate::core::drbd::links::{DrbdLink, links};
 use crate::core::replication::lone_writes::consent_path;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::storage::all_resources_of;
@@ -11,13 +9,13 @@ use crate::core::words::names::{HostName, ResourceName};
 use crate::host::act::services::{delete, exists};
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::{DrbdState, HostState};
-use crate::host::store::brief_lock::brief_lock;
-use crate::host::store::records::{LAST_PRIMARIES, LAST_WRITERS, WATCHED_PEERS};
+use crate::host::store::record;
+use crate::host::store::run_files::WATCHED_PEERS;
 use crate::host::store::{domu_lists, domu_notes};
-use crate::system::{LockGuard, System};
+use crate::system::System;
 use std::cell::LazyCell;
 use std::collections::BTreeMap;
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::UNIX_EPOCH;
 
 pub(crate) fn note(system: &dyn System, host_state: &HostState) {
     note_with(system, &host_state.drbd, &|name| {
@@ -42,9 +40,12 @@ pub(crate) fn note_of_domu(system: &dyn System, snapshot: &DomuSnapshot) {
         is_used_here: &|_| snapshot.running_domain().is_some(),
         stops_on: &|name| stops.get(name).cloned().unwrap_or_default(),
     };
-    let _lock = lock(system);
-    note_writers(system, &seen);
-    let _ = LAST_PRIMARIES.update(system, |records| {
+    let us = hostname::host(system);
+    let _ = record::note(system, |record| {
+        if let Ok(us) = &us {
+            last_primary::update_writers(&mut record.last_writers, us, &seen);
+        }
+        let records = &mut record.last_primaries;
         let changed = last_primary::update(records, &seen);
         records.retain(|name, _| disks.iter().all(|it| it.replica.resource != *name));
         records.extend(changed);
@@ -53,8 +54,8 @@ pub(crate) fn note_of_domu(system: &dyn System, snapshot: &DomuSnapshot) {
 
 /// Drops what was kept of a host that is back, now that it has told of its guests itself.
 pub(crate) fn note_news_from(system: &dyn System, host: &HostName) {
-    let _lock = lock(system);
-    let _ = LAST_PRIMARIES.update(system, |records| {
+    let _ = record::note(system, |record| {
+        let records = &mut record.last_primaries;
         records.retain(|_, last| !last.has_let_go() || !last.host.same_host(host));
     });
     let _ = WATCHED_PEERS.update(system, |all| {
@@ -73,22 +74,16 @@ fn note_with(system: &dyn System, drbd: &DrbdState, is_used_here: &dyn Fn(&Resou
         is_used_here,
         stops_on: &|name| stops.get(name).cloned().unwrap_or_default(),
     };
-    let _lock = lock(system);
-    note_writers(system, &seen);
     let now = system.now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let _ = WATCHED_PEERS.update(system, |all| {
         *all = watched_peers::update(all, seen.replicas, seen.configured, now.as_secs());
     });
-    // A damaged file can tell nothing that DRBD does not show now.
-    let is_shown = |it: &ResourceConfig| {
-        let replica = drbd.kernel_replica(&it.resource);
-        replica.is_some_and(|replica| links(replica, Some(it)).iter().all(DrbdLink::is_connected))
-    };
-    if drbd.conf.resources.iter().all(is_shown) && LAST_PRIMARIES.read(system).is_err() {
-        let _ = LAST_PRIMARIES.remove(system);
-    }
-    let _ = LAST_PRIMARIES.update(system, |records| {
-        *records = last_primary::update(records, &seen);
+    let us = hostname::host(system);
+    let _ = record::note(system, |record| {
+        if let Ok(us) = &us {
+            last_primary::update_writers(&mut record.last_writers, us, &seen);
+        }
+        record.last_primaries = last_primary::update(&record.last_primaries, &seen);
     });
 }
 
@@ -103,9 +98,11 @@ pub(crate) fn note_own_writes(system: &dyn System, names: Vec<ResourceName>) {
         system.log_error(delete(system, &path));
     }
     if let Ok(us) = hostname::host(system) {
-        let _lock = lock(system);
-        let entries = names.into_iter().map(|name| (name, us.clone()));
-        let _ = LAST_WRITERS.update(system, |all| all.extend(entries));
+        let _ = record::note(system, |record| {
+            for name in &names {
+                record.last_writers.insert(name.clone(), us.clone());
+            }
+        });
     }
 }
 
@@ -113,22 +110,12 @@ pub(crate) fn note_own_writes(system: &dyn System, names: Vec<ResourceName>) {
 /// its disks attached without ever running.
 pub(crate) fn note_own_writes_if_unknown(system: &dyn System, name: &ResourceName) {
     if let Ok(us) = hostname::host(system) {
-        let _lock = lock(system);
-        let _ = LAST_WRITERS.update(system, |all| {
-            all.entry(name.clone()).or_insert(us);
+        let _ = record::note(system, |record| {
+            record
+                .last_writers
+                .entry(name.clone())
+                .or_insert(us.clone());
         });
-    }
-}
-
-/// The starts of a failover note their writes side by side. A change is made even without the lock,
-/// because an entry that stays old could permit a start.
-fn lock(system: &dyn System) -> Option<Box<dyn LockGuard + '_>> {
-    brief_lock(system, "roles", "noting the roles", Duration::from_secs(10)).ok()
-}
-
-fn note_writers(system: &dyn System, seen: &SeenRoles<'_>) {
-    if let Ok(us) = hostname::host(system) {
-        let _ = LAST_WRITERS.update(system, |all| last_primary::update_writers(all, &us, seen));
     }
 }
 
@@ -171,6 +158,6 @@ mod tests {
             note_own_writes(own, vec![format!("r{number}").parse().unwrap()]);
         };
         system.run_tasks(8, 8, &start, &|_, _| {});
-        assert_eq!(LAST_WRITERS.known_entries(&system).len(), 8);
+        assert_eq!(record::known(&system).last_writers.len(), 8);
     }
 }

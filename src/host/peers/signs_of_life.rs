@@ -9,7 +9,7 @@ use crate::core::words::names::HostName;
 use crate::host::context::Context;
 use crate::host::cut_links;
 use crate::host::observe::inspect::{self, DrbdState, HostState, InspectError};
-use crate::host::store::records::LOST_REPLICAS;
+use crate::host::store;
 use crate::host::store::{dead_hosts, last_probes, remembered_fleet};
 use crate::peer::ssh::SshFailure;
 use crate::peer::{PeerError, PeerFault, RemoteHost};
@@ -65,8 +65,8 @@ pub(crate) fn inspect_host(context: Context<'_>) -> Result<HostState, InspectErr
 
 /// A replica that has a disk again may get data that no other host has.
 fn forget_regained_replicas(system: &dyn System, drbd: &DrbdState) {
-    let _ = LOST_REPLICAS.update(system, |lost| {
-        lost.names.retain(|name| {
+    let _ = store::record::note(system, |record| {
+        record.lost_replicas.names.retain(|name| {
             let mut volumes = drbd
                 .kernel_replica(name)
                 .into_iter()

@@ -217,5 +217,5 @@ pub(crate) fn marks(system: &dyn System) -> BTreeMap<DomuName, StopMark> {
 /// Whether this host has saved a takeover of the domU. This only reads a file, so it is cheap.
 /// Unlike `HostState::takeovers_in_force`, it also counts a domU whose disks another host uses by now.
 pub(crate) fn has_takeover(system: &dyn System, domu: &DomuName) -> bool {
-    domu_notes::takeover(system, domu).is_some()
+    domu_notes::read(system, domu).takeover.is_some()
 }

@@ -1,17 +1,14 @@
-//! Reads every file that this host keeps, to find the damaged ones.
+//! Reads the files that this host keeps beside its record, to find the damaged ones.
 //!
 //! Most code carries on without a damaged file, so that the damage prevents no failover. This
-//! module reports it. Each record with an `audit` in its rules must be named in [`damaged_files`].
+//! module reports it. Each file with an `audit` in its rules must be named in [`damaged_files`].
 
-use crate::core::inventory::UnfinishedDisk;
-use crate::core::inventory::damage::OwnFile;
+use crate::core::inventory::damage::{DamagedFile, OwnFile};
 use crate::core::words::message::Message;
-use crate::host::left_behind;
-use crate::host::store::record::{Record, owners};
-use crate::host::store::records::{FORMER_REPLICAS, LAST_PRIMARIES};
+use crate::host::store::json_file::{JsonFile, owners};
 use crate::host::store::{
-    autostart_files, caps, cluster_maintenance, dead_hosts, disk_jobs, domu_lists, domu_notes,
-    history, maintenance, rewritten_uuids, shutdown_list, status_file,
+    autostart_files, caps, cluster_maintenance, domu_lists, history, maintenance, shutdown_list,
+    status_file,
 };
 use crate::msg;
 use crate::system::System;
@@ -21,44 +18,28 @@ use std::io::ErrorKind;
 use std::path::Path;
 use std::str::FromStr;
 
-/// A file that has failed the audit, because it is damaged or cannot be read.
-pub(crate) struct FailedFile {
-    /// Which kind of file it is.
-    pub kind: OwnFile,
-    pub path: String,
-    pub why: Message,
-}
-
 /// Checks files, and collects those that fail.
 pub(super) struct FileAudit<'a> {
     system: &'a dyn System,
-    failed: Vec<FailedFile>,
+    failed: Vec<DamagedFile>,
 }
 
 /// Reads the files of all modules, and returns those that are damaged or unreadable.
-pub(crate) fn damaged_files(system: &dyn System) -> Vec<FailedFile> {
+pub(crate) fn damaged_files(system: &dyn System) -> Vec<DamagedFile> {
     let mut audit = FileAudit {
         system,
         failed: Vec::new(),
     };
     autostart_files::audit(&mut audit);
-    audit.check_records(caps::FOLDER, ".cap", caps::record);
-    for path in [cluster_maintenance::PATH, cluster_maintenance::RUNTIME_PATH] {
-        audit.check_record(&cluster_maintenance::record(path));
+    for domu in owners(system, caps::FOLDER, ".cap") {
+        audit.check_json_file(caps::record(&domu));
     }
-    audit.check_record(&dead_hosts::RECORD);
-    audit.check_records(disk_jobs::FOLDER, ".json", |name: &String| {
-        disk_jobs::record::<UnfinishedDisk>(name)
-    });
-    audit.check_record(&disk_jobs::CANCELLED);
+    for path in [cluster_maintenance::PATH, cluster_maintenance::RUNTIME_PATH] {
+        audit.check_json_file(cluster_maintenance::record(path));
+    }
     domu_lists::audit(&mut audit);
-    audit.check_records(domu_notes::FOLDER, ".json", domu_notes::record);
-    audit.check_record(&FORMER_REPLICAS);
-    audit.check_record(&LAST_PRIMARIES);
-    audit.check_record(&left_behind::RECORD);
     history::audit(&mut audit);
     maintenance::audit(&mut audit);
-    audit.check_record(&rewritten_uuids::RECORD);
     shutdown_list::audit(&mut audit);
     status_file::audit(&mut audit);
     audit.failed
@@ -78,12 +59,7 @@ impl FileAudit<'_> {
             Err(why) => Some(why.into()),
         };
         if let Some(why) = why {
-            let path = path.to_string();
-            self.failed.push(FailedFile {
-                kind: file,
-                path,
-                why,
-            });
+            self.failed.push(file.describe_damage(path, &why));
         }
     }
 
@@ -124,22 +100,9 @@ impl FileAudit<'_> {
         }
     }
 
-    fn check_record<T: DeserializeOwned>(&mut self, record: &Record<T>) {
-        if let Some(file) = record.audited_as()
-            && record.read(self.system).is_err()
-        {
-            self.check_json::<T>(file.clone(), &record.path_in_use(self.system));
-        }
-    }
-
-    fn check_records<N: FromStr, T: DeserializeOwned>(
-        &mut self,
-        folder: &str,
-        ending: &str,
-        record_of: fn(&N) -> Record<T>,
-    ) {
-        for owner in owners(self.system, folder, ending) {
-            self.check_record(&record_of(&owner));
+    fn check_json_file<T: DeserializeOwned>(&mut self, file: JsonFile<T>) {
+        if let Some(kind) = file.rules.audit {
+            self.check_json::<T>(kind, &file.path);
         }
     }
 }

@@ -5,21 +5,20 @@
 use crate::core::inventory::damage::OwnFile;
 use crate::core::pause::cap::CapRecord;
 use crate::core::words::names::DomuName;
-use crate::host::store::record::{Damage, IfFull, Record, Rules};
+use crate::host::store::json_file::{JsonFile, Rules};
 use crate::system::System;
 use crate::xen::scheduler;
 
 pub(super) const FOLDER: &str = "/run/xen-migrate";
 
 /// Its writers hold the domU's lock.
-pub(crate) fn record(domu: &DomuName) -> Record<CapRecord> {
+pub(crate) fn record(domu: &DomuName) -> JsonFile<CapRecord> {
     let rules = Rules {
         lock: None,
-        if_full: IfFull::KeepOld,
+        must_be_current: false,
         audit: Some(OwnFile::Cap(domu.clone())),
-        damage: Damage::Forbids,
     };
-    Record::at(format!("{FOLDER}/{domu}.cap"), rules)
+    JsonFile::at(format!("{FOLDER}/{domu}.cap"), rules)
 }
 
 /// Whether the domain `id` still has a cap that a migration has set. If there is a record and the

@@ -3,7 +3,7 @@
 use crate::core::cluster::maintenance::ClusterMaintenance;
 use crate::core::inventory::damage::OwnFile;
 use crate::core::stored::status_file::Moment;
-use crate::host::store::record::{Damage, IfFull, Record, Rules};
+use crate::host::store::json_file::{JsonFile, Rules};
 use crate::system::System;
 
 pub(crate) const PATH: &str = "/var/lib/xen-migrate/cluster-maintenance.json";
@@ -12,14 +12,13 @@ pub(crate) const PATH: &str = "/var/lib/xen-migrate/cluster-maintenance.json";
 pub(crate) const RUNTIME_PATH: &str = "/run/xen-migrate/cluster-maintenance.json";
 
 /// `path` is one of the two above. The caller chooses, because the timer must be in the same place.
-pub(crate) const fn record(path: &'static str) -> Record<ClusterMaintenance> {
+pub(crate) const fn record(path: &'static str) -> JsonFile<ClusterMaintenance> {
     let rules = Rules {
         lock: None,
-        if_full: IfFull::KeepOld,
+        must_be_current: false,
         audit: Some(OwnFile::ClusterMaintenance),
-        damage: Damage::Forbids,
     };
-    Record::new(path, rules)
+    JsonFile::new(path, rules)
 }
 
 /// A damaged file counts as a maintenance without an end. The work may still be going on.

@@ -1,53 +1,35 @@
-//! Stores the unfinished jobs of `xen-migrate disk`, each in a file. Only that verb knows all of
+//! Stores the unfinished jobs of `xen-migrate disk`. Only that verb knows all of
 //! their contents.
 
 use crate::core::inventory::UnfinishedDisk;
-use crate::core::inventory::damage::OwnFile;
 use crate::core::storage::lvm::VolumeName;
 use crate::core::words::message::Message;
 use crate::core::words::names::HostName;
-use crate::host::store::record::{Damage, IfFull, Record, Rules, owners};
+use crate::host::store::record;
 use crate::system::System;
+use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::path::Path;
-
-pub(super) const FOLDER: &str = "/var/lib/xen-migrate/disk-jobs";
-
-/// The ids of the jobs that must not be resumed from a host that has missed their end.
-pub(crate) const CANCELLED: Record<Vec<u32>> = Record::new(
-    "/var/lib/xen-migrate/cancelled-disk-jobs.json",
-    Rules {
-        lock: None,
-        if_full: IfFull::KeepTwice,
-        audit: Some(OwnFile::CancelledDiskJobs),
-        damage: Damage::Forbids,
-    },
-);
 
 /// One `disk cancel ALL` may end a job for each disk of a host.
 const MOST_CANCELLED: usize = 500;
 
-/// The other hosts of a job have it too. Its writers hold the lock of the steps.
-pub(crate) fn record<T>(name: &str) -> Record<T> {
-    let rules = Rules {
-        lock: None,
-        if_full: IfFull::KeepOld,
-        audit: Some(OwnFile::DiskJob),
-        damage: Damage::Forbids,
-    };
-    Record::at(format!("{FOLDER}/{name}.json"), rules)
+pub(crate) fn read<T: DeserializeOwned>(system: &dyn System, name: &str) -> Option<T> {
+    T::deserialize(record::known(system).disk_jobs.get(name)?).ok()
 }
 
-pub(crate) fn names(system: &dyn System) -> Vec<String> {
-    owners(system, FOLDER, ".json")
-}
-
-/// A damaged file is left out, and `status` reports it.
 pub(crate) fn read_all<T: DeserializeOwned>(system: &dyn System) -> Vec<T> {
-    names(system)
-        .iter()
-        .filter_map(|name| record(name).known(system))
-        .collect()
+    let record = record::known(system);
+    let jobs = record.disk_jobs.values();
+    jobs.filter_map(|job| T::deserialize(job).ok()).collect()
+}
+
+/// The other hosts of a job have it too. The caller holds the lock of the steps.
+pub(crate) fn save(system: &dyn System, name: &str, job: &impl Serialize) -> Result<(), Message> {
+    let job = serde_json::to_value(job)?;
+    record::update(system, |record| {
+        record.disk_jobs.insert(name.to_string(), job.clone());
+    })
 }
 
 /// The jobs for an inventory. A move renames the volumes of its old host on the way.
@@ -68,14 +50,9 @@ pub(crate) fn with_old_volumes(system: &dyn System, us: &HostName) -> Vec<Unfini
     jobs
 }
 
-/// The spare files are enough, because a full disk may be the very reason to cancel.
 pub(crate) fn note_cancelled(system: &dyn System, id: u32) -> Result<(), Message> {
-    let saved = CANCELLED.update(system, |all| {
-        all.insert(0, id);
-        all.truncate(MOST_CANCELLED);
-    });
-    if CANCELLED.known_entries(system).contains(&id) && !CANCELLED.is_only_in_memory(system) {
-        return Ok(());
-    }
-    saved
+    record::note(system, |record| {
+        record.cancelled_disk_jobs.insert(0, id);
+        record.cancelled_disk_jobs.truncate(MOST_CANCELLED);
+    })
 }

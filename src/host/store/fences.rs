@@ -8,14 +8,14 @@ use crate::core::cluster::unattended::{FENCES_FILE, FenceRecord};
 use crate::core::stored::status_file::Moment;
 use crate::core::words::message::Message;
 use crate::host::act::services::write;
-use crate::host::store::record::{Record, Rules};
+use crate::host::store::json_file::{JsonFile, Rules};
 use crate::system::System;
 use std::path::Path;
 
-const RECORD: Record<Vec<FenceRecord>> = Record::new(FENCES_FILE, Rules::CACHE);
+const RECORD: JsonFile<Vec<FenceRecord>> = JsonFile::new(FENCES_FILE, Rules::CACHE);
 
 /// Since when. The mark of an older release is empty, and counts as old.
-const WATCHING_MARK: Record<u64> = Record::new("/run/xen-migrate/watching-hosts", Rules::CACHE);
+const WATCHING_MARK: JsonFile<u64> = JsonFile::new("/run/xen-migrate/watching-hosts", Rules::CACHE);
 
 /// sbd's unit reads it as settings. Its delay lets a fence end, so only a boot needs that.
 pub(crate) const JOINED_MARK: &str = "/run/xen-migrate/joined-cluster";

@@ -12,11 +12,13 @@ use crate::core::words::command::OwnCommand;
 use crate::core::words::message::Message;
 use crate::core::words::names::ResourceName;
 use crate::host::store::disk_jobs;
-use crate::host::store::record::{Damage, IfFull, Record, Rules, owners};
+use crate::host::store::json_file::{JsonFile, Rules, owners};
 use crate::system::System;
 use serde::{Deserialize, Serialize};
 
 pub(crate) const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";
+
+/// These files are not in the record, because backup scripts look for them.
 const FOLDER: &str = "/var/lib/xen-migrate/growing";
 
 #[derive(Serialize, Deserialize)]
@@ -45,14 +47,13 @@ impl SignsOfAttach {
 }
 
 /// [`problems`] reports a damaged one, as an owed verify.
-fn record(resource: &ResourceName) -> Record<GrowingDisk> {
+fn record(resource: &ResourceName) -> JsonFile<GrowingDisk> {
     let rules = Rules {
         lock: None,
-        if_full: IfFull::KeepOld,
+        must_be_current: false,
         audit: None,
-        damage: Damage::Forbids,
     };
-    Record::at(format!("{FOLDER}/{resource}.json"), rules)
+    JsonFile::at(format!("{FOLDER}/{resource}.json"), rules)
 }
 
 pub(crate) fn is_growing(system: &dyn System, resource: &ResourceName) -> bool {
@@ -110,7 +111,7 @@ pub(crate) fn problems(system: &dyn System, old_copies: &[FormerReplica]) -> Vec
         if old_copies.iter().any(|it| it.resource == resource) {
             continue;
         }
-        let job = disk_jobs::record::<UnfinishedDisk>(&format!("grow-{resource}")).known(system);
+        let job = disk_jobs::read::<UnfinishedDisk>(system, &format!("grow-{resource}"));
         if let Some(command) = owed_verify(system, &resource).filter(|_| job.is_none()) {
             let advice = Some(Advice::Fix(command));
             problems.push(HostProblem::new(verify_is_owed(&resource), advice));

@@ -4,18 +4,17 @@ use crate::core::drbd::ResourceConfig;
 use crate::core::words::message::Message;
 use crate::core::words::names::ResourceName;
 use crate::drbd::ParsedDrbdConf;
-use crate::host::store::record::{Damage, IfFull, Record, Rules};
+use crate::host::store::json_file::{JsonFile, Rules};
 use crate::system::System;
 use serde::{Deserialize, Serialize};
 
 /// An older version could name a peer that the resource no longer has.
-const RECORD: Record<StoredConf> = Record::new(
+const RECORD: JsonFile<StoredConf> = JsonFile::new(
     "/run/xen-migrate/last-drbd-conf.json",
     Rules {
         lock: None,
-        if_full: IfFull::RemoveOld,
+        must_be_current: true,
         audit: None,
-        damage: Damage::CountsAsAbsent,
     },
 );
 

@@ -4,13 +4,13 @@
 use crate::core::pause::millis;
 use crate::core::stored::status_file::Moment;
 use crate::core::words::names::{DomuName, HostName};
-use crate::host::store::record::{Record, Rules};
+use crate::host::store::json_file::{JsonFile, Rules};
 use crate::system::System;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
-const RECORD: Record<LastMigration> =
-    Record::new("/run/xen-migrate/last-migration.json", Rules::CACHE);
+const RECORD: JsonFile<LastMigration> =
+    JsonFile::new("/run/xen-migrate/last-migration.json", Rules::CACHE);
 
 /// A successful migration from this host.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -48,8 +48,8 @@ pub(crate) fn save(
 }
 
 /// How much of a domU's memory has been copied, for `status` in another terminal.
-pub(crate) fn percent(domu: &DomuName) -> Record<u64> {
-    Record::at(format!("/run/xen-migrate/{domu}.percent"), Rules::CACHE)
+pub(crate) fn percent(domu: &DomuName) -> JsonFile<u64> {
+    JsonFile::at(format!("/run/xen-migrate/{domu}.percent"), Rules::CACHE)
 }
 
 /// The last migration since the boot.

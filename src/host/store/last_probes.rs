@@ -9,17 +9,16 @@
 
 use crate::core::failover::LastProbe;
 use crate::core::words::names::{HostName, ResourceName, has_host};
-use crate::host::store::record::{Damage, IfFull, Record, Rules};
+use crate::host::store::json_file::{JsonFile, Rules};
 use crate::system::System;
 use std::time::SystemTime;
 
-const RECORD: Record<Vec<LastProbe>> = Record::new(
+const RECORD: JsonFile<Vec<LastProbe>> = JsonFile::new(
     "/run/xen-migrate/last-probes.json",
     Rules {
         lock: Some("last-probes"),
-        if_full: IfFull::RemoveOld,
+        must_be_current: true,
         audit: None,
-        damage: Damage::CountsAsAbsent,
     },
 );
 

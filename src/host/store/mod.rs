@@ -1,7 +1,7 @@
 //! The files and locks that this host keeps, and the table that it reads.
 //!
-//! Each module reads and writes one kind of file or lock. "Stored files" in `docs/architecture.md`
-//! lists their paths and lifetimes. A small JSON file is a [`record::Record`].
+//! What it must remember across a reboot is in its [`record`]. "Data model" in
+//! `docs/architecture.md` names the other files.
 
 pub(crate) mod arrival;
 pub(crate) mod audit;
@@ -16,10 +16,10 @@ pub(crate) mod domu_lists;
 pub(crate) mod domu_lock;
 pub(crate) mod domu_notes;
 pub(crate) mod fences;
-pub(crate) mod filled_peers;
 pub(crate) mod growing_disks;
 pub(crate) mod heard_peers;
 pub(crate) mod history;
+pub(crate) mod json_file;
 pub(crate) mod last_drbd_conf;
 pub(crate) mod last_migration;
 pub(crate) mod last_probes;
@@ -30,12 +30,12 @@ pub(crate) mod owed_resyncs;
 pub(crate) mod parsed_configs;
 pub(crate) mod power_tab;
 pub(crate) mod record;
-pub(crate) mod records;
 pub(crate) mod refused_resyncs;
 pub(crate) mod remembered_fleet;
 pub(crate) mod resync_sources;
 pub(crate) mod resyncs;
 pub(crate) mod rewritten_uuids;
+pub(crate) mod run_files;
 pub(crate) mod settings;
 pub(crate) mod shutdown_list;
 pub(crate) mod shutdown_mark;

@@ -10,7 +10,7 @@ use sha2::{Digest, Sha256};
 
 use crate::core::domu_config::DomuConfig;
 use crate::core::protocol::hex;
-use crate::host::store::record::{Record, Rules};
+use crate::host::store::json_file::{JsonFile, Rules};
 use crate::system::System;
 
 const FOLDER: &str = "/run/xen-migrate/configs";
@@ -46,8 +46,8 @@ impl<'a> ParsedConfigs<'a> {
         let _ = self.record(digest).save(self.system, config);
     }
 
-    fn record(&self, digest: &str) -> Record<DomuConfig> {
+    fn record(&self, digest: &str) -> JsonFile<DomuConfig> {
         let key = self.circumstances.clone().chain_update(digest).finalize();
-        Record::at(format!("{FOLDER}/{}.json", hex(&key)), Rules::CACHE)
+        JsonFile::at(format!("{FOLDER}/{}.json", hex(&key)), Rules::CACHE)
     }
 }

@@ -6,12 +6,12 @@ use crate::core::fleet::{ResyncProgress, resync_progress, stalled_resyncs, still
 use crate::core::inventory::StillResyncs;
 use crate::core::stored::status_file::Moment;
 use crate::core::words::names::ResourceName;
-use crate::host::store::record::{Record, Rules};
+use crate::host::store::json_file::{JsonFile, Rules};
 use crate::system::System;
 use std::collections::BTreeMap;
 
-const RECORD: Record<Vec<ResyncProgress>> =
-    Record::new("/run/xen-migrate/resyncs.json", Rules::CACHE);
+const RECORD: JsonFile<Vec<ResyncProgress>> =
+    JsonFile::new("/run/xen-migrate/resyncs.json", Rules::CACHE);
 
 /// The resources whose resync has stalled, with the time, and the resyncs that may be stuck.
 pub(crate) fn stalled(

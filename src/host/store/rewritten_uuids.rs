@@ -4,22 +4,10 @@
 //! between the surviving hosts can replace that UUID. The note says which earlier UUID the new one
 //! stands for, so that the proof still holds. See [`crate::core::stored::absence`].
 
-use crate::core::inventory::damage::OwnFile;
 use crate::core::stored::absence::RewrittenUuids;
 use crate::core::words::names::{HostName, ResourceName};
-use crate::host::store::record::{Damage, IfFull, Record, Rules};
+use crate::host::store::record;
 use crate::system::System;
-
-/// A file that cannot be read proves nothing, and is written anew from what the other hosts know.
-pub(super) const RECORD: Record<Vec<RewrittenUuids>> = Record::new(
-    "/var/lib/xen-migrate/rewritten-uuids.json",
-    Rules {
-        lock: Some("dead-hosts"),
-        if_full: IfFull::KeepOld,
-        audit: Some(OwnFile::RewrittenUuids),
-        damage: Damage::CountsAsAbsent,
-    },
-);
 
 /// The note for this resource and the absent peer `host`.
 pub(crate) fn find(
@@ -27,16 +15,17 @@ pub(crate) fn find(
     resource: &ResourceName,
     host: &HostName,
 ) -> Option<RewrittenUuids> {
-    let mut all = RECORD.known_entries(system).into_iter();
+    let mut all = record::known(system).rewritten_uuids.clone().into_iter();
     all.find(|noted| noted.resource == *resource && noted.host.same_host(host))
 }
 
 /// Replaces what was noted for that resource and peer. An error is only logged: without the note, a
 /// start is refused.
 pub(crate) fn save(system: &dyn System, new: RewrittenUuids) {
-    let saved = RECORD.update(system, |all| {
+    let saved = record::update(system, |record| {
+        let all = &mut record.rewritten_uuids;
         all.retain(|old| old.resource != new.resource || !old.host.same_host(&new.host));
-        all.push(new);
+        all.push(new.clone());
     });
     system.log_error(saved);
 }

@@ -5,13 +5,13 @@ use crate::core::power::agent::Order;
 use crate::core::power::{PowerTable, Way};
 use crate::core::protocol::hex;
 use crate::core::words::message::Message;
-use crate::host::store::record::{Record, Rules};
+use crate::host::store::json_file::{JsonFile, Rules};
 use crate::system::System;
 use sha2::{Digest, Sha256};
 use std::collections::BTreeMap;
 
-const RECORD: Record<BTreeMap<String, WayCheck>> =
-    Record::new("/run/xen-migrate/switches.json", Rules::CACHE);
+const RECORD: JsonFile<BTreeMap<String, WayCheck>> =
+    JsonFile::new("/run/xen-migrate/switches.json", Rules::CACHE);
 
 /// By the [`digest`] of each way.
 pub(crate) struct SwitchChecks(BTreeMap<String, WayCheck>);

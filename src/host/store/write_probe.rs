@@ -5,16 +5,8 @@ use std::path::Path;
 
 /// Only a write shows all causes: a full disk, a failed one, and a read-only mount.
 pub(crate) fn why_unwritable(system: &dyn System, folder: &str) -> Option<String> {
-    probe(system, folder, b"\n")
-}
-
-pub(super) fn takes_empty_file(system: &dyn System, folder: &str) -> bool {
-    probe(system, folder, b"").is_none()
-}
-
-fn probe(system: &dyn System, folder: &str, text: &[u8]) -> Option<String> {
     let probe = Path::new(folder).join("xen-drbd-probe");
-    let written = system.replace(&probe, text);
+    let written = system.replace(&probe, b"\n");
     // A simultaneous probe may have removed it.
     let _ = system.remove(&probe);
     written.err().map(|why| why.to_string())

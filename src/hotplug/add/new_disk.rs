@@ -106,7 +106,7 @@ impl<'a> NewDisk<'a> {
         // The boot state tells whether `xen-drbd-auto start` was given `--trust-quorum`.
         let trust_quorum =
             autostart_files::try_boot_state(system).is_ok_and(|boot_state| boot_state.trust_quorum);
-        let doubts = self.doubts(&domu, reason);
+        let doubts = self.doubts(reason);
         let decision = decide_attach(&AttachFacts {
             domu: &domu,
             reason,
@@ -199,11 +199,11 @@ impl<'a> NewDisk<'a> {
 
     /// The reasons not to trust the resource's data. Only a new start is checked. For the other
     /// reasons the resource is in use already, here or on the source of a migration.
-    fn doubts(&self, domu: &DomuName, reason: AttachReason) -> Vec<DiskDoubt> {
+    fn doubts(&self, reason: AttachReason) -> Vec<DiskDoubt> {
         if reason != AttachReason::Start {
             return Vec::new();
         }
-        let mut doubts = Vec::from_iter(self.old_data_doubt(domu));
+        let mut doubts = Vec::from_iter(self.old_data_doubt());
         doubts.extend(disk_doubts::filled_peers(
             self.system,
             &[self.resource.name()],
@@ -220,7 +220,7 @@ impl<'a> NewDisk<'a> {
         doubts
     }
 
-    fn old_data_doubt(&self, domu: &DomuName) -> Option<DiskDoubt> {
+    fn old_data_doubt(&self) -> Option<DiskDoubt> {
         let us = hostname::host(self.system).ok()?;
         let disks = Disks {
             system: self.system,
@@ -231,6 +231,6 @@ impl<'a> NewDisk<'a> {
         };
         // This script asks no other host, so only the record of this one counts.
         let record = left_behind::read(self.system);
-        disk_doubts::old_data_doubt(disks, &record, domu, self.resource.name())
+        disk_doubts::old_data_doubt(disks, &record, self.resource.name())
     }
 }

@@ -62,7 +62,8 @@ impl Standby<'_> {
     /// a file from which no domU starts. A copy that another host has sent stays.
     pub(super) fn hide_copy(&self, domu: &DomuName) -> Result<(), Message> {
         let is_needed = self.needs_config_of(domu);
-        let is_from_peer = domu_notes::received_config(self.system, domu)
+        let is_from_peer = domu_notes::read(self.system, domu)
+            .config
             .is_some_and(|received| received.from.same_host(self.peer));
         if is_from_peer && !is_needed {
             config_copies::hide(self.system, domu)?;

@@ -26,7 +26,7 @@ use crate::host::context::Context;
 use crate::host::observe::inspect::{self, HostState};
 use crate::host::peers::roles;
 use crate::host::store::domu_lists;
-use crate::host::store::filled_peers;
+use crate::host::store::record;
 use crate::msg;
 use crate::system::System;
 use std::collections::BTreeMap;
@@ -76,7 +76,11 @@ pub(crate) fn receive_list(
     };
     let disks = host_state.drbd.disks(system, &host_state.host);
     disks.learn([(peer, transfer.left_behind.clone())]);
-    filled_peers::forget(system, |it| it.host.same_host(peer));
+    let _ = record::note(system, |record| {
+        record
+            .filled_peers
+            .retain(|(_, host)| !host.same_host(peer));
+    });
     let receipt = standby.take_list(&transfer)?;
     memory::remember_this_host(system, &host_state, &transfer.fleet);
     roles::note(system, &host_state);

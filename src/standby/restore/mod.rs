@@ -17,6 +17,7 @@
 
 mod configs;
 mod entries;
+pub(crate) mod lost_record;
 
 use self::configs::RestoredConfig;
 use crate::core::fleet::Fleet;
@@ -30,7 +31,7 @@ use crate::core::words::xen::Toolstack;
 use crate::host::context::Context;
 use crate::host::observe::inspect::HostState;
 use crate::host::placement;
-use crate::host::store::records::LOST_REPLICAS;
+use crate::host::store::record;
 use crate::host::store::{domu_lists, status_file};
 use crate::msg;
 use crate::peer::RemoteHost;
@@ -99,7 +100,9 @@ impl Restoration {
 }
 
 pub(crate) fn save_lost_replicas(system: &dyn System, fleet: &Fleet) -> Result<(), Message> {
-    LOST_REPLICAS.update(system, |saved| saved.clone_from(&fleet.here.lost_replicas))
+    record::update(system, |record| {
+        record.lost_replicas.clone_from(&fleet.here.lost_replicas)
+    })
 }
 
 /// Asks the hosts that have answered for the lists that this one had sent them, and plans what to

@@ -15,7 +15,6 @@ mod marks;
 mod under_lock;
 
 use crate::core::fleet::{Domu, Fleet};
-use crate::core::inventory::InventoryScope;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::PeerAnswers;
 use crate::core::storage::{all_resources_of, own_resources_of, shared_resources_of};
@@ -168,8 +167,7 @@ impl StartInquiry {
         planned: &PlannedStart,
     ) -> PeerAnswers {
         let resources = all_resources_of(&planned.disks);
-        let of_peers = || self.moves_known_to_peers(system, host_state);
-        let former = old_copies::possible_runners(system, &host_state.host, of_peers);
+        let former = old_copies::possible_runners(system, &host_state.host);
         let mut hosts = hosts_to_ask(host_state, planned, &former);
         for host in &self.further_hosts {
             add_host(&mut hosts, host);
@@ -204,19 +202,6 @@ impl StartInquiry {
             // Only `ask_under_lock` looks for that.
             name_taken_by: None,
         }
-    }
-
-    fn moves_known_to_peers(
-        &mut self,
-        system: &dyn System,
-        host_state: &HostState,
-    ) -> Vec<FormerReplica> {
-        let mut hosts = inventory::peers(host_state);
-        hosts.retain(|host| self.peers.has_key() && self.is_worth_asking(host));
-        let all_domus = [InventoryScope::default()];
-        let answers = self.peers.inventories(system, &hosts, &all_domus, &[]);
-        let inventories = answers.into_iter().flat_map(|(_, answer)| answer);
-        inventories.flat_map(|it| it.former_replicas).collect()
     }
 
     /// Those of `hosts` from which there is no snapshot, for whatever reason.

@@ -249,6 +249,10 @@ impl System for RealSystem {
         files::replace(&files::FileInFolder::creating_folder(self, path)?, text)
     }
 
+    fn overwrite(&self, path: &Path, text: &[u8]) -> io::Result<()> {
+        files::overwrite(&files::FileInFolder::creating_folder(self, path)?, text)
+    }
+
     fn remove(&self, path: &Path) -> io::Result<()> {
         match files::FileInFolder::new(self, path) {
             Err(why) if why.kind() == io::ErrorKind::NotFound => Ok(()),

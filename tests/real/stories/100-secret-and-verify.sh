@@ -53,14 +53,17 @@ say "--- the monthly verify"
 # It goes on at 96 MiB, so it finds only the second of these blocks.
 on b 'for mib in 80 112; do echo damage | dd of=/dev/vg0/web bs=4k seek=$((mib * 256)) conv=sync oflag=direct; done'
 gives 0
-on a 'xen-migrate check --sync-only && sed -Ei "s/(\"due\": ?)[0-9]+/\10/; s/(\"sector\": ?)0/\1196608/" /var/lib/xen-migrate/verifies.json && xen-migrate check --sync-only'
+on a 'xen-migrate check --sync-only && cd /var/lib/xen-migrate &&
+	body=$(sed -E "1d; s/(\"due\": ?)[0-9]+/\10/; s/(\"sector\": ?)0/\1196608/" host.json) &&
+	printf "{\"sha256\": \"%.64s\",\n%s\n" "$(printf %s "$body" | sha256sum)" "$body" | tee host.json >host.json.copy &&
+	xen-migrate check --sync-only'
 gives 0
 until_on a 'dmesg | grep -qi "Online verify.* done"' || fail "the timer has made no verify"
 on a 'xen-migrate status --exit-code'
 gives 1 '4 KiB of web are out of sync'
 # DRBD has told the helper, so these marks do not pass for those of the first resync.
 together 'a b' 0 '! ls /run/xen-migrate | grep resync-source-web@'
-on a 'xen-migrate check --sync-only; ! grep -E "\"due\": ?0" /var/lib/xen-migrate/verifies.json'
+on a 'xen-migrate check --sync-only; ! grep -E "\"due\": ?0" /var/lib/xen-migrate/host.json'
 gives 0
 writes_on a
 

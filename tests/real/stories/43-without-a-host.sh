@@ -19,7 +19,7 @@ gives 0 "dom0-a counts as dead on dom0-b" "power supply burnt"
 comes_up a
 on b 'xen-migrate rebalance --yes'
 gives 0 "web is now running on dom0-a"
-on b 'test ! -e /var/lib/xen-migrate/dead-hosts.json'
+on b 'grep -F "dead_hosts\": []" /var/lib/xen-migrate/host.json'
 gives 0
 expect_runs_on a
 two_primaries forbidden

@@ -16,7 +16,7 @@ gives 0
 lives_again a
 link a down
 # No program has noticed the return, so only DRBD's metadata can tell.
-on b 'grep -q dom0-a /var/lib/xen-migrate/dead-hosts.json'
+on b 'grep -A2 dead_hosts /var/lib/xen-migrate/host.json | grep -q dom0-a'
 gives 0
 loses_power b
 boots b

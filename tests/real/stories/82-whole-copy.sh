@@ -45,7 +45,7 @@ everywhere 'lvchange -ay vg0/web && lvchange --setautoactivation y vg0/web'
 writes_on a
 says_soon a 'drbdadm dstate web' UpToDate/UpToDate
 # The timer has seen the two copies.
-says_soon a 'cat /var/lib/xen-migrate/last-replicated.json' web
+says_soon a 'grep -A1 last_replicated /var/lib/xen-migrate/host.json' web
 
 say "--- DRBD's link is cut at the standby, so that it stays cut when the home reboots"
 # shellcheck disable=SC2016

@@ -128,6 +128,10 @@ impl System for WithErrors<'_> {
         self.system.replace(path, text)
     }
 
+    fn overwrite(&self, path: &Path, text: &[u8]) -> io::Result<()> {
+        self.system.overwrite(path, text)
+    }
+
     fn lock(&self, name: &str, purpose: &str) -> Result<Box<dyn LockGuard>, LockError> {
         // Not kept locked: another command may be planned for the moment of this lock.
         let no_locks = self.errors.state().no_locks.clone();

@@ -38,6 +38,7 @@ pub mod processes;
 pub mod programs;
 pub mod queries;
 mod receivers;
+mod record;
 pub mod rename;
 pub mod script;
 mod side_by_side;

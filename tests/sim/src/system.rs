@@ -520,6 +520,24 @@ impl System for SimSystem<'_> {
         done
     }
 
+    /// A file that exists has its room.
+    fn overwrite(&self, path: &Path, text: &[u8]) -> io::Result<()> {
+        let name = path.to_string_lossy();
+        if self.lab.file(&self.host, &name).is_none() {
+            return self.replace(path, text);
+        }
+        let what = format!("write {name}");
+        let number = self.lab.begin(&self.host, self.pid, &what);
+        let done = self.lab.with(|f| {
+            if f.is_read_only(&self.host, &name) {
+                return Err(io::ErrorKind::ReadOnlyFilesystem.into());
+            }
+            f.host_mut(&self.host).files.replace(&name, text)
+        });
+        self.lab.finish(number, &self.host, self.pid, &what);
+        done
+    }
+
     fn remove(&self, path: &Path) -> io::Result<()> {
         let path = path.to_string_lossy();
         let what = format!("remove {path}");

@@ -10,7 +10,7 @@ use crate::host::act::actions::ActionContext;
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::{DrbdState, drbd_state};
 use crate::host::store::disk_jobs;
-use crate::host::store::records::{GIVEN_UP, GivenUp};
+use crate::host::store::run_files::{GIVEN_UP, GivenUp};
 use crate::system::System;
 use crate::system::poll::{Poll, with_retries};
 use std::collections::BTreeMap;

@@ -15,7 +15,7 @@ use crate::core::stored::status_file::StateEntry;
 use crate::core::words::names::{HostName, ResourceName};
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::DrbdState;
-use crate::host::store::records::LOST_REPLICAS;
+use crate::host::store::record;
 use crate::host::store::{dead_hosts, status_file};
 use crate::system::System;
 
@@ -127,7 +127,7 @@ impl DrbdState {
 
     /// The replicas that this host has lost, and of which DRBD shows that they are down.
     pub(crate) fn lost_replicas(&self, system: &dyn System) -> LostReplicas {
-        let mut lost = LOST_REPLICAS.known_entries(system);
+        let mut lost = record::known(system).lost_replicas.clone();
         lost.names.retain(|name| {
             self.read_errors.is_empty() && !self.kernel_replica(name).is_some_and(|it| it.is_up())
         });

@@ -12,7 +12,7 @@ use crate::host::observe::drbd_state::uptime;
 use crate::host::observe::inspect::HostState;
 use crate::host::observe::xendomains::{self, file_name, resolved};
 use crate::host::store::domu_lists;
-use crate::host::store::records::VERIFIES;
+use crate::host::store::record;
 use crate::msg;
 use crate::system::{Call, System, quoted};
 use std::cell::LazyCell;
@@ -31,8 +31,8 @@ impl HostState {
             let fix = Advice::Fix(format!("echo XENDOMAINS_MIGRATE= >> {file}"));
             problems.push(HostProblem::new(what, Some(fix)));
         }
-        for name in VERIFIES
-            .known_entries(system)
+        for name in record::known(system)
+            .verifies
             .overdue(Moment::from(system.now()).0)
         {
             let what = msg!(

@@ -88,7 +88,7 @@ impl HostState {
 
             // Whether and how this host takes part in migrations, and its notes on the domU.
             maintenance: maintenance::description(system),
-            notes: domu_notes::known(system, domu),
+            notes: domu_notes::read(system, domu),
             has_no_key,
             has_narrow_keys: has_no_key && ssh::has_narrow_keys(system),
             wire_abilities: WireAbilities {

@@ -23,16 +23,15 @@ use crate::core::host_facts::asked::IfRequested;
 use crate::core::placement::HostRecords;
 use crate::core::snapshot::ResourceSnapshot;
 use crate::core::snapshot::{Crash, DomuSnapshot};
-use crate::core::words::advice::Note;
 use crate::core::words::names::{DomuName, ResourceName};
 use crate::core::words::stored_note::StoredNote;
 use crate::core::words::xen::Toolstack;
 use crate::drbd;
-use crate::host::left_behind;
 use crate::host::observe::details;
 use crate::host::observe::inspect::{HostState, InspectError};
 use crate::host::start_facts::foreseen_refusal;
-use crate::host::store::{autostart_files, domu_notes};
+use crate::host::store::autostart_files;
+use crate::host::store::record;
 use crate::system::{Call, System};
 use crate::xen;
 
@@ -207,9 +206,7 @@ impl HostState {
         domu: &DomuName,
         snapshot: &mut DomuSnapshot,
     ) {
-        let record = left_behind::RECORD.read_whole(system);
-        let lost = domu_notes::why_incomplete(system, domu).map(Note::from);
-        snapshot.lost_notes = record.err().or(lost).as_ref().map(StoredNote::of);
+        snapshot.lost_notes = record::read(system).err().as_ref().map(StoredNote::of);
         let known = self.left_behind(system);
         snapshot.left_behind = known.about(|name| snapshot.any_replica(name).is_some());
         // A command that holds the domU's lock may be changing its disks.

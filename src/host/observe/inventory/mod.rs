@@ -18,7 +18,7 @@ use crate::host::cut_links;
 use crate::host::observe::health;
 use crate::host::observe::inspect::{HostState, InspectError};
 use crate::host::store::disk_jobs;
-use crate::host::store::records::{FORMER_REPLICAS, LAST_PRIMARIES};
+use crate::host::store::record;
 use crate::host::store::{
     autostart_files, domu_lock, domu_notes, maintenance, remembered_fleet, resyncs, shutdown_mark,
 };
@@ -160,9 +160,9 @@ pub(crate) fn take_inventory(
     };
     let mut marks = domu_notes::marks(system);
     marks.retain(|domu, _| filter.has_domu(domu));
-    let mut last_primaries = LAST_PRIMARIES.known_entries(system);
+    let mut last_primaries = record::known(system).last_primaries.clone();
     last_primaries.retain(|name, _| filter.has_resource(name));
-    let mut last_replicated = cut_links::LAST_REPLICATED.known_entries(system);
+    let mut last_replicated = record::known(system).last_replicated.clone();
     last_replicated.retain(|name, _| {
         filter.has_resource(name)
             && drbd
@@ -173,13 +173,12 @@ pub(crate) fn take_inventory(
         last_replicated,
         last_primaries,
         unfinished_disks: disk_jobs::with_old_volumes(system, &host_state.host),
-        cancelled_disk_jobs: disk_jobs::CANCELLED.known_entries(system),
-        former_replicas: FORMER_REPLICAS.known_entries(system),
+        cancelled_disk_jobs: record::known(system).cancelled_disk_jobs.clone(),
+        former_replicas: record::known(system).former_replicas.clone(),
         marks,
         stalled_resyncs,
         still_resyncs,
-        // A stop mark is among the domU's notes, so it is damaged if those cannot be read.
-        damaged_marks: domu_notes::read_errors(system, configs.iter().map(|config| &config.domu)),
+        damaged_marks: Default::default(),
         dead_hosts,
         taken_over,
         consistent_but_newest,

@@ -129,10 +129,8 @@ impl<'a> ScriptSystem<'a> {
 
     /// Never while an arriving guest is paused.
     fn may_look_for_a_dead_host(&self) -> bool {
-        let word = self
-            .lab
-            .file(self.host, "/var/lib/xen-migrate/dead-hosts.json");
-        word.is_some()
+        let record = self.lab.with(|f| f.host(self.host).record());
+        record["dead_hosts"].get(0).is_some()
             && self
                 .domain
                 .is_some_and(|it| !it.name.ends_with("--incoming"))

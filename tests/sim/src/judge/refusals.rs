@@ -6,15 +6,12 @@ use serde_json::Value;
 use std::collections::BTreeSet;
 use xen_drbd::core::drbd::Connection;
 
-const STATE: &str = "/var/lib/xen-migrate";
-
-/// The operator's files, the state file and the jobs.
-const FOLDERS: [&str; 5] = [
+/// The operator's files, and the state file.
+const FOLDERS: [&str; 4] = [
     "/etc/xen",
     "/etc/xen/drbd-auto",
     "/etc/drbd.d",
     "/etc/corosync",
-    "/var/lib/xen-migrate/disk-jobs",
 ];
 
 /// How a step begins, be it a command or an instruction in words.
@@ -33,14 +30,16 @@ impl Standing {
     pub fn of(fleet: &Fleet) -> Standing {
         let (mut facts, mut called_dead) = (BTreeSet::new(), BTreeSet::new());
         for host in fleet.hosts.values() {
+            let record = host.record();
             let own = [
-                guests_of(fleet, host),
+                guests_of(fleet, host, &record),
+                jobs_of(&record),
                 disks_of(fleet, host),
                 files_of(host),
             ]
             .concat();
             facts.extend(own.iter().map(|it| format!("{}: {it}", host.name)));
-            let dead = json(host, &format!("{STATE}/dead-hosts.json")).to_string();
+            let dead = record["dead_hosts"].to_string();
             for other in fleet.hosts.keys() {
                 if dead.contains(&format!("\"host\":\"{other}\"")) {
                     called_dead.insert(format!("{} calls {other} dead", host.name));
@@ -61,7 +60,7 @@ impl Standing {
 }
 
 /// The domains, the stop marks and the takeovers.
-fn guests_of(fleet: &Fleet, host: &Host) -> Vec<String> {
+fn guests_of(fleet: &Fleet, host: &Host, record: &Value) -> Vec<String> {
     let mut facts = Vec::new();
     for domain in &host.domains {
         facts.push(format!(
@@ -72,7 +71,7 @@ fn guests_of(fleet: &Fleet, host: &Host) -> Vec<String> {
         ));
     }
     for guest in fleet.guests.keys() {
-        let notes = json(host, &format!("{STATE}/domus/{guest}.json"));
+        let notes = &record["domus"][guest];
         facts.push(format!("{guest} stopped {}", notes["mark"]["off"] == true));
         facts.push(format!("{guest} takeover {}", notes["takeover"]));
     }
@@ -112,8 +111,9 @@ fn files_of(host: &Host) -> Vec<String> {
     facts
 }
 
-fn json(host: &Host, path: &str) -> Value {
-    serde_json::from_str(&host.files.text(path).unwrap_or_default()).unwrap_or_default()
+fn jobs_of(record: &Value) -> Vec<String> {
+    let jobs = record["disk_jobs"].as_object().into_iter().flatten();
+    Vec::from_iter(jobs.map(|(name, job)| format!("the job {name} is {job}")))
 }
 
 /// With a command, an option to add, or an instruction in words. A plan on standard output is none,

@@ -45,6 +45,12 @@ impl Player {
                 (log.contains(&text.join(" ")) != (*kind == "logged"))
                     .then(|| format!("its log is:\n{log}"))
             }
+            [kind @ ("stored" | "unstored"), host, part, text] => {
+                let record = self.lab.with(|f| f.host(host).record());
+                let found = record.pointer(part).ok_or("the record has no such part")?;
+                (found.to_string().contains(text) != (*kind == "stored"))
+                    .then(|| format!("it has {found}"))
+            }
             ["programs", most] | ["programs", most, "in", "block-drbd", _] => {
                 let (ran, journal) = (last()?, self.lab.journal());
                 let most: usize = most.parse().map_err(|_| "not a number")?;

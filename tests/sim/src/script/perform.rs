@@ -27,6 +27,14 @@ pub fn perform(lab: &Lab, line: &str) -> Result<Option<Ran>, String> {
         }
         ["hide", host, path] => rename(lab, host, path, &format!("{path}.hidden"))?,
         ["unhide", host, path] => rename(lab, host, &format!("{path}.hidden"), path)?,
+        ["store", host, part, ..] => {
+            let (_, json) = line
+                .split_once(": ")
+                .ok_or("JSON is expected after `PART: `")?;
+            let value = serde_json::from_str(json).map_err(|why| why.to_string())?;
+            let part = part.trim_end_matches(':');
+            lab.with(|f| f.host_mut(host).set_in_record(part, value))?;
+        }
         ["rename", old, new] => crate::rename::rename_host(lab, old, new)?,
         ["pacemaker"] => pacemaker::install(lab),
         ["pacemaker", host] => pacemaker::install_on(lab, host),

@@ -1,0 +1,95 @@
+//! What a host must remember across a reboot.
+
+use crate::core::inventory::notifier::Notifier;
+use crate::core::replication::routine_verify::VerifySchedule;
+use crate::core::stored::absence::RewrittenUuids;
+use crate::core::stored::dead_host::DeadHost;
+use crate::core::stored::former_replica::FormerReplica;
+use crate::core::stored::last_primary::{LastPrimaries, LastWriters};
+use crate::core::stored::left_behind::LeftBehind;
+use crate::core::stored::lost_replicas::LostReplicas;
+use crate::core::stored::notes::DomuNotes;
+use crate::core::stored::remembered_fleet::RememberedFleet;
+use crate::core::stored::status_file::Moment;
+use crate::core::words::names::{DomuName, HostName, ResourceName};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// A new fact needs only a field here, with a default that stands for "never stored".
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct HostRecord {
+    // Guests.
+    /// A stop mark lasts until `forget`, and a takeover until the domU runs elsewhere.
+    pub domus: BTreeMap<DomuName, DomuNotes>,
+
+    // Replicas.
+    /// The generations with old data, until all replicas have newer data or the old is accepted.
+    pub left_behind: LeftBehind,
+    /// Which other host has last used each resource. An entry keeps `disk` from giving up its data.
+    pub last_primaries: LastPrimaries,
+    /// If the replicas may differ, only an entry that names this host permits a start.
+    pub last_writers: LastWriters,
+    /// When the timer has last seen each replica here UpToDate beside another.
+    pub last_replicated: BTreeMap<ResourceName, Moment>,
+    /// The resources of starts without DRBD's link, until the timer sees them connected. They keep
+    /// two equal replicas from outdating each other.
+    pub bids: BTreeSet<ResourceName>,
+    /// The peers whose empty disk DRBD has filled from here while no host was Primary. Such a disk
+    /// may have replaced one with newer data, which only that host's record tells. So an entry lasts
+    /// until that host's list arrives, or a host is Primary.
+    pub filled_peers: BTreeSet<(ResourceName, HostName)>,
+    /// The hosts from which `disk move` has taken a replica. drbd.conf no longer names them, but they
+    /// still have its volumes. An entry about this host keeps it from starting a guest on its old copy.
+    pub former_replicas: Vec<FormerReplica>,
+    /// The replicas that this host lacked when it was found blank, and has not had since. Only an
+    /// entry lets another host go without this one.
+    pub lost_replicas: LostReplicas,
+    pub rewritten_uuids: Vec<RewrittenUuids>,
+    pub verifies: VerifySchedule,
+
+    // Other hosts.
+    /// An entry lasts until its host shows a sign of life, or `--not-dead`.
+    pub dead_hosts: Vec<DeadHost>,
+    /// A host stays in it until no other refers to that host.
+    pub fleet: RememberedFleet,
+    pub notifier: Option<LastNotify>,
+
+    // Work on disks. Only the verb `disk` knows all keys of its jobs and steps.
+    pub disk_jobs: BTreeMap<String, Value>,
+    /// The id of the job that fills each new volume, and its last step that was done.
+    pub disk_fills: BTreeMap<ResourceName, Value>,
+    /// The ids of the jobs that must not be resumed from a host that has missed their end.
+    pub cancelled_disk_jobs: Vec<u32>,
+
+    /// A digest of the safeguards that were read from the files of an earlier release.
+    pub migrated_from: Option<String>,
+}
+
+/// What `status --fleet --notify` has done, for the other hosts to read.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub(crate) struct LastNotify {
+    pub last_run: Moment,
+    #[serde(flatten)]
+    pub notifier: Notifier,
+}
+
+impl HostRecord {
+    /// The record without what changes all the time, and what DRBD or the peers tell again. Losing
+    /// that permits nothing.
+    pub(super) fn safeguards(&self) -> HostRecord {
+        HostRecord {
+            last_primaries: Default::default(),
+            last_replicated: Default::default(),
+            verifies: Default::default(),
+            fleet: Default::default(),
+            notifier: None,
+            ..self.clone()
+        }
+    }
+
+    pub(super) fn has_safeguards_of(&self, other: &HostRecord) -> bool {
+        self.safeguards() == other.safeguards()
+    }
+}

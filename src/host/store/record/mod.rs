@@ -1,0 +1,290 @@
+//! Reads and changes the [`HostRecord`]. It has one lock, and one rule for faults: a host that cannot
+//! [`read`] its record permits no start.
+//!
+//! [`copies`] keeps it safe from a power failure, a full disk and one damaged copy. Until there is a
+//! copy, [`format_1`] makes it from the files of earlier releases.
+
+mod content;
+mod copies;
+mod format_1;
+#[cfg(test)]
+mod tests;
+
+use crate::core::inventory::HostProblem;
+use crate::core::words::advice::{Advice, Note};
+use crate::core::words::command::OwnCommand;
+use crate::core::words::message::Message;
+use crate::host::act::services::{exists, file_error, keep_copy, write};
+use crate::host::store::brief_lock::brief_lock;
+use crate::msg;
+use crate::system::{LockError, LockGuard, System};
+pub(crate) use content::{HostRecord, LastNotify};
+use copies::{Copies, IN_MEMORY, SLOTS, discard};
+use std::path::Path;
+use std::rc::Rc;
+use std::time::Duration;
+
+/// An empty file, which even a full disk may take. It tells that the record may lack a safeguard.
+const LOSS_MARK: &str = "/etc/xen/.unsaved-host.json.lost";
+
+/// Exists while that safeguard is still in memory, so that nothing is lost yet.
+const LOSS_IS_PENDING: &str = "/run/xen-migrate/unsaved-host.pending";
+
+/// A holder only writes, but the starts of a failover queue for the lock while the disks are busy.
+const LOCK_WAIT: Duration = Duration::from_secs(30);
+
+/// The record at one moment.
+struct Loaded {
+    copies: Rc<Copies>,
+    /// As much as could be read.
+    record: Rc<HostRecord>,
+    /// Why it cannot be read whole.
+    damage: Option<Note>,
+}
+
+impl Loaded {
+    fn of(system: &dyn System, copies: Rc<Copies>) -> Loaded {
+        let mut loaded = Loaded {
+            record: copies.newest.clone().unwrap_or_default(),
+            damage: copies.in_the_way().first().map(|it| lost(it.why.clone())),
+            copies,
+        };
+        if loaded.copies.newest.is_some() || loaded.damage.is_some() {
+            return loaded;
+        }
+        if format_1::is_put_aside(system) {
+            loaded.damage = Some(lost(msg!("{} is missing", SLOTS[0])));
+        } else {
+            let old = format_1::read(system);
+            (loaded.record, loaded.damage) = (Rc::new(old.record), old.damage);
+        }
+        // Another process may have saved the first copy, and put the old files aside, meanwhile.
+        let now = Copies::current(system);
+        if now.newest.is_some() {
+            return Loaded::of(system, now);
+        }
+        loaded
+    }
+
+    fn current(system: &dyn System) -> Loaded {
+        Loaded::of(system, Copies::current(system))
+    }
+
+    fn check_is_readable(&self) -> Result<(), Note> {
+        self.damage.clone().map_or(Ok(()), Err)
+    }
+
+    /// Whether it has something that no copy on a disk has.
+    fn is_unsaved(&self) -> bool {
+        let is_of_format_1 = self.copies.newest.is_none() && *self.record != HostRecord::default();
+        is_of_format_1 || self.copies.is_only_in_memory()
+    }
+
+    /// The caller holds the lock.
+    fn replace_by(&self, system: &dyn System, record: &HostRecord) -> Result<(), Message> {
+        self.copies.save(system, &self.copies.next_text(record)?)?;
+        if exists(system, LOSS_IS_PENDING) {
+            discard(system, LOSS_MARK);
+            discard(system, LOSS_IS_PENDING);
+        }
+        if !format_1::is_put_aside(system) {
+            let old = format_1::read(system);
+            // An older executable has gone on with the old files.
+            if old.has_news_for(record) {
+                write(system, LOSS_MARK, b"")?;
+            }
+            let _ = old.put_aside(system);
+        }
+        Ok(())
+    }
+
+    /// The caller holds the lock.
+    fn keep_in_memory(&self, system: &dyn System, record: &HostRecord) -> Result<(), Message> {
+        if !record.has_safeguards_of(&self.record) && !exists(system, LOSS_MARK) {
+            write(system, LOSS_IS_PENDING, b"")?;
+            let _ = write(system, LOSS_MARK, b"");
+        }
+        write(system, IN_MEMORY, &self.copies.next_text(record)?)
+    }
+}
+
+fn lost(why: Message) -> Note {
+    Note::new(why, [OwnCommand::InitWrite.as_fix()])
+}
+
+/// The peers have most of the record too. But only this host may have known that a disk is old.
+fn advice_to_accept_loss(command: String) -> Advice {
+    Advice::If(msg!("the disks there have the newest data"), command)
+}
+
+/// As much of the record as can be read. No permission may rest on an entry that it lacks.
+pub(crate) fn known(system: &dyn System) -> Rc<HostRecord> {
+    Loaded::current(system).record
+}
+
+/// The whole record. The error says why it cannot be had, and what to do.
+pub(crate) fn read(system: &dyn System) -> Result<Rc<HostRecord>, Note> {
+    let loaded = Loaded::current(system);
+    loaded.check_is_readable()?;
+    // Saving the record marks it as incomplete if an older executable has written beside it.
+    if !format_1::is_put_aside(system) && format_1::read(system).has_news_for(&loaded.record) {
+        is_writable(system);
+    }
+    if has_lost_a_change(system) {
+        let what = msg!("{} tells that notes were lost", LOSS_MARK);
+        let command = format!("{}; rm -f {LOSS_MARK}", OwnCommand::InitWrite);
+        return Err(Note::new(what, [advice_to_accept_loss(command)]));
+    }
+    Ok(loaded.record)
+}
+
+pub(crate) fn has_lost_a_change(system: &dyn System) -> bool {
+    exists(system, LOSS_MARK) && !exists(system, LOSS_IS_PENDING)
+}
+
+/// For a caller that knows that whatever was lost has ended by now.
+pub(crate) fn forget_lost_change(system: &dyn System) {
+    if has_lost_a_change(system) {
+        discard(system, LOSS_MARK);
+    }
+}
+
+/// Replaces a record that has no sound copy by one that is marked as incomplete. The damaged copies
+/// are kept.
+pub(crate) fn begin_anew_if_lost(system: &dyn System) -> Result<(), Message> {
+    let is_lost = |copies: &Copies| {
+        let is_missing = copies.newest.is_none() && format_1::is_put_aside(system);
+        is_missing || !copies.in_the_way().is_empty()
+    };
+    if !is_lost(&Copies::current(system)) {
+        return Ok(());
+    }
+    let _lock = lock(system)?;
+    let copies = Copies::read(system);
+    if !is_lost(&copies) {
+        return Ok(());
+    }
+    for damaged in copies.in_the_way() {
+        let text = system.read(Path::new(damaged.path));
+        let text = text.map_err(file_error(damaged.path))?;
+        keep_copy(system, format!("{}.damaged", damaged.path), &text)?;
+    }
+    discard(system, LOSS_IS_PENDING);
+    write(system, LOSS_MARK, b"")?;
+    let rest = copies.newest.clone().unwrap_or_default();
+    copies.save(system, &copies.next_text(&rest)?)
+}
+
+fn lock(system: &dyn System) -> Result<Box<dyn LockGuard + '_>, LockError> {
+    brief_lock(system, "host-record", "a writer of host.json", LOCK_WAIT)
+}
+
+/// Makes a change for good, or fails without any.
+///
+/// `change` first runs without the lock, so that a caller with nothing to change waits for nobody.
+/// It runs again if another process was faster, and must not be slow then.
+pub(crate) fn update(
+    system: &dyn System,
+    change: impl FnMut(&mut HostRecord),
+) -> Result<(), Message> {
+    match prepare(system, change, ChangeKind::Optional)? {
+        Some(it) => it.before.replace_by(system, &it.after),
+        None => Ok(()),
+    }
+}
+
+/// Like [`update`], for a fact that is true whether or not a disk takes it. It is then kept in
+/// memory. That counts as a success if a reboot would leave a mark of the loss.
+pub(crate) fn note(
+    system: &dyn System,
+    change: impl FnMut(&mut HostRecord),
+) -> Result<(), Message> {
+    let Some(it) = prepare(system, change, ChangeKind::Fact)? else {
+        return Ok(());
+    };
+    let saved = it.before.replace_by(system, &it.after);
+    if saved.is_err()
+        && it.before.keep_in_memory(system, &it.after).is_ok()
+        && exists(system, LOSS_MARK)
+    {
+        return Ok(());
+    }
+    saved
+}
+
+/// A change that is ready to be saved.
+struct PreparedChange<'a> {
+    before: Loaded,
+    after: HostRecord,
+    _lock: Box<dyn LockGuard + 'a>,
+}
+
+#[derive(PartialEq)]
+enum ChangeKind {
+    /// Of [`update`].
+    Optional,
+    /// Of [`note`]. It also saves what earlier ones have left unsaved.
+    Fact,
+    /// The record is saved even without a change.
+    Rewrite,
+}
+
+/// `None` if there is nothing to save.
+fn prepare(
+    system: &dyn System,
+    mut change: impl FnMut(&mut HostRecord),
+    kind: ChangeKind,
+) -> Result<Option<PreparedChange<'_>>, Message> {
+    let mut apply = |loaded: &Loaded| -> Result<HostRecord, Message> {
+        loaded.check_is_readable().map_err(|why| why.what)?;
+        let mut record = HostRecord::clone(&loaded.record);
+        change(&mut record);
+        Ok(record)
+    };
+    let seen = Loaded::current(system);
+    let mut after = apply(&seen)?;
+    let is_due = kind == ChangeKind::Rewrite || (kind == ChangeKind::Fact && seen.is_unsaved());
+    if after == *seen.record && !is_due {
+        return Ok(None);
+    }
+    let lock = lock(system).inspect_err(|error| {
+        let is_held = matches!(error, LockError::Held(_));
+        if is_held && kind == ChangeKind::Fact && !after.has_safeguards_of(&seen.record) {
+            discard(system, LOSS_IS_PENDING);
+            system.log_error(write(system, LOSS_MARK, b""));
+        }
+    })?;
+    let before = Loaded::of(system, Rc::new(Copies::read(system)));
+    if before.record != seen.record || before.damage.is_some() {
+        after = apply(&before)?;
+    }
+    Ok(Some(PreparedChange {
+        before,
+        after,
+        _lock: lock,
+    }))
+}
+
+/// Whether a change would outlast a reboot. Only a write shows that.
+pub(crate) fn is_writable(system: &dyn System) -> bool {
+    let prepared = prepare(system, |_| {}, ChangeKind::Rewrite).ok().flatten();
+    prepared.is_some_and(|it| it.before.replace_by(system, &it.after).is_ok())
+}
+
+/// For the timer: gives both slots the record, and finishes the migration of older files.
+pub(crate) fn mend(system: &dyn System) {
+    if !Copies::read(system).are_in_order() || !format_1::is_put_aside(system) {
+        is_writable(system);
+    }
+}
+
+/// What `status` reports of the record.
+pub(crate) fn problem(system: &dyn System) -> Option<HostProblem> {
+    if let Err(mut why) = read(system) {
+        let what = msg!("no domU starts here: {}", why.what);
+        return Some(HostProblem::new(what, why.advice.pop()));
+    }
+    let what = msg!("/var and /etc cannot be written: a reboot would lose this host's last notes");
+    let is_at_risk = Copies::current(system).is_only_in_memory();
+    is_at_risk.then(|| HostProblem::new(what, None))
+}
