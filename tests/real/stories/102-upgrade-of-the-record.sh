@@ -4,6 +4,8 @@
 spends_the_pair
 released=$("$top/tests/released/build-old" 124990f6)
 for host in a b; do binary=$released install_program $host; done
+# Today's symlinks.sh has made these, which 0.9.0 does not have.
+together 'a b' 0 'sh /root/checkout/symlinks.sh remove-drbd-helper; rm /usr/local/lib/systemd/system/xen-drbd-{shutdown,no-restore}.service'
 on b 'mkdir -p /root/old && cp /root/checkout/target/release/xen-drbd /root/old/xen-migrate'
 mirrored_domu web a b
 mirrored_domu mail b a
@@ -17,7 +19,7 @@ gives 0 'web is now running on dom0-b'
 writes_on b
 
 say "--- the survivor is upgraded"
-install_program b
+install_program b || fail "the upgrade"
 on b 'xen-migrate status'
 gives 0 'dom0-a counts as dead'
 on b 'ls /var/lib/xen-migrate/format-1'
@@ -53,7 +55,7 @@ say "--- it is upgraded while the daemon of 0.9.0 waits for the peer"
 on b sync
 power_fails a b
 power_returns a
-install_program a
+install_program a || fail "the upgrade"
 on a 'xen-migrate check --sync-only; xen-drbd-auto status; cat /run/xen-migrate/xen-drbd-auto-daemon.lock'
 gives 0 'xen-drbd-auto daemon'
 power_returns b
