@@ -25,12 +25,14 @@ gives 0 'dom0-a counts as dead'
 on b 'ls /var/lib/xen-migrate/format-1'
 gives 0 dead-hosts.json
 on b 'cat /var/lib/xen-migrate/host.json; du -k /var/lib/xen-migrate/host.json*; sync'
-on b '/root/old/xen-migrate start mail'
+on b '/root/old/xen-migrate failover mail --reason unplugged --yes'
 gives 3 outdated.json
 
-say "--- its disk is full when it starts and stops a domU"
+say "--- its disk is full when it stops a domU"
+on b 'xen-migrate failover mail --reason unplugged --yes'
+gives 0
 on b 'dd if=/dev/zero of=/var/filler bs=1M; dd if=/dev/zero of=/var/filler2 bs=1k; df /var/lib'
-on b 'xen-migrate start mail && xen-migrate stop mail --reason "on a full disk"'
+on b 'xen-migrate stop mail --reason "on a full disk"'
 gives 0
 on b 'rm /var/filler*; sync'
 power_fails b
