@@ -5,7 +5,8 @@ spends_the_pair
 released=$("$top/tests/released/build-old" 124990f6)
 for host in a b; do binary=$released install_program $host; done
 # Today's symlinks.sh has made these, which 0.9.0 does not have.
-together 'a b' 0 'sh /root/checkout/symlinks.sh remove-drbd-helper; rm /usr/local/lib/systemd/system/xen-drbd-{shutdown,no-restore}.service'
+together 'a b' 0 'sh /root/checkout/symlinks.sh remove-drbd-helper &&
+	rm /etc/modprobe.d/00-xen-drbd.conf /usr/local/lib/systemd/system/xen-drbd-{shutdown,no-restore}.service'
 on b 'mkdir -p /root/old && cp /root/checkout/target/release/xen-drbd /root/old/xen-migrate'
 mirrored_domu web a b
 mirrored_domu mail b a
