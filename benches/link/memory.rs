@@ -59,7 +59,7 @@ impl Memory {
     /// One half of each page is random, and the other empty.
     pub fn half_compressible(mib: usize) -> Memory {
         let mut memory = Memory::new(Kind::Random, mib);
-        for page in memory.pool.chunks_exact_mut(PAGE) {
+        for page in memory.pool.as_chunks_mut::<PAGE>().0 {
             page[PAGE / 2..].fill(0);
         }
         memory
@@ -87,7 +87,7 @@ impl Memory {
         let head = xl_stream::head("{}");
         to.write_all(&head)?;
         let mut length = head.len();
-        let batches = self.pool.chunks_exact(BATCH * PAGE).cycle();
+        let batches = self.pool.as_chunks::<{ BATCH * PAGE }>().0.iter().cycle();
         for (number, pages) in batches.take(self.mib / 4).enumerate() {
             let header = batch_header(number * BATCH..(number + 1) * BATCH);
             mapping.map_batch();

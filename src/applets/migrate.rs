@@ -23,7 +23,7 @@ use crate::msg;
 use std::time::Duration;
 
 /// How long systemd is to wait beyond the deadline of an evacuation, for running migrations to end.
-const GRACE_AFTER_DEADLINE: Duration = Duration::from_secs(6 * 60);
+const GRACE_AFTER_DEADLINE: Duration = Duration::from_mins(6);
 
 /// Runs `xen-migrate migrate`.
 pub(crate) fn migrate(context: Context<'_>, args: &MigrateArgs) -> CommandResult {

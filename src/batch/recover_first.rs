@@ -25,7 +25,7 @@ use crate::msg;
 use std::time::Duration;
 
 /// How long to wait for a migration of another process. It is more than a large domU takes.
-const LONGEST_MIGRATION: Duration = Duration::from_secs(3600);
+const LONGEST_MIGRATION: Duration = Duration::from_hours(1);
 
 /// The result of recovering the interrupted migrations before a run.
 #[derive(Default)]

@@ -210,14 +210,14 @@ const TIME_TO_NOTICE: Duration = Duration::from_secs(20);
 
 /// How long the handler waits for the state of the peer or of the cluster to become clear. A guest
 /// whose writes are suspended stands still meanwhile.
-const LONGEST_WAIT: Duration = Duration::from_secs(300);
+const LONGEST_WAIT: Duration = Duration::from_mins(5);
 
 /// How long a note takes to reach every host that is still in the cluster.
 const TIME_TO_SPREAD: Duration = Duration::from_secs(10);
 
 /// When the handler answers at the latest. The time after [`LONGEST_WAIT`] is only for writing the
 /// note and letting it spread. drbdadm would end the handler after ten minutes.
-const NOTE_DEADLINE: Duration = Duration::from_secs(360);
+const NOTE_DEADLINE: Duration = Duration::from_mins(6);
 
 /// Whether a Primary whose peer is silent can do nothing but wait for the cluster.
 pub(crate) fn is_fence_expected(cluster: ClusterView, waited: Duration) -> bool {

@@ -13,7 +13,7 @@ use std::time::Duration;
 const LINE_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The rate is the mean of about this time.
-const PACE_WINDOW: Duration = Duration::from_secs(120);
+const PACE_WINDOW: Duration = Duration::from_mins(2);
 
 pub(super) struct DiskProgress<'a> {
     context: Context<'a>,

@@ -31,7 +31,7 @@ const MAX_ORDER_BYTES: usize = 32 << 20;
 
 /// A step keeps this if its command is killed. So the next command sees what it has done.
 const STEP_LOCK: &str = "disk-step";
-const STEP_LOCK_WAIT: Duration = Duration::from_secs(120);
+const STEP_LOCK_WAIT: Duration = Duration::from_mins(2);
 
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]

@@ -31,7 +31,7 @@ use crate::system::{Call, Output, System, shortened};
 use std::time::Duration;
 
 /// Below the limit of root's login.
-const TIME_LIMIT: Duration = Duration::from_secs(240);
+const TIME_LIMIT: Duration = Duration::from_mins(4);
 
 /// What a bit of DRBD's bitmap stands for.
 const BLOCK: u64 = 4096;

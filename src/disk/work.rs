@@ -26,13 +26,13 @@ use std::time::Duration;
 
 /// How long DRBD may take to connect, or a migration to end.
 const OBSTACLE_LIMIT: Duration = Duration::from_secs(90);
-const STALLED_RESYNC_LIMIT: Duration = Duration::from_secs(600);
+const STALLED_RESYNC_LIMIT: Duration = Duration::from_mins(10);
 const STUCK_CHECK_INTERVAL: Duration = Duration::from_secs(60);
 const SHORTEST_PAUSE: Duration = Duration::from_secs(1);
 const LONGEST_PAUSE: Duration = Duration::from_secs(20);
 
 /// A login with a password ends after 30 idle minutes, while another host may copy for hours.
-const LONGEST_IDLE_LOGIN: Duration = Duration::from_secs(600);
+const LONGEST_IDLE_LOGIN: Duration = Duration::from_mins(10);
 
 /// How often the same steps are tried if they succeed without an effect.
 const MAX_ATTEMPTS: usize = 3;

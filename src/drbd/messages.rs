@@ -36,15 +36,15 @@ pub struct DanglingResyncAfter {
 
 /// Reads them from drbdadm's warnings, each of which has two lines.
 pub(crate) fn dangling_resync_afters(stderr: &str) -> Vec<DanglingResyncAfter> {
-    let read = |pair: &[String]| {
-        let (_, resource) = pair[0].strip_suffix(':')?.rsplit_once("in resource ")?;
-        let (missing, _) = pair[1].split_once("' mentioned in 'resync-after'")?;
+    let read = |[first, second]: &[String; 2]| {
+        let (_, resource) = first.strip_suffix(':')?.rsplit_once("in resource ")?;
+        let (missing, _) = second.split_once("' mentioned in 'resync-after'")?;
         Some(DanglingResyncAfter {
             resource: resource.to_string(),
             missing: missing.strip_prefix("resource '")?.to_string(),
         })
     };
-    unique(lines(stderr).windows(2).filter_map(read))
+    unique(lines(stderr).array_windows().filter_map(read))
 }
 
 fn without_secret(line: &str) -> String {

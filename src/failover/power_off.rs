@@ -23,7 +23,7 @@ use std::slice;
 use std::time::Duration;
 
 /// How long DRBD may take to notice that a host is gone. By default it needs about ten seconds.
-const SILENCE_LIMIT: Duration = Duration::from_secs(120);
+const SILENCE_LIMIT: Duration = Duration::from_mins(2);
 
 /// If its switch was off before, a host that goes on responding has another one. Waiting longer
 /// would only give a failing link the time to look like its death.

@@ -72,7 +72,7 @@ pub(crate) fn typeset(text: &str) -> String {
 
 /// The content of a string in quotes, with its escapes resolved. `None` if it is no such string.
 fn unquoted(text: &str) -> Option<String> {
-    let inner = text.trim().strip_prefix('"')?.strip_suffix('"')?;
+    let inner = text.trim().strip_circumfix('"', '"')?;
     let mut plain = String::new();
     let mut chars = inner.chars();
     while let Some(c) = chars.next() {

@@ -31,7 +31,7 @@ use crate::system::{SleepEnd, System, To};
 use std::time::Duration;
 
 /// How long a command waits for resyncs.
-pub(crate) const LONGEST_RESYNC: Duration = Duration::from_secs(600);
+pub(crate) const LONGEST_RESYNC: Duration = Duration::from_mins(10);
 
 /// How long the timer and the daemon wait for them. They look again later.
 const LONGEST_UNATTENDED_RESYNC: Duration = Duration::from_secs(60);

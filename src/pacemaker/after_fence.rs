@@ -38,7 +38,7 @@ const LOCK: &str = "after-fence";
 
 /// How long a process waits for an earlier one, as after a second death. Two failovers at once
 /// would plan with the same free memory, and only one could share its signs of life.
-const LOCK_WAIT: Duration = Duration::from_secs(600);
+const LOCK_WAIT: Duration = Duration::from_mins(10);
 
 pub(super) fn is_running(system: &dyn System) -> bool {
     system.lock_holder(LOCK).is_some()

@@ -16,7 +16,7 @@ use crate::system::{
 };
 
 /// How long a peer may take for a command that only reads. It may have to wait for silent hosts.
-const READING_TIME_LIMIT: Duration = Duration::from_secs(600);
+const READING_TIME_LIMIT: Duration = Duration::from_mins(10);
 
 /// What a passed command shows. It is translated, and filtered by `-v` and `-q`, where it runs.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]

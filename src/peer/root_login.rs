@@ -14,7 +14,7 @@ use std::time::Duration;
 const SHOW_SETTINGS: &str = "echo \"home $HOME\"; PATH=$PATH:/usr/sbin:/sbin; \
     set -- $SSH_CONNECTION; sshd -T -C \"user=root,host=$1,addr=$1,laddr=$3,lport=$4\"";
 
-pub(crate) const STEP_TIME_LIMIT: Duration = Duration::from_secs(300);
+pub(crate) const STEP_TIME_LIMIT: Duration = Duration::from_mins(5);
 
 /// The way by which root logs in to a peer.
 pub(crate) struct RootLogin<'a> {
@@ -112,7 +112,7 @@ impl<'a> RootLogin<'a> {
         call.stdin = Input::Inherited;
         let ended = self
             .system
-            .run(&call.with_time_limit(Duration::from_secs(300)));
+            .run(&call.with_time_limit(Duration::from_mins(5)));
         ended.is_ok_and(|output| output.is_success())
     }
 

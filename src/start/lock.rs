@@ -9,7 +9,7 @@ use crate::system::{LockError, LockGuard, System};
 use std::time::Duration;
 
 /// How long to wait for another round, which may be creating one domU after the other.
-const START_LOCK_TIMEOUT: Duration = Duration::from_secs(300);
+const START_LOCK_TIMEOUT: Duration = Duration::from_mins(5);
 
 /// Takes the lock for starts. If another process holds it, such as the daemon during a round, this
 /// waits for up to [`START_LOCK_TIMEOUT`].

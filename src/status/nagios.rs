@@ -150,8 +150,8 @@ pub(crate) fn is_nagios_output_requested(words: &[String]) -> bool {
     let is_output_option = |word: &str| matches!(word, "--output" | "-o" | "-Ho" | "-vo");
     // As in `-o nagios`.
     let has_separate_value = words
-        .windows(2)
-        .any(|pair| is_output_option(&pair[0]) && pair[1] == "nagios");
+        .array_windows()
+        .any(|[option, value]| is_output_option(option) && value == "nagios");
     // As in `-onagios` or `--output=nagios`.
     let has_attached_value = words
         .iter()

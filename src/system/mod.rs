@@ -60,7 +60,7 @@ use thiserror::Error;
 /// How long a receiver waits for a sender that has lost its power or its link. TCP alone would take
 /// two hours. A sender that lives gives up sooner, after two minutes without progress
 /// (`STALL_LIMIT` in `migration/transfer`).
-pub const SENDER_SILENCE_LIMIT: Duration = Duration::from_secs(180);
+pub const SENDER_SILENCE_LIMIT: Duration = Duration::from_mins(3);
 
 /// The work of [`System::run_tasks`]. It gets its number, a system, and a function that prints.
 /// That system has locks of its own, so a program that hangs keeps only those of its task.

@@ -50,7 +50,7 @@ use std::time::Duration;
 /// The time limit of a creation. Each hotplug script may take 40 s (`LIBXL_HOTPLUG_TIMEOUT`; xend's
 /// `device-create-timeout` is 100 s), and with autoballoon `xl` waits on `/var/lock/xl` until
 /// another creation has ended.
-const CREATE_LIMIT: Duration = Duration::from_secs(300);
+const CREATE_LIMIT: Duration = Duration::from_mins(5);
 
 /// Added for each GiB of the domU: with autoballoon `xl` waits as long as Dom0 shrinks (`freemem`),
 /// and Xen scrubs the memory.
@@ -408,7 +408,7 @@ pub(crate) fn resume_suspended(system: &dyn System, id: u32, name: &str) -> Resu
     if domains.any(|domain| domain.id == id && domain.state.is_suspended()) {
         let save = Call::new("xl", ["save", "-c", &id.to_string(), "/dev/null"]);
         let save = save
-            .with_time_limit(Duration::from_secs(600))
+            .with_time_limit(Duration::from_mins(10))
             .marked_as_change();
         run_checked(system, toolstack, &save)?;
     }

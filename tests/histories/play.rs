@@ -472,7 +472,7 @@ fn accident_lines(
     };
     let at_that_moment = |actions: Vec<String>| {
         let lines = actions.iter().map(|action| format!("{moment}: {action}"));
-        Some(lines.collect()).filter(|_| !actions.is_empty())
+        (!actions.is_empty()).then_some(lines.collect())
     };
     let action = match accident.what {
         // A cut would make false what the operator has just vouched for.

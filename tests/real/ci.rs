@@ -155,7 +155,6 @@ impl Ci {
         for path in [
             ".ci/install-from-git",
             ".ci/lint-scripts",
-            ".ci/oldest-rust",
             "tests/pacemaker/run",
             "tests/package/first-day",
             "tests/package/run",

@@ -107,7 +107,7 @@ fn create_key(
         // Older versions of ssh-keygen would use only 2048 bits.
         words.extend(["-b", "3072"]);
     }
-    let call = Call::new("ssh-keygen", words).with_time_limit(Duration::from_secs(120));
+    let call = Call::new("ssh-keygen", words).with_time_limit(Duration::from_mins(2));
     let output = system.run(&call).map_err(|e| failed(e.to_string()))?;
     if !output.is_success() {
         let printed = [output.stdout.trim(), output.stderr.trim()].join(" ");

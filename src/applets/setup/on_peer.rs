@@ -24,7 +24,7 @@ const ALREADY_THERE: i32 = 42;
 const OTHER_OPTIONS: i32 = 43;
 
 /// How long the login may take. A person may have to answer ssh's questions in this time.
-const LOGIN_TIME_LIMIT: Duration = Duration::from_secs(300);
+const LOGIN_TIME_LIMIT: Duration = Duration::from_mins(5);
 
 /// The rights for this host's key on the peer. Two hosts of a fleet keep theirs, unless the
 /// operator has taken `--fleet` from this host's earlier key there, or may have.

@@ -18,7 +18,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// The deadline of the evacuation service, unless its settings have another.
-pub(crate) const DEFAULT_SERVICE_DEADLINE: Duration = Duration::from_secs(4 * 60);
+pub(crate) const DEFAULT_SERVICE_DEADLINE: Duration = Duration::from_mins(4);
 
 /// The longest deadline that is advised. systemd ends a shutdown after 30 minutes, and other
 /// services have to stop as well.

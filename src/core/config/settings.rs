@@ -19,11 +19,11 @@ use std::time::Duration;
 
 /// The longest pause between two starts at boot. It is limited because other commands wait for
 /// those starts only for a limited time.
-const LONGEST_PAUSE_BETWEEN_STARTS: Duration = Duration::from_secs(300);
+const LONGEST_PAUSE_BETWEEN_STARTS: Duration = Duration::from_mins(5);
 
 /// The longest time in a setting, 10,000 years. A longer one is cut to this, because it would
 /// overflow the clock.
-pub(crate) const LONGEST_TIME: Duration = Duration::from_secs(10_000 * 365 * 86_400);
+pub(crate) const LONGEST_TIME: Duration = Duration::from_hours(87600000);
 
 /// Further faults of one file are not reported. Its valid lines still count.
 const MAX_FAULTS: usize = 100;

@@ -24,7 +24,7 @@ use std::time::Duration;
 pub(crate) const LONGEST_DISPUTE: Duration = Duration::from_secs(15);
 
 /// How long a resync may take to begin. The hosts exchange their bitmaps, and run their handlers.
-const LONGEST_BEGINNING: Duration = Duration::from_secs(120);
+const LONGEST_BEGINNING: Duration = Duration::from_mins(2);
 
 /// A resync that waits to begin, or on whose course or result the ends of its link disagree.
 #[derive(Debug, Clone, Copy)]

@@ -8,7 +8,7 @@ use crate::core::words::names::{ResourceName, join};
 use std::time::Duration;
 
 /// How long a guest gets to shut down.
-pub(crate) const DEFAULT_TIMEOUT: Duration = Duration::from_secs(300);
+pub(crate) const DEFAULT_TIMEOUT: Duration = Duration::from_mins(5);
 
 /// The longest timeout of a request, in seconds. A longer one is shortened to it.
 const MAX_TIMEOUT_SECONDS: u64 = 86_400;

@@ -85,15 +85,21 @@ macro_rules! name_type {
 name_type!(
     /// A domU's name: what both `xm` (`XendDomainInfo.py`, `_checkName`) and a shell accept as a
     /// name, and what `xl` does not take for a domain id.
-    DomuName, msg!("domU name"), check_domu
+    DomuName,
+    msg!("domU name"),
+    check_domu
 );
 name_type!(
     /// A host's name or address, as `ssh` and `xl migrate` accept it.
-    HostName, msg!("host name"), check_host
+    HostName,
+    msg!("host name"),
+    check_host
 );
 name_type!(
     /// The name of a DRBD resource, without a volume.
-    ResourceName, msg!("DRBD resource name"), check_resource
+    ResourceName,
+    msg!("DRBD resource name"),
+    check_resource
 );
 
 impl DomuName {

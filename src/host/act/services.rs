@@ -8,7 +8,7 @@ use std::path::Path;
 use std::time::Duration;
 
 /// Below the limit of root's login.
-const SERVICE_LIMIT: Duration = Duration::from_secs(240);
+const SERVICE_LIMIT: Duration = Duration::from_mins(4);
 
 pub(crate) fn run(system: &dyn System, program: &str, words: &[&str]) -> Result<(), Message> {
     let call = Call::new(program, words.iter().copied()).with_time_limit(SERVICE_LIMIT);

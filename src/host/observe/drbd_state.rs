@@ -20,7 +20,7 @@ use std::time::Duration;
 
 /// A disk that has not appeared so long after the boot counts as failed. It is still attached if it
 /// comes.
-const LATE_DISK_LIMIT: Duration = Duration::from_secs(10 * 60);
+const LATE_DISK_LIMIT: Duration = Duration::from_mins(10);
 
 /// DRBD on this host: drbd.conf, and the resources in the kernel.
 #[derive(Debug, Clone, Default)]

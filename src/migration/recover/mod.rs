@@ -47,7 +47,7 @@ use crate::system::Console;
 use std::time::Duration;
 
 /// How long to wait for an `xl` whose xen-migrate was killed.
-const LONGEST_WAIT: Duration = Duration::from_secs(600);
+const LONGEST_WAIT: Duration = Duration::from_mins(10);
 
 /// How much a recovery repairs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

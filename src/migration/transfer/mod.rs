@@ -34,13 +34,13 @@ use std::time::Duration;
 
 /// How long a migration may go without progress. `xl migrate` hangs when the target dies, and the
 /// whole time cannot be limited, because a large guest takes long.
-const STALL_LIMIT: Duration = Duration::from_secs(120);
+const STALL_LIMIT: Duration = Duration::from_mins(2);
 
 /// How long a migration may wait for its turn on the target. With autoballoon, `xl migrate-receive`
 /// holds a lock of its host for the whole transfer, so a target receives one domU after the other,
 /// and this one may wait that long. If the connection dies meanwhile, ssh notices it within 15
 /// seconds.
-const QUEUE_LIMIT: Duration = Duration::from_secs(4 * 3600);
+const QUEUE_LIMIT: Duration = Duration::from_hours(4);
 
 /// How long the suspend may take. libxl waits 60 seconds for a guest to accept the request to
 /// suspend, and 60 more for it to do so. Only then does it withdraw the request, or resume the

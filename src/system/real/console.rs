@@ -26,7 +26,7 @@ impl Console for RealSystem {
         let local = |Moment(seconds): Moment| {
             let seconds = i64::try_from(seconds).ok()?;
             let time = jiff::Timestamp::from_second(seconds).ok()?;
-            Some(time.to_zoned(jiff::tz::TimeZone::system()))
+            Some(time.to_zoned_datetime(jiff::tz::TimeZone::system()))
         };
         let now = Moment::from(self.now());
         match (local(at), local(now)) {

@@ -204,7 +204,7 @@ impl System for RealSystem {
 
     fn sleep(&self, time: Duration) -> SleepEnd {
         // The time is limited to a year, because a very long one would overflow the clock.
-        let until = steady_now() + time.min(Duration::from_secs(365 * 86_400));
+        let until = steady_now() + time.min(Duration::from_hours(8760));
         loop {
             if self.is_stop_requested() {
                 return SleepEnd::Interrupted;

@@ -664,10 +664,7 @@ fn no_parser_panics_on_damaged_recordings() {
     check(1000, (recording, edits), |(recording, edits)| {
         let mut text = recording.to_string();
         for (place, edit) in edits {
-            let mut at = place.index(text.len() + 1);
-            while !text.is_char_boundary(at) {
-                at -= 1;
-            }
+            let at = text.floor_char_boundary(place.index(text.len() + 1));
             match edit {
                 Edit::Insert(bit) => text.insert_str(at, bit),
                 Edit::Remove if at < text.len() => drop(text.remove(at)),

@@ -228,7 +228,7 @@ fn all_return(fleet: &mut Scattered) -> Verdict {
     }
     let ran = fleet.run_anywhere("xen-migrate rebalance --yes")?;
     let is_in_place =
-        |guest: &Guest| fleet.runs_on(guest) == Some(guest.hosts[0]).filter(|_| !guest.is_off);
+        |guest: &Guest| fleet.runs_on(guest) == (!guest.is_off).then_some(guest.hosts[0]);
     let is_done = ran.code == 0 && fleet.guests.iter().all(is_in_place);
     expect(is_done, Rule::Advice, "one rebalance is not enough", &ran)?;
 

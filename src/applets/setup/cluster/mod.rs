@@ -39,7 +39,7 @@ use std::time::Duration;
 use steps::ClusterStep;
 
 /// How long the hosts may take to form the cluster, and then to start its resource.
-const JOIN_LIMIT: Duration = Duration::from_secs(240);
+const JOIN_LIMIT: Duration = Duration::from_mins(4);
 
 /// The size that `corosync-keygen` gives the key.
 const KEY_BYTES: usize = 256;

@@ -62,8 +62,7 @@ impl<'a> RoundsSoFar<'a> {
     /// The working set, measured as what the guest changes in a round without a cap.
     pub(super) fn working_set(&self) -> f64 {
         let mut bytes = 0;
-        for pair in self.all.windows(2) {
-            let (earlier, round) = (&pair[0], &pair[1]);
+        for [earlier, round] in self.all.array_windows() {
             let is_current = std::ptr::eq(round, self.current);
             let is_complete = !is_current || self.current.is_size_final;
             // A complete round that follows one without a cap shows the working set, and replaces
@@ -87,8 +86,10 @@ impl<'a> RoundsSoFar<'a> {
     /// because it carries all of the memory and not the guest's changes.
     pub(super) fn finished_samples(&self) -> Vec<Sample> {
         let finished = &self.all[..self.all.len() - 1];
-        let pairs = finished.windows(2);
-        pairs.map(|pair| self.sample(&pair[0], &pair[1])).collect()
+        let pairs = finished.array_windows();
+        pairs
+            .map(|[earlier, round]| self.sample(earlier, round))
+            .collect()
     }
 
     /// The sample of the current round, whose size may still grow.

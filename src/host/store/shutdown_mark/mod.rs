@@ -31,7 +31,7 @@ const GOING_DOWN: &str = "/run/xen-migrate/going-down";
 const EMPTIED: &str = "/run/xen-migrate/emptied";
 
 /// For how long the operator is taken to be about to reboot an emptied host.
-const JUST_EMPTIED: Duration = Duration::from_secs(15 * 60);
+const JUST_EMPTIED: Duration = Duration::from_mins(15);
 
 /// The lock of the process that migrates several domUs.
 pub(crate) const BATCH_LOCK: &str = "all";

@@ -229,7 +229,7 @@ impl Fleet {
         };
         for host in [a, b] {
             let replica = self.replica_mut(host, name).expect("a replica");
-            replica.size_limit = Some(limit).filter(|_| !replica.is_diskless());
+            replica.size_limit = (!replica.is_diskless()).then_some(limit);
         }
     }
 
