@@ -26,6 +26,7 @@ use crate::host::context::Context;
 use crate::host::observe::inspect::{self, HostState, HostStateCache, InspectError};
 use crate::host::placement;
 use crate::host::store::autostart_files;
+use crate::host::store::record;
 use crate::system::System;
 
 /// Why a round is run.
@@ -157,6 +158,7 @@ fn begin_boot_state(context: Context<'_>, trigger: RoundTrigger, scope: RoundSco
         }
         RoundTrigger::Recheck => {}
     }
+    record::take_in_older_files(system);
     boot_state.begin_starts();
     boot_state.daemon_stopped_at = None;
     if scope == RoundScope::AllDomus {

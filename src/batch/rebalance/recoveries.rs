@@ -4,6 +4,7 @@
 //! ([`domus_to_recover`]), and after the resyncs, to make replicas agree ([`domus_to_repair`]).
 //! Nothing is printed here. A domU that is left out for a problem is reported by `visitors`.
 
+use crate::batch::rebalance::visitors::away_from_home;
 use crate::cli::xen_migrate::RebalanceArgs;
 use crate::core::fleet::{Domu, Fleet, Problem, Trait};
 use crate::core::replication::mismatch::ReplicaMismatch;
@@ -137,7 +138,7 @@ pub(super) fn domus_to_repair(
     repairs
 }
 
-/// A `recover` that is at work on a domU. One on this host may have begun while the others were asked.
+/// A `recover` that is at work on a visitor. One on this host may have begun while the others were asked.
 pub(super) fn running_recovery(
     system: &dyn System,
     fleet: &Fleet,
@@ -145,7 +146,7 @@ pub(super) fn running_recovery(
 ) -> Option<LockHolder> {
     let mut holders = Vec::new();
     for domu in fleet.domus() {
-        if !args.except.contains(&domu.name) {
+        if away_from_home(&domu).is_some() && !args.except.contains(&domu.name) {
             let snapshots = domu.hosts.iter().filter_map(|on| on.snapshot);
             holders.extend(snapshots.filter_map(|it| it.domu_lock_holder.clone()));
             holders.extend(system.lock_holder(&domu_lock::lock_name(&domu.name)));

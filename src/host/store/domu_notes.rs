@@ -69,14 +69,7 @@ pub(in crate::host) fn save_mark(
     domu: &DomuName,
     mark: &StopMark,
 ) -> Result<(), Message> {
-    update(system, domu, |notes| {
-        if mark.replaces(notes.mark.as_ref()) {
-            notes.mark = Some(mark.clone());
-            if mark.off {
-                notes.is_started_as_standby = false;
-            }
-        }
-    })
+    record::update(system, |record| record.add_mark(domu, mark))
 }
 
 pub(in crate::host) fn set_started_as_standby(

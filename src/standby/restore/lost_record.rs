@@ -35,10 +35,7 @@ pub(crate) fn take_back(context: Context<'_>, fleet: &Fleet) -> Result<(), Messa
 fn add_missing(record: &mut HostRecord, here: &Inventory, there: &Inventory) {
     for config in &here.configs {
         if let Some(mark) = there.marks.get(&config.domu) {
-            let notes = record.domus.entry(config.domu.clone()).or_default();
-            if mark.replaces(notes.mark.as_ref()) {
-                notes.mark = Some(mark.clone());
-            }
+            record.add_mark(&config.domu, mark);
         }
     }
     for former in &there.former_replicas {

@@ -8,7 +8,7 @@ use crate::core::stored::former_replica::FormerReplica;
 use crate::core::stored::last_primary::{LastPrimaries, LastWriters};
 use crate::core::stored::left_behind::LeftBehind;
 use crate::core::stored::lost_replicas::LostReplicas;
-use crate::core::stored::notes::DomuNotes;
+use crate::core::stored::notes::{DomuNotes, StopMark};
 use crate::core::stored::remembered_fleet::RememberedFleet;
 use crate::core::stored::status_file::Moment;
 use crate::core::words::names::{DomuName, HostName, ResourceName};
@@ -63,8 +63,8 @@ pub(crate) struct HostRecord {
     /// The ids of the jobs that must not be resumed from a host that has missed their end.
     pub cancelled_disk_jobs: Vec<u32>,
 
-    /// A digest of the safeguards that were read from the files of an earlier release.
-    pub migrated_from: Option<String>,
+    /// The digests of the files of an earlier release that are part of this record, while they exist.
+    pub migrated_files: BTreeSet<String>,
 }
 
 /// What `status --fleet --notify` has done, for the other hosts to read.
@@ -76,15 +76,27 @@ pub(crate) struct LastNotify {
 }
 
 impl HostRecord {
+    /// Takes a stop or a start, unless a later one is known.
+    pub(crate) fn add_mark(&mut self, domu: &DomuName, mark: &StopMark) {
+        let notes = self.domus.entry(domu.clone()).or_default();
+        if mark.replaces(notes.mark.as_ref()) {
+            notes.mark = Some(mark.clone());
+            if mark.off {
+                notes.is_started_as_standby = false;
+            }
+        }
+    }
+
     /// The record without what changes all the time, and what DRBD or the peers tell again. Losing
     /// that permits nothing.
-    pub(super) fn safeguards(&self) -> HostRecord {
+    fn safeguards(&self) -> HostRecord {
         HostRecord {
             last_primaries: Default::default(),
             last_replicated: Default::default(),
             verifies: Default::default(),
             fleet: Default::default(),
             notifier: None,
+            migrated_files: Default::default(),
             ..self.clone()
         }
     }

@@ -49,6 +49,8 @@ type Heads = [Option<Vec<u8>>; 4];
 pub(super) struct Copies {
     /// `None`: there is no sound copy.
     pub newest: Option<Rc<HostRecord>>,
+    /// Likewise, without the copy in memory.
+    pub newest_on_disk: Option<Rc<HostRecord>>,
     /// The serial of each sound copy, in the order of `PLACES`.
     serials: [Option<u64>; 4],
     damaged: Vec<DamagedCopy>,
@@ -118,6 +120,9 @@ impl Copies {
                 copy.serial
             }
         };
+        if PLACES[place] != IN_MEMORY {
+            self.newest_on_disk.clone_from(&self.newest);
+        }
         self.serials[place] = Some(serial);
         self.heads[place] = Some(bytes[..HEAD_LENGTH].to_vec());
         Ok((bytes, serial))

@@ -2,7 +2,8 @@
 //! Nothing else knows these files.
 //!
 //! They are read until the record has been saved once, and are put aside only after that. So an
-//! interruption loses nothing.
+//! interruption loses nothing. A process of such a release may still write one later, so the record
+//! knows by their digests which of them it has.
 
 use super::copies::discard;
 use super::{HostRecord, advice_to_accept_loss};
@@ -12,12 +13,12 @@ use crate::core::stored::notes::DomuNotes;
 use crate::core::words::advice::Note;
 use crate::core::words::message::Message;
 use crate::core::words::names::DomuName;
-use crate::host::act::services::{self, delete, file_error, write};
+use crate::host::act::services::{self, delete, file_error, keep_copy, write};
 use crate::msg;
 use crate::system::System;
 use serde::de::DeserializeOwned;
 use sha2::{Digest, Sha256};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind;
 use std::mem;
 use std::path::Path;
@@ -39,14 +40,16 @@ pub(super) struct OldRecord {
     pub record: HostRecord,
     /// About the first file that may have had a reason to refuse a start, or that tells of a lost one.
     pub damage: Option<Note>,
-    /// All files that belong to it.
-    paths: BTreeSet<String>,
+    /// All files of format 1, each with its digest.
+    files: BTreeMap<String, String>,
 }
 
 struct OldFiles<'a> {
     system: &'a dyn System,
     /// The paths of all files in the folders that matter.
     present: BTreeSet<String>,
+    /// The digests of the files to pass over.
+    migrated: &'a BTreeSet<String>,
     found: OldRecord,
 }
 
@@ -55,8 +58,9 @@ pub(super) fn is_put_aside(system: &dyn System) -> bool {
     text.is_ok_and(|it| it == BARRIER_TEXT)
 }
 
-pub(super) fn read(system: &dyn System) -> OldRecord {
-    let mut files = OldFiles::list(system);
+/// What the files have that are not `migrated` yet.
+pub(super) fn read(system: &dyn System, migrated: &BTreeSet<String>) -> OldRecord {
+    let mut files = OldFiles::list(system, migrated);
     let mut record = HostRecord {
         left_behind: files.safeguard("outdated.json"),
         last_primaries: files.safeguard("last-primaries.json"),
@@ -95,11 +99,7 @@ pub(super) fn read(system: &dyn System) -> OldRecord {
             record.filled_peers.insert((resource, host));
         }
     }
-    let safeguards = record.safeguards();
-    if safeguards != HostRecord::default() {
-        let text = serde_json::to_vec(&safeguards).unwrap_or_default();
-        record.migrated_from = Some(hex(&Sha256::digest(text)));
-    }
+    record.migrated_files = files.found.files.values().cloned().collect();
     OldRecord {
         record,
         ..files.found
@@ -122,33 +122,50 @@ fn add_notes(record: &mut HostRecord, domu: DomuName, mut notes: DomuNotes) {
 }
 
 impl OldRecord {
-    /// Whether the files have changed since the `saved` record was made of them.
-    pub(super) fn has_news_for(&self, saved: &HostRecord) -> bool {
-        let digest = &self.record.migrated_from;
-        self.damage.is_some() || (digest.is_some() && *digest != saved.migrated_from)
-    }
-
-    /// Moves the files into a folder of their own, and bars older executables. The record is saved.
-    pub(super) fn put_aside(self, system: &dyn System) -> Result<(), Message> {
-        let mut paths = self.paths;
-        for path in &paths {
-            let name = path.trim_start_matches(FOLDER).trim_start_matches('/');
-            let copy = format!("{ASIDE}/{}", name.replace('/', "-"));
-            if let Some(text) = services::read(system, path)? {
-                write(system, &copy, &text)?;
+    /// Adds what forbids a start. A permission that an older process has stored is dropped.
+    pub(super) fn add_safeguards_to(&self, record: &mut HostRecord) {
+        let old = &self.record;
+        for (domu, notes) in &old.domus {
+            if let Some(mark) = &notes.mark {
+                record.add_mark(domu, mark);
             }
         }
-        // An older executable would read these in place of the barrier.
-        paths.remove(BARRIER);
-        for path in paths.iter().filter(|it| it.contains("outdated.json")) {
-            delete(system, path)?;
+        record.left_behind.merge(&old.left_behind);
+        for former in &old.former_replicas {
+            former.clone().put_into(&mut record.former_replicas);
         }
-        write(system, BARRIER, BARRIER_TEXT)?;
-        for path in &paths {
-            discard(system, path);
-        }
-        Ok(())
+        record.bids.extend(old.bids.iter().cloned());
+        record.filled_peers.extend(old.filled_peers.iter().cloned());
+        record.cancelled_disk_jobs.extend(&old.cancelled_disk_jobs);
+        record.migrated_files.clone_from(&old.migrated_files);
     }
+}
+
+/// Moves the files that a `saved` record has into a folder of their own, and bars older executables.
+pub(super) fn put_aside(system: &dyn System, saved: &HostRecord) -> Result<(), Message> {
+    let mut files = read(system, &saved.migrated_files).files;
+    if files.values().any(|it| !saved.migrated_files.contains(it)) {
+        return Ok(());
+    }
+    for path in files.keys() {
+        let name = path.trim_start_matches(FOLDER).trim_start_matches('/');
+        let copy = format!("{ASIDE}/{}", name.replace('/', "-"));
+        if let Some(text) = services::read(system, path)? {
+            keep_copy(system, copy, &text)?;
+        }
+    }
+    // An older executable would read these in place of the barrier.
+    files.remove(BARRIER);
+    for path in files.keys().filter(|it| it.contains("outdated.json")) {
+        delete(system, path)?;
+    }
+    if !is_put_aside(system) {
+        write(system, BARRIER, BARRIER_TEXT)?;
+    }
+    for path in files.keys() {
+        discard(system, path);
+    }
+    Ok(())
 }
 
 fn damaged(path: &str, why: Message) -> Note {
@@ -158,8 +175,8 @@ fn damaged(path: &str, why: Message) -> Note {
     )
 }
 
-impl OldFiles<'_> {
-    fn list(system: &dyn System) -> OldFiles<'_> {
+impl<'a> OldFiles<'a> {
+    fn list(system: &'a dyn System, migrated: &'a BTreeSet<String>) -> OldFiles<'a> {
         let (mut present, mut found) = (BTreeSet::new(), OldRecord::default());
         let own = ["", "/domus", "/disk-jobs", "/filled"].map(|it| format!("{FOLDER}{it}"));
         let others = ["/run/xen-migrate", "/etc/xen"].map(String::from);
@@ -173,16 +190,26 @@ impl OldFiles<'_> {
         OldFiles {
             system,
             present,
+            migrated,
             found,
         }
     }
 
-    /// Returns the path if there is such a file, which then belongs to the old record.
+    /// Notes a file of format 1, if it exists. Returns the path unless it is migrated already.
     fn claim(&mut self, path: String) -> Option<String> {
-        self.present.contains(&path).then(|| {
-            self.found.paths.insert(path.clone());
-            path
-        })
+        if !self.present.contains(&path) {
+            return None;
+        }
+        // Another process may be putting it aside. An unreadable one is reported when it is parsed.
+        let text = services::read(self.system, &path).transpose()?;
+        let text = text.unwrap_or_default();
+        if text == BARRIER_TEXT {
+            return None;
+        }
+        let digest = hex(&Sha256::new_with_prefix(&path).chain_update(text).finalize());
+        let is_new = !self.migrated.contains(&digest);
+        self.found.files.insert(path.clone(), digest);
+        is_new.then_some(path)
     }
 
     /// The domUs, jobs or resources that have a file of this kind, a spare one, or a mark of its loss.
@@ -204,11 +231,12 @@ impl OldFiles<'_> {
 
     /// The facts that are only the names of files.
     fn empty_files<N: FromStr + Ord>(&mut self, beginning: &str) -> Vec<N> {
-        let names = self.owners::<String>(beginning, "");
-        for name in &names {
-            self.claim(format!("{FOLDER}/{beginning}{name}"));
-            self.claim(format!("{SPARE}{beginning}{name}"));
-        }
+        let mut names = self.owners::<String>(beginning, "");
+        names.retain(|name| {
+            let file = self.claim(format!("{FOLDER}/{beginning}{name}"));
+            let spare = self.claim(format!("{SPARE}{beginning}{name}"));
+            file.or(spare).is_some()
+        });
         Vec::from_iter(names.iter().filter_map(|it| it.parse().ok()))
     }
 

@@ -20,11 +20,12 @@ use crate::msg;
 use crate::system::{LockError, LockGuard, System};
 pub(crate) use content::{HostRecord, LastNotify};
 use copies::{Copies, IN_MEMORY, SLOTS, discard};
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::rc::Rc;
 use std::time::Duration;
 
-/// An empty file, which even a full disk may take. It tells that the record may lack a safeguard.
+/// Tells that the record may lack a safeguard. For a lost note it is empty, so a full disk takes it.
 const LOSS_MARK: &str = "/etc/xen/.unsaved-host.json.lost";
 
 /// Exists while that safeguard is still in memory, so that nothing is lost yet.
@@ -55,7 +56,7 @@ impl Loaded {
         if format_1::is_put_aside(system) {
             loaded.damage = Some(lost(msg!("{} is missing", SLOTS[0])));
         } else {
-            let old = format_1::read(system);
+            let old = format_1::read(system, &BTreeSet::new());
             (loaded.record, loaded.damage) = (Rc::new(old.record), old.damage);
         }
         // Another process may have saved the first copy, and put the old files aside, meanwhile.
@@ -87,20 +88,19 @@ impl Loaded {
             discard(system, LOSS_MARK);
             discard(system, LOSS_IS_PENDING);
         }
-        if !format_1::is_put_aside(system) {
-            let old = format_1::read(system);
-            // An older executable has gone on with the old files.
-            if old.has_news_for(record) {
-                write(system, LOSS_MARK, b"")?;
-            }
-            let _ = old.put_aside(system);
+        if !record.migrated_files.is_empty() || !format_1::is_put_aside(system) {
+            let _ = format_1::put_aside(system, record);
         }
         Ok(())
     }
 
     /// The caller holds the lock.
     fn keep_in_memory(&self, system: &dyn System, record: &HostRecord) -> Result<(), Message> {
-        if !record.has_safeguards_of(&self.record) && !exists(system, LOSS_MARK) {
+        let of_format_1 = || Rc::new(format_1::read(system, &BTreeSet::new()).record);
+        let after_reboot = self.copies.newest_on_disk.clone();
+        if !record.has_safeguards_of(&after_reboot.unwrap_or_else(of_format_1))
+            && !exists(system, LOSS_MARK)
+        {
             write(system, LOSS_IS_PENDING, b"")?;
             let _ = write(system, LOSS_MARK, b"");
         }
@@ -126,10 +126,6 @@ pub(crate) fn known(system: &dyn System) -> Rc<HostRecord> {
 pub(crate) fn read(system: &dyn System) -> Result<Rc<HostRecord>, Note> {
     let loaded = Loaded::current(system);
     loaded.check_is_readable()?;
-    // Saving the record marks it as incomplete if an older executable has written beside it.
-    if !format_1::is_put_aside(system) && format_1::read(system).has_news_for(&loaded.record) {
-        is_writable(system);
-    }
     if has_lost_a_change(system) {
         let what = msg!("{} tells that notes were lost", LOSS_MARK);
         let command = format!("{}; rm -f {LOSS_MARK}", OwnCommand::InitWrite);
@@ -142,9 +138,17 @@ pub(crate) fn has_lost_a_change(system: &dyn System) -> bool {
     exists(system, LOSS_MARK) && !exists(system, LOSS_IS_PENDING)
 }
 
-/// For a caller that knows that whatever was lost has ended by now.
+fn mark_loss(system: &dyn System) {
+    discard(system, LOSS_IS_PENDING);
+    if !exists(system, LOSS_MARK) {
+        system.log_error(write(system, LOSS_MARK, b""));
+    }
+}
+
+/// For a caller that sees all disks in use and in order, which ends whatever a [`note`] was about.
+/// That says nothing of the stop marks of a record that was lost as a whole.
 pub(crate) fn forget_lost_change(system: &dyn System) {
-    if has_lost_a_change(system) {
+    if has_lost_a_change(system) && system.read_text(LOSS_MARK).is_ok_and(|it| it.is_empty()) {
         discard(system, LOSS_MARK);
     }
 }
@@ -170,7 +174,7 @@ pub(crate) fn begin_anew_if_lost(system: &dyn System) -> Result<(), Message> {
         keep_copy(system, format!("{}.damaged", damaged.path), &text)?;
     }
     discard(system, LOSS_IS_PENDING);
-    write(system, LOSS_MARK, b"")?;
+    write(system, LOSS_MARK, b"The whole record was lost.\n")?;
     let rest = copies.newest.clone().unwrap_or_default();
     copies.save(system, &copies.next_text(&rest)?)
 }
@@ -247,11 +251,9 @@ fn prepare(
     if after == *seen.record && !is_due {
         return Ok(None);
     }
-    let lock = lock(system).inspect_err(|error| {
-        let is_held = matches!(error, LockError::Held(_));
-        if is_held && kind == ChangeKind::Fact && !after.has_safeguards_of(&seen.record) {
-            discard(system, LOSS_IS_PENDING);
-            system.log_error(write(system, LOSS_MARK, b""));
+    let lock = lock(system).inspect_err(|_| {
+        if kind == ChangeKind::Fact && !after.has_safeguards_of(&seen.record) {
+            mark_loss(system);
         }
     })?;
     let before = Loaded::of(system, Rc::new(Copies::read(system)));
@@ -271,8 +273,23 @@ pub(crate) fn is_writable(system: &dyn System) -> bool {
     prepared.is_some_and(|it| it.before.replace_by(system, &it.after).is_ok())
 }
 
+/// Takes in what a process of an earlier release has stored since the migration.
+pub(crate) fn take_in_older_files(system: &dyn System) {
+    let Some(record) = Copies::current(system).newest.clone() else {
+        return;
+    };
+    let old = format_1::read(system, &record.migrated_files);
+    if old.record.migrated_files != record.migrated_files {
+        if old.damage.is_some() {
+            mark_loss(system);
+        }
+        system.log_error(note(system, |record| old.add_safeguards_to(record)));
+    }
+}
+
 /// For the timer: gives both slots the record, and finishes the migration of older files.
 pub(crate) fn mend(system: &dyn System) {
+    take_in_older_files(system);
     if !Copies::read(system).are_in_order() || !format_1::is_put_aside(system) {
         is_writable(system);
     }

@@ -247,12 +247,32 @@ fn a_migration_that_fails_at_any_write_goes_on_later() {
         fs::create_dir_all(host.path(stuck).parent().unwrap()).unwrap();
         host.make_read_only(stuck);
         mend(&host.system);
-        assert_eq!(read(&host.system).unwrap(), whole, "{stuck}");
+        assert!(
+            read(&host.system).unwrap().has_safeguards_of(&whole),
+            "{stuck}"
+        );
         host.make_writable(stuck);
         mend(&host.system);
-        assert_eq!(read(&host.system).unwrap(), whole, "{stuck}");
+        assert!(
+            read(&host.system).unwrap().has_safeguards_of(&whole),
+            "{stuck}"
+        );
         assert!(format_1::is_put_aside(&host.system), "{stuck}");
     }
+}
+
+#[test]
+fn a_migrated_file_that_stays_brings_no_entry_back() {
+    let host = host_of_format_1();
+    host.make_read_only(OLD_JOBS);
+    mend(&host.system);
+    update(&host.system, |it| it.cancelled_disk_jobs.clear()).unwrap();
+    mend(&host.system);
+    assert!(host.ids().unwrap().is_empty());
+
+    host.put(OLD_JOBS, "[8]");
+    mend(&host.system);
+    assert_eq!(host.ids().unwrap(), [8]);
 }
 
 #[test]

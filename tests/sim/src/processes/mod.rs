@@ -130,16 +130,14 @@ pub struct Programs {
 }
 
 impl Programs {
-    /// The simulator for a test in `target/PROFILE/deps`: `target/PROFILE/examples/lab`.
+    /// The simulator for a test below `target/PROFILE`: `target/PROFILE/examples/lab`.
     ///
     /// `cargo test` builds it, `cargo test --test NAME` does not. An executable that is older than
     /// its source is an error.
     pub fn lab_beside_test() -> io::Result<PathBuf> {
         let test = std::env::current_exe()?;
-        let profile = test
-            .parent()
-            .and_then(Path::parent)
-            .unwrap_or(Path::new("."));
+        let profile = test.ancestors().find(|it| it.join("examples").is_dir());
+        let profile = profile.unwrap_or(Path::new("."));
         let lab = profile.join("examples/lab");
         let built = fs::metadata(&lab).and_then(|m| m.modified());
         let source = newest(&Path::new(env!("CARGO_MANIFEST_DIR")).join("src"));
