@@ -170,7 +170,7 @@ fn start_planned(runner: &PartRunner<'_>, plan: RoomPlan) -> Starts {
         let fleet = match survey::look_again(context, job, runner.fleet, &absent) {
             Ok(fleet) => fleet,
             Err(failure) => {
-                report::report_problem(context, failure.diagnostic.headline(), &mut starts.result);
+                report::report_problem(context, failure.finding.headline(), &mut starts.result);
                 return starts;
             }
         };

@@ -1,7 +1,7 @@
 //! Finds the domUs of `/etc/xen/drbd-auto` that are in no table, for `status`. Once one is down,
 //! only its config and the boot state of `xen-drbd-auto` show that it is missing.
 
-use crate::core::inventory::{HostProblem, domu_of};
+use crate::core::inventory::{HostProblem, ProblemKind, domu_of};
 use crate::core::words::names::DomuName;
 use crate::host::observe::config_search::is_named_after;
 use crate::host::observe::inspect::HostState;
@@ -101,6 +101,6 @@ pub(super) fn failed_config_problem(path: &str) -> HostProblem {
     );
     HostProblem {
         is_critical: true,
-        ..HostProblem::new(what, None)
+        ..HostProblem::new(ProblemKind::ConfigFault, what, None)
     }
 }

@@ -145,7 +145,7 @@ fn with_next_step(context: Context<'_>, name: &DomuName, failure: Failure) -> Fa
     {
         return single::not_started_for(name, Exit::Refused, found.note(here.host));
     }
-    if !failure.diagnostic.note.advice.is_empty() {
+    if !failure.finding.note.advice.is_empty() {
         return failure;
     }
     if let Some(why) = here

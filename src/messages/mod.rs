@@ -13,8 +13,7 @@ pub(crate) mod overview;
 pub(crate) mod po;
 pub(crate) mod usage;
 
-use crate::core::words::advice::Advice;
-use crate::core::words::message::{Message, MessagePart, ToMessage, fill_placeholders};
+use crate::core::words::message::{Message, MessagePart, fill_placeholders};
 use crate::core::words::names::HostName;
 use std::borrow::Cow;
 use std::collections::HashMap;
@@ -120,13 +119,11 @@ impl Language {
             text += &match part {
                 MessagePart::Plain(plain) => marking.plain(plain),
                 MessagePart::Command(command) => marking.command(command),
+                MessagePart::Advice(advice) => match &self.remote_host {
+                    Some(host) => self.render(&advice.clone().on(host).sentence(), marking),
+                    None => self.render(&advice.sentence(), marking),
+                },
                 MessagePart::Sentence(sentence, values) => {
-                    if let Some(host) = &self.remote_host
-                        && let Some(advice) = Advice::of_sentence(sentence, values)
-                    {
-                        text += &self.render(&advice.on(host).to_message(), marking);
-                        continue;
-                    }
                     let values = values.iter().map(|value| self.render(value, marking));
                     fill_placeholders(&self.translate_sentence(sentence), values.collect())
                 }

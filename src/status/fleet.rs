@@ -3,17 +3,14 @@
 use super::json;
 use super::missing_hosts::MissingHosts;
 use super::rehearsal;
-use super::report::ProblemReport;
-use super::report::ReportedFleet;
+use super::report::{HOST_CUT_OFF, HOST_MISSING, ProblemReport, ReportedFleet};
 use super::table::{self, StatusLine};
 use crate::cli::status::StatusArgs;
 use crate::core::fleet::{DiskOnHost, Domu, Fleet, Location, NoAnswerKind};
 use crate::core::words::advice::{Advice, Note};
 use crate::core::words::command::OwnCommand;
-use crate::core::words::diagnostic::Diagnostic;
-use crate::core::words::diagnostic::Severity;
-use crate::core::words::diagnostic::Subject;
 use crate::core::words::exit::{CommandResult, Exit};
+use crate::core::words::finding::{Finding, Severity, Subject};
 use crate::core::words::message::Message;
 use crate::core::words::names::{DomuName, HostName, join};
 use crate::fleet::witness::ask_witnesses_for_guests;
@@ -57,7 +54,7 @@ pub(super) fn run(
     if !fleet.have_all_answered() {
         for name in &unknown {
             let note = Note::from(may_be_on_unanswered_host(&fleet, name));
-            let problem = Diagnostic::new(Subject::Program, Severity::Unknown, note);
+            let problem = Finding::new(Subject::Program, "not-seen", Severity::Unknown, note);
             report.problems.push(problem);
         }
     }
@@ -69,7 +66,7 @@ pub(super) fn run(
         report
             .problems
             .extend(fleet.unknown_guest_problems(&all_domus, is_shown));
-        let is_about_shown_host = |problem: &Diagnostic| match &problem.subject {
+        let is_about_shown_host = |problem: &Finding| match &problem.subject {
             Subject::Host(host) => is_selected(host, args.host.as_ref()),
             _ => true,
         };
@@ -190,7 +187,11 @@ fn add_hosts_not_included(
             } else if may_be_retired(fleet, listed, host) {
                 advice.push(OwnCommand::SetupAll.as_fix_if(msg!("it is to go")));
             }
-            report.add(host, Note::new(no_answer.describe(), advice));
+            report.add(
+                host,
+                "host-not-included",
+                Note::new(no_answer.describe(), advice),
+            );
         }
     }
 }
@@ -285,7 +286,7 @@ pub(super) fn problems<'a>(
         });
         for mut note in inventory.last_copy_notes(&fleet.inventories()) {
             note.advice = Vec::from_iter(note.advice.iter().map(|it| it.as_seen_from(this_host)));
-            report.add(host, note);
+            report.add(host, "last-copy", note);
         }
         for problem in own.iter().chain(&lost_entries) {
             // A host's problem with a resource is left out if a domU on it is reported already.
@@ -309,9 +310,9 @@ pub(super) fn problems<'a>(
             note.advice.insert(0, remark);
         }
         if no_answer.is_silence() && fleet.witness_that_reaches(host).is_some() {
-            report.add_cut_off_host(host, note);
+            report.add(host, HOST_CUT_OFF, note);
         } else {
-            report.add_missing_host(host, note);
+            report.add(host, HOST_MISSING, note);
         }
     }
     report.add_problems(&domu_problems, this_host);

@@ -9,11 +9,12 @@ use crate::core::config::file_error;
 use crate::core::config::migrate_tab;
 use crate::core::fleet::{Domu, is_resyncing};
 use crate::core::host_facts::lock_holder::LockHolderState;
+use crate::core::inventory::ProblemKind;
 use crate::core::stored::status_file::MigrationState;
 use crate::core::words::advice::Note;
 use crate::core::words::command::OwnCommand;
-use crate::core::words::diagnostic::Subject;
 use crate::core::words::exit::{CommandResult, Exit};
+use crate::core::words::finding::Subject;
 use crate::drbd;
 use crate::fleet::{LocalStatus, domu_not_found, table_faults};
 use crate::host::context::Context;
@@ -103,6 +104,7 @@ pub(super) fn run(
         let place = format!("{}:{}:{}", migrate_tab::PATH, fault.line, fault.column);
         report.add(
             Subject::PlaceInFile(place),
+            ProblemKind::TableFault.code(),
             Note::new(fault.what.clone(), None),
         );
     }
@@ -146,10 +148,14 @@ fn add_problems_of_unlisted_domus(
     report: &mut ProblemReport,
 ) {
     for problem in status.stray_replica_problems(system) {
-        report.add(Subject::Drbd, problem.note_for(&status.host_state.host));
+        report.add(
+            Subject::Drbd,
+            ProblemKind::StrayReplica.code(),
+            problem.note_for(&status.host_state.host),
+        );
     }
     for note in status.stray_gaps() {
-        report.add(Subject::Drbd, note);
+        report.add(Subject::Drbd, "replication-gap", note);
     }
 }
 
@@ -162,6 +168,7 @@ fn add_incomplete_failovers(system: &dyn System, report: &mut ProblemReport) {
         let what = msg!("it was fenced, and its failover is incomplete");
         report.add(
             &record.host,
+            "failover-incomplete",
             Note::new(what, [OwnCommand::StatusOfFleet.as_see()]),
         );
     }

@@ -102,7 +102,11 @@ pub(super) fn add_to_report<'a>(
         }
         if !advice.is_empty() {
             advice.push(OwnCommand::StatusOfFleet.as_see());
-            report.add_missing_host(host, Note::new(no_answer.describe(), advice));
+            report.add(
+                host,
+                super::report::HOST_MISSING,
+                Note::new(no_answer.describe(), advice),
+            );
         }
     }
     report.problems.extend(unknown);

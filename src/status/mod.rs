@@ -17,8 +17,8 @@ pub(crate) mod where_is;
 
 use crate::cli::status::StatusArgs;
 use crate::core::words::advice::Note;
-use crate::core::words::diagnostic::Subject;
 use crate::core::words::exit::{CommandResult, Exit, Failure};
+use crate::core::words::finding::Subject;
 use crate::core::words::names::{BadName, DomuName, unique};
 use crate::host::context::Context;
 use crate::system::SleepEnd;
@@ -34,7 +34,7 @@ pub(crate) fn run(context: Context<'_>, args: &StatusArgs) -> CommandResult {
         let result = inspect(context, args, &mut report);
         if let Some(program) = &args.notify {
             if let Err(failure) = &result {
-                report.add(Subject::Program, Note::new(failure.text(), None));
+                report.add(Subject::Program, "failure", Note::new(failure.text(), None));
             }
             notify::notify(context, program, args, &report, &result);
         }

@@ -8,10 +8,10 @@ use super::report::{DomuSummary, ProblemReport};
 use crate::cli::status::{CheckArgs, StatusArgs};
 use crate::core::config::file_error::printable;
 use crate::core::fleet::{DomuState, DrbdHealth};
-use crate::core::health::{Finding, Level};
+use crate::core::health::Level;
 use crate::core::words::advice::{Advice, Note};
-use crate::core::words::diagnostic::{Diagnostic, Severity, Subject};
 use crate::core::words::exit::{Exit, Failure};
+use crate::core::words::finding::{Finding, Severity, Subject};
 use crate::core::words::message::{Message, ToMessage};
 use crate::core::words::names::join;
 use crate::host::context::Context;
@@ -27,7 +27,7 @@ const LONGEST_SUMMARY: usize = 120;
 pub(crate) struct PluginOutput {
     /// The summary if there is no alert.
     ok_summary: String,
-    alerts: Vec<Diagnostic>,
+    alerts: Vec<Finding>,
     /// The performance data. Its labels do not change.
     performance_data: Vec<(&'static str, usize)>,
 }
@@ -55,8 +55,8 @@ pub(crate) fn status(context: Context<'_>, args: &StatusArgs) -> PluginOutput {
 }
 
 /// The alerts of a report: its alarms, and then its problems.
-fn status_alerts(report: &ProblemReport) -> Vec<Diagnostic> {
-    let is_unreachable = |alarm: &Diagnostic| {
+fn status_alerts(report: &ProblemReport) -> Vec<Finding> {
+    let is_unreachable = |alarm: &Finding| {
         let domu = alarm.subject.domu();
         domu.and_then(|domu| report.state_of(domu.as_str())) == Some(&DomuState::Unreachable)
     };
@@ -67,11 +67,14 @@ fn status_alerts(report: &ProblemReport) -> Vec<Diagnostic> {
     if let Some(first) = unreachable.first() {
         let domus = unreachable.iter().filter_map(|alarm| alarm.subject.domu());
         let subject = Subject::Domus(domus.cloned().collect());
-        alerts.push(Diagnostic::new(subject, first.severity, first.note.clone()));
+        alerts.push(Finding {
+            subject,
+            ..first.clone()
+        });
     }
     alerts.extend(others);
     let problems = report.by_cause(|_| true);
-    alerts.extend(problems.into_iter().map(|it| it.diagnostic));
+    alerts.extend(problems.into_iter().map(|it| it.finding));
     alerts
 }
 
@@ -126,7 +129,7 @@ pub(crate) fn check(context: Context<'_>, args: &CheckArgs) -> PluginOutput {
     let ready: BTreeSet<_> = findings.iter().filter_map(Finding::ready_domu).collect();
     PluginOutput {
         ok_summary: format!("{} checked, no problems", count_of_domus(domu_count)),
-        alerts: problems.map(|finding| finding.diagnostic.clone()).collect(),
+        alerts: problems.cloned().collect(),
         performance_data: vec![
             ("domus", domu_count),
             ("ready", ready.len()),
@@ -162,8 +165,8 @@ pub(crate) fn is_nagios_output_requested(words: &[String]) -> bool {
 
 /// Turns a failure into an alert. Only its first line becomes the alert's text, which the summary
 /// shows. The other lines go before its advice.
-fn alert_of(failure: Failure) -> Diagnostic {
-    let mut alert = *failure.diagnostic;
+fn alert_of(failure: Failure) -> Finding {
+    let mut alert = *failure.finding;
     let text = alert.note.what.english();
     let lines = text.lines().map(str::trim);
     let mut lines = lines.filter(|line| !line.is_empty()).map(Message::plain);
@@ -272,7 +275,7 @@ mod tests {
     #[test]
     fn the_worst_comes_first_and_no_text_can_pass_for_performance_data() {
         let alert = |severity, what: &str| {
-            Diagnostic::new(Subject::Program, severity, Message::plain(what).into())
+            Finding::new(Subject::Program, "failure", severity, Message::plain(what))
         };
         let output = PluginOutput {
             ok_summary: String::new(),

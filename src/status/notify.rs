@@ -11,8 +11,8 @@ use super::report::ReportedFleet;
 use crate::cli::status::StatusArgs;
 use crate::core::fleet::{DomuState, DrbdHealth};
 use crate::core::inventory::notifier::{Notifier, NotifyTurn};
-use crate::core::words::diagnostic::{Diagnostic, Severity};
 use crate::core::words::exit::{CommandResult, Exit};
+use crate::core::words::finding::{Finding, Severity};
 use crate::core::words::message::{Message, ToMessage};
 use crate::host::context::Context;
 use crate::host::store::notifier;
@@ -90,9 +90,9 @@ pub(super) fn notify(
         }
         unresolved.push(key.clone());
     }
-    let is_news = |problem: &Diagnostic| new_keys.contains(&key_of(problem));
+    let is_news = |problem: &Finding| new_keys.contains(&key_of(problem));
     let joined = report.by_cause(is_news);
-    let mut news: Vec<String> = joined.iter().map(|it| text_of(&it.diagnostic)).collect();
+    let mut news: Vec<String> = joined.iter().map(|it| text_of(&it.finding)).collect();
     news.extend(alarms.iter().filter(|alarm| is_news(alarm)).map(text_of));
 
     if args.resolved {
@@ -205,7 +205,7 @@ fn lacks_a_peer(domu: &DomuSummary) -> bool {
 
 /// The key of a problem. It has no times and figures, because they change while the problem stays
 /// the same.
-fn key_of(problem: &Diagnostic) -> String {
+fn key_of(problem: &Finding) -> String {
     format!(
         "{}: {}",
         problem.subject,
@@ -224,7 +224,7 @@ fn shared_key(key: &str, fleet: Option<&ReportedFleet>) -> String {
     format!("{subject}: {what}")
 }
 
-fn text_of(problem: &Diagnostic) -> String {
+fn text_of(problem: &Finding) -> String {
     let mut text = format!("{}: {}", problem.subject, one_line(&problem.note.what));
     for advice in &problem.note.advice {
         text += &format!(
@@ -267,12 +267,12 @@ fn is_figure(word: &str) -> bool {
 mod tests {
     use super::*;
     use crate::core::words::advice::Note;
-    use crate::core::words::diagnostic::Subject;
+    use crate::core::words::finding::Subject;
     use crate::core::words::message::Message;
 
     fn key(what: &str) -> String {
         let mut report = ProblemReport::default();
-        report.add(Subject::Drbd, Note::new(Message::plain(what), None));
+        report.add(Subject::Drbd, "drbd", Note::new(Message::plain(what), None));
         key_of(&report.problems[0])
     }
 

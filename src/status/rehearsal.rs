@@ -55,11 +55,11 @@ pub(super) fn add_to_report(report: &mut ProblemReport, rehearsal: &Rehearsal, f
         report.add_with_cause(&risk.domu, note, cause);
     }
     for risk in &rehearsal.restart_risks {
-        report.add(&risk.domu, risk.note.clone());
+        report.add(&risk.domu, "restart-risk", risk.note.clone());
     }
     if !rehearsal.accepts_low_memory {
         for shortage in &rehearsal.shortages {
-            report.add(&shortage.dying_host, shortage.note());
+            report.add(&shortage.dying_host, "failover-memory", shortage.note());
         }
     }
 }

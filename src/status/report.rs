@@ -13,8 +13,8 @@ use crate::core::fleet::{
 use crate::core::inventory::notifier::Notifier;
 use crate::core::inventory::{HostProblem, ProblemKind};
 use crate::core::words::advice::{Advice, Note};
-use crate::core::words::diagnostic::{Diagnostic, Severity, Subject};
 use crate::core::words::exit::Exit;
+use crate::core::words::finding::{Finding, Severity, Subject};
 use crate::core::words::message::Message;
 use crate::core::words::names::{DomuName, HostName, ResourceName};
 use crate::core::words::table_cell::Color;
@@ -23,19 +23,19 @@ use crate::msg;
 use crate::system::To;
 use crate::system::console::ADVICE_INDENT;
 
+/// The code for a host that has not answered.
+pub(super) const HOST_MISSING: &str = "host-missing";
+
+/// The code for a host to which only this one has no link.
+pub(super) const HOST_CUT_OFF: &str = "host-cut-off";
+
 /// The problems that `status` has found, and the domUs of its table.
 #[derive(Default)]
 pub(super) struct ProblemReport {
     /// The problems that are printed below the table.
-    pub problems: Vec<Diagnostic>,
+    pub problems: Vec<Finding>,
     /// The causes of the entries that have one, by their indexes.
     causes: BTreeMap<usize, (Cause, Option<ResourceName>)>,
-    /// The entries that are about a host to which only this one has no link, by their indexes.
-    cut_off_hosts: BTreeMap<usize, HostName>,
-    /// The indexes of the unfinished renames, which come before all other advice.
-    renames: Vec<usize>,
-    /// The hosts that have not answered.
-    missing_hosts: Vec<HostName>,
     /// The domUs of which a problem has a command.
     domus_with_command: BTreeSet<DomuName>,
     /// `None` until the problems of domUs have been added.
@@ -70,9 +70,8 @@ pub(super) struct DomuSummary {
 
 impl ProblemReport {
     /// Adds a problem as a warning, which is the severity for one that keeps no domU down.
-    pub(super) fn add(&mut self, subject: impl Into<Subject>, note: Note) {
-        self.problems
-            .push(Diagnostic::new(subject, Severity::Warning, note));
+    pub(super) fn add(&mut self, subject: impl Into<Subject>, code: &'static str, note: Note) {
+        self.problems.push(Finding::warning(subject, code, note));
     }
 
     /// Like `add`, for a risk whose cause other domUs may have too. It comes after the domU's
@@ -83,26 +82,14 @@ impl ProblemReport {
         } else {
             self.causes.insert(self.problems.len(), (cause, None));
         }
-        self.add(domu, note);
+        self.add(domu, "failover-risk", note);
     }
 
     /// Like `add`, for a host that has lost its replicas.
     pub(super) fn add_blank_host(&mut self, host: &HostName, note: Note) {
         let cause = Cause::Blank(host.clone());
         self.causes.insert(self.problems.len(), (cause, None));
-        self.add(host, note);
-    }
-
-    /// Like `add`, for a host that others reach.
-    pub(super) fn add_cut_off_host(&mut self, host: &HostName, note: Note) {
-        self.cut_off_hosts.insert(self.problems.len(), host.clone());
-        self.add(host, note);
-    }
-
-    /// Like `add`, for a host that has not answered.
-    pub(super) fn add_missing_host(&mut self, host: &HostName, note: Note) {
-        self.missing_hosts.push(host.clone());
-        self.add(host, note);
+        self.add(host, "host-blank", note);
     }
 
     /// The ends of the link whose failure causes the entry with this index, in the order of their
@@ -111,23 +98,26 @@ impl ProblemReport {
         if let Some((Cause::LostLink([one, other]), _)) = self.causes.get(&index) {
             return Some([one, other]);
         }
-        let mut ends = [
-            &self.fleet.as_ref()?.reader,
-            self.cut_off_hosts.get(&index)?,
-        ];
+        let entry = self
+            .problems
+            .get(index)
+            .filter(|it| it.code == HOST_CUT_OFF)?;
+        let Subject::Host(host) = &entry.subject else {
+            return None;
+        };
+        let mut ends = [&self.fleet.as_ref()?.reader, host];
         ends.sort();
         Some(ends)
     }
 
     /// The problems that `is_wanted` accepts. Those with one cause are joined.
-    pub(super) fn by_cause(&self, is_wanted: impl Fn(&Diagnostic) -> bool) -> Vec<CausedProblem> {
+    pub(super) fn by_cause(&self, is_wanted: impl Fn(&Finding) -> bool) -> Vec<CausedProblem> {
         let mut wanted = Vec::new();
         for (index, entry) in self.problems.iter().enumerate() {
             if is_wanted(entry) {
                 wanted.push(CausedProblem {
-                    diagnostic: entry.clone(),
+                    finding: entry.clone(),
                     cause: self.causes.get(&index).cloned(),
-                    comes_first: self.renames.contains(&index),
                 });
             }
         }
@@ -156,25 +146,14 @@ impl ProblemReport {
         problem: &HostProblem,
         reader: &HostName,
     ) {
-        let advice = problem.all_advice(host).into_iter();
-        let fix = advice.map(|fix| fix.on(host).as_seen_from(reader));
-        let severity = if problem.is_critical {
-            Severity::Critical
-        } else {
-            Severity::Warning
-        };
-        if problem.kind == ProblemKind::Rename {
-            self.renames.push(self.problems.len());
-        }
-        let note = Note::new(problem.what.clone(), fix);
-        self.problems.push(Diagnostic::new(host, severity, note));
+        self.problems.push(problem.finding(host, reader));
     }
 
     pub(crate) fn add_read_errors(&mut self, host: &HostName, read_errors: &[String]) {
         for what in read_errors {
-            let note = Note::from(Message::plain(what));
+            let what = Message::plain(what);
             self.problems
-                .push(Diagnostic::new(host, Severity::Unknown, note));
+                .push(Finding::new(host, "read-error", Severity::Unknown, what));
         }
     }
 
@@ -187,7 +166,7 @@ impl ProblemReport {
                 domu.is_outage_told |= found.problem.has(Trait::Outage);
                 verdict = domu.verdict;
             }
-            let entry = found.diagnostic(verdict, reader);
+            let entry = found.finding(verdict, reader);
             // Several domUs can have the same problem of DRBD. It is reported once.
             if entry.subject == Subject::Drbd
                 && self.problems.iter().any(|other| other.note == entry.note)
@@ -241,7 +220,7 @@ impl ProblemReport {
 
     /// The verdict on each guest that is down, unless a problem has said so. A person reads that in
     /// the table and the summary, so these lines are for monitoring.
-    pub(super) fn alarms(&self) -> Vec<Diagnostic> {
+    pub(super) fn alarms(&self) -> Vec<Finding> {
         let down = self.domus.iter().filter(|it| it.verdict == Verdict::Down);
         down.filter(|domu| !domu.is_outage_told)
             .map(|domu| domu.state.alarm(&domu.name))
@@ -266,9 +245,10 @@ impl ProblemReport {
     }
 
     /// A missing host is only a warning, but its line has the advice for the guests that are down.
-    fn urgency(&self, entry: &Diagnostic) -> Severity {
-        let is_missing =
-            matches!(&entry.subject, Subject::Host(host) if self.missing_hosts.contains(host));
+    fn urgency(&self, entry: &Finding) -> Severity {
+        let mut missing = self.problems.iter().filter(|it| it.code == HOST_MISSING);
+        let is_missing = matches!(entry.subject, Subject::Host(_))
+            && missing.any(|it| it.subject == entry.subject);
         if is_missing && self.domus.iter().any(|it| it.verdict == Verdict::Down) {
             return Severity::Critical;
         }
@@ -283,11 +263,14 @@ impl ProblemReport {
         }
         console.say(To::Err, "");
         let mut problems = self.by_cause(|_| true);
-        problems.sort_by_key(|it| Reverse((it.comes_first, self.urgency(&it.diagnostic))));
+        // Until a rename is finished, the advice for any other problem may be refused.
+        let is_rename = |it: &Finding| it.code == ProblemKind::Rename.code();
+        problems
+            .sort_by_cached_key(|it| Reverse((is_rename(&it.finding), self.urgency(&it.finding))));
         for (n, problem) in problems.iter().enumerate() {
-            let entry = &problem.diagnostic;
+            let entry = &problem.finding;
             // The same advice for several problems is printed below the last of them.
-            let next = problems.get(n + 1).map(|it| &it.diagnostic);
+            let next = problems.get(n + 1).map(|it| &it.finding);
             let is_repeated = next.is_some_and(|next| {
                 next.subject == entry.subject && next.note.advice == entry.note.advice
             });

@@ -4,6 +4,7 @@
 mod advice;
 mod architecture;
 mod backup;
+mod codes;
 mod docs;
 mod french;
 mod package;

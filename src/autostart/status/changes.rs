@@ -16,7 +16,6 @@ use crate::core::fleet::DomuState;
 use crate::core::start::{Decision, PeerAnswers, StartCause};
 use crate::core::storage::{DiskSnapshot, is_shared_only};
 use crate::core::words::advice::{Advice, Note};
-use crate::core::words::diagnostic::Diagnostic;
 use crate::core::words::message::Message;
 use crate::core::words::names::DomuName;
 use crate::core::words::table_cell::TableCell;
@@ -169,35 +168,35 @@ fn still_holds(last: &DecisionEntry, now: &Decision) -> bool {
 pub(super) struct CurrentStatus {
     /// The column STATE.
     pub state: TableCell,
-    /// The domU's name, the column REASON, and the advice.
-    pub diagnostic: Diagnostic,
+    /// The column REASON, and the advice.
+    pub note: Note,
 }
 
 impl CurrentStatus {
     /// The status according to the outcome of a check. No reason is shown for a domU that runs
     /// here, unless a failover has started it.
-    pub(super) fn of_outcome(name: &str, outcome: &StartOutcome) -> CurrentStatus {
-        let mut diagnostic = outcome.diagnostic(name);
+    pub(super) fn of_outcome(outcome: &StartOutcome) -> CurrentStatus {
+        let mut note = outcome.evidence();
         if outcome.runs_here_unforced() {
-            diagnostic.note = Note::default();
+            note = Note::default();
         }
         CurrentStatus {
             state: outcome.state_cell(),
-            diagnostic,
+            note,
         }
     }
 
     /// The status of a domU that has changed since its last check.
     pub(super) fn of_changed(change: &ChangedDomu) -> CurrentStatus {
         let outcome = StartOutcome::Decided(change.decision.clone());
-        let mut status = CurrentStatus::of_outcome(change.domu.as_str(), &outcome);
+        let mut status = CurrentStatus::of_outcome(&outcome);
         // For `Claim` and `Wait` that status is "waiting". But nobody is going to start this domU,
         // so they get the state that `xen-migrate status` shows.
         match &change.decision {
             // It is down and could be started, so say how.
             Decision::MayStart(_) => {
                 let start = Advice::start_if_wanted(&change.domu);
-                status.diagnostic.note = Note::new(Message::default(), [start]);
+                status.note = Note::new(Message::default(), [start]);
                 status.state = change.state.cell();
             }
             // This table is about this host, so "unknown" and "running" are replaced by words that

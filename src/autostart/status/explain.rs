@@ -35,7 +35,7 @@ pub(crate) fn explain(context: Context<'_>, domu: &DomuName) -> CommandResult<i3
     for entry in &decisions.entries {
         context.console.say(To::Out, &decision_line(context, entry));
     }
-    print_present_advice(context, domu, file, decisions);
+    print_present_advice(context, file, decisions);
     if let Some(at) = boot_state.next_check
         && decisions.is_waiting()
         && system.lock_holder(autostart_files::DAEMON).is_some()
@@ -53,21 +53,16 @@ pub(crate) fn explain(context: Context<'_>, domu: &DomuName) -> CommandResult<i3
 }
 
 /// Prints the advice for the domU's present state, and not that of earlier decisions.
-fn print_present_advice(
-    context: Context<'_>,
-    domu: &DomuName,
-    file: &str,
-    decisions: &DomuDecisions,
-) {
+fn print_present_advice(context: Context<'_>, file: &str, decisions: &DomuDecisions) {
     // This reads the boot state again, together with the locks that `find_changes` needs.
     let input = StatusInput::inspect(context.system);
     let changes = find_changes(context, &input, |other| other == file).unwrap_or_default();
     let status = match (changes.get(file), decisions.entries.last()) {
         (Some(change), _) => CurrentStatus::of_changed(change),
-        (None, Some(last)) => CurrentStatus::of_outcome(domu.as_str(), &last.outcome),
+        (None, Some(last)) => CurrentStatus::of_outcome(&last.outcome),
         (None, None) => return,
     };
-    for advice in status.diagnostic.note.advice {
+    for advice in status.note.advice {
         let advice = context.console.language().text(&advice.to_message());
         context.console.say(To::Out, &format!("  {advice}"));
     }

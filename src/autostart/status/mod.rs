@@ -19,7 +19,6 @@ pub(crate) use explain::explain;
 use crate::core::autostart::boot_state::{BootState, DecisionEntry, DomuDecisions, StartOutcome};
 use crate::core::stored::status_file::Moment;
 use crate::core::words::advice::{Advice, Note};
-use crate::core::words::diagnostic::Diagnostic;
 use crate::core::words::exit::CommandResult;
 use crate::core::words::message::{Message, ToMessage};
 use crate::core::words::table_cell::TableCell;
@@ -104,13 +103,13 @@ fn print_domus(
             // It is not known since when a changed domU has its present state.
             Some(change) => (CurrentStatus::of_changed(change), "-".to_string()),
             None => (
-                CurrentStatus::of_outcome(name, &last.outcome),
+                CurrentStatus::of_outcome(&last.outcome),
                 context.console.format_time(result_began_at(last)),
             ),
         };
-        let Diagnostic { subject, note, .. } = status.diagnostic;
+        let note = status.note;
         rows.push(vec![
-            TableCell::plain(subject),
+            TableCell::plain(name),
             status.state,
             TableCell::plain(since),
             first_line(context, &note.what),

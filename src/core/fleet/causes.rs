@@ -4,7 +4,7 @@ use super::disk_diagnosis::ChoiceOfSide;
 use super::problem::{DomuProblem, PeerName};
 use crate::core::words::advice::{Advice, Note};
 use crate::core::words::command::OwnCommand;
-use crate::core::words::diagnostic::{Diagnostic, Severity, Subject};
+use crate::core::words::finding::{Finding, Severity, Subject};
 use crate::core::words::names::{DomuName, HostName, ResourceName, join, unique};
 use crate::msg;
 
@@ -43,10 +43,8 @@ pub(super) enum SeenCause<'a> {
 /// A problem, with its cause if that is one of [`Cause`], and the resource that it concerns.
 #[derive(Debug, Clone)]
 pub(crate) struct CausedProblem {
-    pub diagnostic: Diagnostic,
+    pub finding: Finding,
     pub cause: Option<(Cause, Option<ResourceName>)>,
-    /// The advice for any other problem may be refused until this one is solved.
-    pub comes_first: bool,
 }
 
 impl DomuProblem {
@@ -101,7 +99,7 @@ fn have_one_cause(one: &CausedProblem, other: &CausedProblem) -> bool {
     match (&one.cause, &other.cause) {
         (Some((cause, _)), Some((other_cause, _))) => cause == other_cause,
         (None, None) => {
-            let (one, other) = (&one.diagnostic, &other.diagnostic);
+            let (one, other) = (&one.finding, &other.finding);
             one.subject.domu().is_some() && other.subject.domu().is_some() && one.note == other.note
         }
         _ => false,
@@ -113,13 +111,13 @@ fn joined(group: &[&CausedProblem], reader: &HostName) -> CausedProblem {
     if group.len() == 1 {
         return first.clone();
     }
-    let diagnostics = group.iter().map(|problem| &problem.diagnostic);
-    let severity = diagnostics
+    let findings = group.iter().map(|problem| &problem.finding);
+    let severity = findings
         .clone()
         .map(|it| it.severity)
         .max()
         .unwrap_or(Severity::Warning);
-    let mut domus = unique(diagnostics.filter_map(|it| it.subject.domu().cloned()));
+    let mut domus = unique(findings.filter_map(|it| it.subject.domu().cloned()));
     let mut resources = unique(
         group
             .iter()
@@ -128,20 +126,24 @@ fn joined(group: &[&CausedProblem], reader: &HostName) -> CausedProblem {
     // Every host is to print the same.
     domus.sort();
     resources.sort();
-    let mut diagnostics = group.iter().map(|problem| &problem.diagnostic);
-    let of_host = diagnostics.find(|it| matches!(it.subject, Subject::Host(_)));
-    let (subject, mut note) = match (of_host, &first.cause) {
-        // The problem of the host itself says the most.
-        (Some(problem), _) => (problem.subject.clone(), problem.note.clone()),
-        (None, Some((cause, _))) => cause.describe(domus, &resources),
-        (None, None) => (Subject::Domus(domus), first.diagnostic.note.clone()),
-    };
-    for advice in &mut note.advice {
+    let mut findings = group.iter().map(|problem| &problem.finding);
+    let of_host = findings.find(|it| matches!(it.subject, Subject::Host(_)));
+    // The problem of the host itself says the most.
+    let mut finding = of_host.unwrap_or(&first.finding).clone();
+    finding.severity = severity;
+    match (of_host, &first.cause) {
+        (Some(_), _) => {}
+        (None, Some((cause, _))) => {
+            (finding.subject, finding.note) = cause.describe(domus, &resources)
+        }
+        (None, None) => finding.subject = Subject::Domus(domus),
+    }
+    for advice in &mut finding.note.advice {
         *advice = advice.as_seen_from(reader);
     }
     CausedProblem {
-        diagnostic: Diagnostic::new(subject, severity, note),
-        ..first.clone()
+        finding,
+        cause: first.cause.clone(),
     }
 }
 

@@ -7,7 +7,7 @@ use crate::core::fleet::Fleet;
 use crate::core::inventory::Inventory;
 use crate::core::words::advice::{Advice, Note};
 use crate::core::words::command::OwnCommand;
-use crate::core::words::diagnostic::{Diagnostic, Severity, Subject};
+use crate::core::words::finding::{Finding, Subject};
 use crate::core::words::message::Message;
 use crate::core::words::names::{HostName, ResourceName, has_host, join};
 use crate::msg;
@@ -39,7 +39,7 @@ impl Fleet {
 
     /// The conditions of "ready" that are not met, or cannot be checked. Whatever says whether the
     /// cluster is ready is a view of this list.
-    pub(crate) fn cluster_problems(&self) -> Vec<Diagnostic> {
+    pub(crate) fn cluster_problems(&self) -> Vec<Finding> {
         if !self.has_cluster() {
             return Vec::new();
         }
@@ -48,7 +48,7 @@ impl Fleet {
             for advice in &mut note.advice {
                 *advice = advice.as_seen_from(&self.here.host);
             }
-            problems.push(Diagnostic::new(subject, Severity::Warning, note));
+            problems.push(Finding::warning(subject, "cluster", note));
         };
         for note in self.problems_of_whole_cluster() {
             add(Subject::Cluster, note);

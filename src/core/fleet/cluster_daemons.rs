@@ -4,7 +4,7 @@ use super::Fleet;
 use crate::core::cluster::ClusterReport;
 use crate::core::cluster::daemons::{FIRST_PORT, STATE_FOLDER};
 use crate::core::words::advice::{Advice, Note};
-use crate::core::words::diagnostic::Subject;
+use crate::core::words::finding::Subject;
 use crate::core::words::names::{HostName, join};
 use crate::msg;
 use std::cmp::Reverse;

@@ -28,10 +28,10 @@ pub(crate) fn failed_disk_problem(
     let kind = if is_safe && !replica.has_late_disk {
         ProblemKind::FailedDisk
     } else {
-        ProblemKind::Other
+        ProblemKind::DetachedDisk
     };
     Some(HostProblem {
         resource: Some(disk.name().clone()),
-        ..HostProblem::of_kind(kind, what, advice)
+        ..HostProblem::new(kind, what, advice)
     })
 }

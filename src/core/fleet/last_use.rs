@@ -13,7 +13,7 @@ use crate::core::stored::domu_list::DomuList;
 use crate::core::stored::last_primary::LastPrimary;
 use crate::core::words::advice::{Advice, Note};
 use crate::core::words::command::OwnCommand;
-use crate::core::words::diagnostic::{Diagnostic, Severity, Subject};
+use crate::core::words::finding::{Finding, Severity, Subject};
 use crate::core::words::names::{DomuName, HostName, ResourceName, has_host, join};
 use crate::msg;
 use std::collections::BTreeSet;
@@ -25,8 +25,8 @@ impl Fleet {
         &self,
         reported: &[DomuName],
         counts: impl Fn(&HostName) -> bool,
-    ) -> Vec<Diagnostic> {
-        let mut problems: Vec<Diagnostic> = Vec::new();
+    ) -> Vec<Finding> {
+        let mut problems: Vec<Finding> = Vec::new();
         for inventory in self.inventories() {
             for (name, host) in self.unclaimed_on(inventory) {
                 let subject = Subject::DomainOrResource(name.to_string());
@@ -38,7 +38,12 @@ impl Fleet {
                     && problems.iter().all(|known| known.subject != subject)
                 {
                     let note = self.note_of_unclaimed(name, host, &inventory.host);
-                    problems.push(Diagnostic::new(subject, Severity::Critical, note));
+                    problems.push(Finding::new(
+                        subject,
+                        "unclaimed-disk",
+                        Severity::Critical,
+                        note,
+                    ));
                 }
             }
         }
@@ -47,7 +52,7 @@ impl Fleet {
 
     /// A critical problem for each resource that is down on a host that answers, and is a disk of
     /// one of these guests. They are down, and that host may be their only way back.
-    pub(crate) fn down_replica_problems(&self, guests: &[DomuName]) -> Vec<Diagnostic> {
+    pub(crate) fn down_replica_problems(&self, guests: &[DomuName]) -> Vec<Finding> {
         let mut problems = Vec::new();
         for inventory in self.inventories() {
             let host = &inventory.host;
@@ -62,7 +67,12 @@ impl Fleet {
                         Advice::Fix(connect::command_to_bring_up(name, Some(configured)));
                     let advice = connect::guard_adjust_advice(bring_up, Some(configured), None);
                     let note = Note::new(what, [advice.on(host).as_seen_from(&self.here.host)]);
-                    problems.push(Diagnostic::new(domu, Severity::Critical, note));
+                    problems.push(Finding::new(
+                        domu,
+                        "down-with-its-replica",
+                        Severity::Critical,
+                        note,
+                    ));
                 }
             }
         }
@@ -81,7 +91,7 @@ impl Fleet {
         &self,
         listed: &[Domu<'_>],
         counts: impl Fn(&HostName) -> bool,
-    ) -> Vec<Diagnostic> {
+    ) -> Vec<Finding> {
         let inventories = self.inventories();
         let disks = listed.iter().flat_map(Domu::disks);
         let judged = BTreeSet::from_iter(disks.filter(|it| !it.is_shared()).map(|it| it.name()));
@@ -110,8 +120,9 @@ impl Fleet {
                     "Fail each of them over. If no domU needs a resource, take it out of drbd.conf."
                 );
                 let subject = Subject::Host(host.clone());
-                problems.push(Diagnostic::new(
+                problems.push(Finding::new(
                     subject,
+                    "unknown-guests",
                     Severity::Unknown,
                     Note::new(what, [Advice::Do(advice)]),
                 ));

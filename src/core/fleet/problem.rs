@@ -22,6 +22,7 @@ use crate::core::words::names::{DomuName, HostName, ResourceName, join};
 use crate::core::words::xen::{Domain, Toolstack};
 use crate::msg;
 use std::net::IpAddr;
+use strum::{IntoStaticStr, VariantNames};
 
 /// A problem, and the host on which it is seen. Its advice is typed there.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -49,8 +50,9 @@ pub struct DomuProblem {
     pub(super) choice_of_side: Option<ChoiceOfSide>,
 }
 
-/// Something that is wrong with a domU on one host.
-#[derive(Debug, Clone, PartialEq, Eq)]
+/// Something that is wrong with a domU on one host. The name of a variant is its code in JSON.
+#[derive(Debug, Clone, PartialEq, Eq, IntoStaticStr, VariantNames)]
+#[strum(serialize_all = "kebab-case")]
 pub enum Problem {
     // Where the domU is.
     RunningTwice(Vec<DuplicateDomain>),

@@ -5,7 +5,7 @@
 use super::causes::SeenCause::{self, *};
 use super::order::Urgency::{self, *};
 use super::problem::{LinkEffect, LinkFix, PrimaryFix, Problem};
-use crate::core::words::diagnostic::Severity::{self, Critical, Unknown, Warning};
+use crate::core::words::finding::Severity::{self, Critical, Unknown, Warning};
 use crate::core::words::names::ResourceName;
 use InCheck::*;
 use Trait::*;

@@ -7,7 +7,7 @@ use crate::core::cluster::status::{ClusterNode, NodeState};
 use crate::core::power::POWER_TAB;
 use crate::core::words::advice::{Advice, Note};
 use crate::core::words::command::OwnCommand;
-use crate::core::words::diagnostic::Subject;
+use crate::core::words::finding::Subject;
 use crate::core::words::names::{HostName, has_host, join, unique};
 use crate::msg;
 

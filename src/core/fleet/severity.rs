@@ -1,4 +1,4 @@
-//! Turns the problems of a domU into [`Diagnostic`]s for monitoring, and decides how urgent each
+//! Turns the problems of a domU into [`Finding`]s for monitoring, and decides how urgent each
 //! one is: a warning, critical, or unknown.
 
 use super::location::Domu;
@@ -7,15 +7,15 @@ use super::state_column::DomuState;
 use super::verdict::Verdict;
 use crate::core::words::advice::Note;
 use crate::core::words::command::OwnCommand;
-use crate::core::words::diagnostic::{Diagnostic, Severity, Subject};
+use crate::core::words::finding::{Finding, Severity, Subject};
 use crate::core::words::message::Message;
 use crate::core::words::names::{DomuName, HostName};
 use crate::msg;
 
 impl DomuProblem {
-    /// The problem as a [`Diagnostic`]. `verdict` is that on its domU, and `reader` is the host on
+    /// The problem as a [`Finding`]. `verdict` is that on its domU, and `reader` is the host on
     /// which it is printed.
-    pub(crate) fn diagnostic(&self, verdict: Verdict, reader: &HostName) -> Diagnostic {
+    pub(crate) fn finding(&self, verdict: Verdict, reader: &HostName) -> Finding {
         // The split brain of a shared resource affects every domU on it, so its subject is DRBD
         // and not this domU.
         let subject = match self.problem {
@@ -27,13 +27,13 @@ impl DomuProblem {
             None if verdict == Verdict::Down => Severity::Critical,
             None => Severity::Warning,
         };
-        Diagnostic::new(subject, severity, self.note(reader))
+        Finding::new(subject, (&self.problem).into(), severity, self.note(reader))
     }
 }
 
 impl DomuState {
     /// The verdict on a guest that is down, in words.
-    pub(crate) fn alarm(&self, domu: &DomuName) -> Diagnostic {
+    pub(crate) fn alarm(&self, domu: &DomuName) -> Finding {
         let note = match self {
             DomuState::Unreachable => Note::from(Message::plain("host unreachable")),
             DomuState::Stopped => {
@@ -44,7 +44,7 @@ impl DomuState {
             DomuState::Halted(state) => Note::from(msg!("not running ({})", state.to_message())),
             _ => Note::from(msg!("may be down ({})", self.cell().text)),
         };
-        Diagnostic::new(domu, Severity::Critical, note)
+        Finding::new(domu, "down", Severity::Critical, note)
     }
 }
 

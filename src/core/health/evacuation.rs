@@ -3,10 +3,10 @@
 
 use crate::core::batch::BatchPlan;
 use crate::core::batch::planner::{PlanRules, Planner};
-use crate::core::health::{Finding, HostFacts};
+use crate::core::health::HostFacts;
 use crate::core::migration::{Migration, Transfer};
 use crate::core::words::advice::{Advice, Note};
-use crate::core::words::diagnostic::Subject;
+use crate::core::words::finding::{Finding, Subject};
 use crate::core::words::names::join;
 use crate::msg;
 

@@ -7,10 +7,10 @@
 use std::collections::HashSet;
 
 use crate::core::fleet::{Dependent, Fleet};
-use crate::core::health::{Finding, HostFacts, Level};
+use crate::core::health::{HostFacts, Level};
 use crate::core::inventory::HostProblem;
 use crate::core::words::advice::Note;
-use crate::core::words::diagnostic::Subject;
+use crate::core::words::finding::{Finding, Subject};
 use crate::core::words::names::{DomuName, HostName};
 use crate::msg;
 
@@ -40,7 +40,7 @@ pub(super) fn check_failovers(facts: &HostFacts<'_>, findings: &mut Vec<Finding>
         .iter()
         .filter(|finding| finding.level() == Level::Fault);
     let domus_with_fault: HashSet<DomuName> = faults
-        .filter_map(|finding| finding.subject().domu())
+        .filter_map(|finding| finding.subject.domu())
         .cloned()
         .collect();
     for risk in facts
@@ -131,8 +131,8 @@ impl Finding {
 
     /// The domU of this finding, if it says that the domU is ready to migrate or to return.
     pub(crate) fn ready_domu(&self) -> Option<&DomuName> {
-        if self.ready {
-            self.subject().domu()
+        if self.code == super::READY {
+            self.subject.domu()
         } else {
             None
         }

@@ -7,7 +7,7 @@
 //! Each function examines one host. `inventory` and `health` are what that host has reported, and
 //! `facts.here` is the host on which `check` runs, and for which the advice is worded.
 
-use crate::core::health::{Finding, HostFacts};
+use crate::core::health::HostFacts;
 use crate::core::inventory::xendomains::{
     NoShutdownReason, SAVE_SETTING, XendomainsSnapshot, clear_setting,
 };
@@ -16,6 +16,7 @@ use crate::core::snapshot::DomuSnapshot;
 use crate::core::storage::Promoter;
 use crate::core::words::advice::Note;
 use crate::core::words::command::OwnCommand;
+use crate::core::words::finding::Finding;
 use crate::core::words::message::Message;
 use crate::core::words::names::{HostName, ResourceName, join};
 use crate::msg;

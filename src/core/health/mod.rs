@@ -28,15 +28,21 @@ use crate::core::fleet::{HostAnswer, Rehearsal};
 use crate::core::inventory::{Health, Inventory, UnmanagedDomain};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::words::advice::{Advice, Note};
-use crate::core::words::diagnostic::{Diagnostic, Severity, Subject};
+use crate::core::words::finding::{Finding, Severity, Subject};
 use crate::core::words::message::Message;
 use crate::core::words::names::{DomuName, HostName};
 use crate::msg;
 use serde::Serialize;
 use std::time::Duration;
 
-/// The [`Finding::check`] for a domain that xen-drbd does not manage.
+/// The code for a domain that xen-drbd does not manage.
 const LEFT_OUT: &str = "left-out";
+
+/// The code for a domU that could migrate now.
+const READY: &str = "ready";
+
+/// The code for a peer that was not reached, so that its other problems are unknown.
+const UNREACHABLE: &str = "unreachable";
 
 /// The [`Severity`] of a finding, in the words of `check`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -48,18 +54,6 @@ pub(crate) enum Level {
     Warning,
     /// A migration would be refused or fail.
     Fault,
-}
-
-/// A diagnostic of `check`.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Finding {
-    pub diagnostic: Diagnostic,
-    /// The name of the check, a fixed word for `--json`: `key`, `peer`, `clock`, `window`, …
-    pub check: &'static str,
-    /// The finding says that a peer is unreachable, so its other problems are unknown.
-    pub unreachable: bool,
-    /// The finding says that its domU could migrate now.
-    pub ready: bool,
 }
 
 /// Everything that `check` has gathered, here and from the peers.
@@ -151,51 +145,38 @@ pub(crate) fn findings(facts: &HostFacts<'_>) -> Vec<Finding> {
 pub(crate) fn has_faults(found: &[Finding]) -> bool {
     found
         .iter()
-        .any(|finding| finding.level() == Level::Fault && !finding.unreachable)
+        .any(|finding| finding.level() == Level::Fault && !finding.is_unreachable_peer())
 }
 
 /// Whether a peer could not be reached, so that the findings are incomplete.
 pub(crate) fn has_unreachable_peer(found: &[Finding]) -> bool {
-    found.iter().any(|finding| finding.unreachable)
+    found.iter().any(Finding::is_unreachable_peer)
 }
 
 impl Finding {
-    fn new(level: Level, about: impl Into<Subject>, check: &'static str, note: Note) -> Finding {
-        let severity = match level {
-            Level::Ok => Severity::Ok,
-            Level::Warning => Severity::Warning,
-            Level::Fault => Severity::Critical,
-        };
-        Finding {
-            diagnostic: Diagnostic::new(about, severity, note),
-            check,
-            unreachable: false,
-            ready: false,
+    /// The word of `check --json`, which stands for several codes.
+    pub(crate) fn check(&self) -> &'static str {
+        match self.code {
+            READY => "domu",
+            UNREACHABLE => "peer",
+            code => code,
         }
     }
 
+    pub(crate) fn is_unreachable_peer(&self) -> bool {
+        self.code == UNREACHABLE
+    }
+
     pub(crate) fn level(&self) -> Level {
-        match self.diagnostic.severity {
+        match self.severity {
             Severity::Ok => Level::Ok,
             Severity::Warning => Level::Warning,
             Severity::Unknown | Severity::Critical => Level::Fault,
         }
     }
 
-    pub(crate) fn subject(&self) -> &Subject {
-        &self.diagnostic.subject
-    }
-
-    pub(crate) fn what(&self) -> &Message {
-        &self.diagnostic.note.what
-    }
-
-    pub(crate) fn advice(&self) -> &[Advice] {
-        &self.diagnostic.note.advice
-    }
-
-    fn ok(about: impl Into<Subject>, check: &'static str, what: Message) -> Finding {
-        Finding::new(Level::Ok, about, check, what.into())
+    fn ok(about: impl Into<Subject>, code: &'static str, what: Message) -> Finding {
+        Finding::new(about, code, Severity::Ok, what)
     }
 
     /// The finding for a domain that xen-drbd does not manage. It is no warning, because a domU may
@@ -215,10 +196,7 @@ impl Finding {
 
     /// Whether the cluster would fail over now. There is no finding without one.
     pub(crate) fn of_cluster(fleet: &Fleet) -> Vec<Finding> {
-        let mut found = Vec::new();
-        for problem in fleet.cluster_problems() {
-            found.push(Finding::warning(problem.subject, "cluster", problem.note));
-        }
+        let mut found = fleet.cluster_problems();
         if fleet.has_cluster() && found.is_empty() {
             let what = msg!("it has a quorum, fencing and the handlers");
             found.push(Finding::ok(Subject::Cluster, "cluster", what));
@@ -230,22 +208,11 @@ impl Finding {
     }
 
     pub(crate) fn is_unmanaged_domain(&self) -> bool {
-        self.check == LEFT_OUT
+        self.code == LEFT_OUT
     }
 
-    fn ready(about: impl Into<Subject>, what: Message) -> Finding {
-        Finding {
-            ready: true,
-            ..Finding::ok(about, "domu", what)
-        }
-    }
-
-    fn warning(about: impl Into<Subject>, check: &'static str, note: impl Into<Note>) -> Finding {
-        Finding::new(Level::Warning, about, check, note.into())
-    }
-
-    fn fault(about: impl Into<Subject>, check: &'static str, note: impl Into<Note>) -> Finding {
-        Finding::new(Level::Fault, about, check, note.into())
+    fn fault(about: impl Into<Subject>, code: &'static str, note: impl Into<Note>) -> Finding {
+        Finding::new(about, code, Severity::Critical, note)
     }
 }
 

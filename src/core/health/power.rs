@@ -1,12 +1,11 @@
 //! Whether `failover --power-off` would work now.
 
-use super::Finding;
 use crate::core::cluster::switch_check::WayCheck;
 use crate::core::config::settings::{ACCEPT_BMC_ONLY, advice_to_accept};
 use crate::core::fleet::Fleet;
 use crate::core::power::{POWER_TAB, Power, PowerTable, Way, WayReading, has_separate_outlets};
 use crate::core::words::advice::Note;
-use crate::core::words::diagnostic::Subject;
+use crate::core::words::finding::{Finding, Subject};
 use crate::core::words::names::{HostName, has_host, unique};
 use crate::core::words::similar::did_you_mean;
 use crate::msg;

@@ -1,7 +1,6 @@
 //! The finding of `check` for a wrong setting in a file of `/etc/default`.
 
-use crate::core::health::Finding;
-use crate::core::words::diagnostic::Subject;
+use crate::core::words::finding::{Finding, Subject};
 use crate::core::words::message::Message;
 
 /// The finding for a wrong setting. `what` describes it, and begins with the name of the file.

@@ -134,7 +134,7 @@ fn set(option: &str, policy: &str) -> AfterSplitBrain {
 fn a_healthy_pair_is_all_ok_and_lists_what_was_checked() {
     let found = well().findings();
     assert!(found.iter().all(|f| f.level() == Level::Ok), "{found:#?}");
-    let abouts: Vec<String> = found.iter().map(|f| f.subject().to_string()).collect();
+    let abouts: Vec<String> = found.iter().map(|f| f.subject.to_string()).collect();
     assert_eq!(
         abouts,
         [
@@ -315,14 +315,14 @@ fn everything_that_can_be_wrong_is_reported() {
         let found = fixture.findings();
         let text: Vec<&Finding> = found
             .iter()
-            .filter(|f| f.what().english().contains(words))
+            .filter(|f| f.note.what.english().contains(words))
             .collect();
         assert!(!text.is_empty(), "{words}: {found:#?}");
         // These are messages of a parser or a program, which need no advice.
         let speaks_for_itself = ["entry ignored", "drbd.conf: broken"].contains(&words);
         assert!(
             text.iter()
-                .all(|f| f.level() == level && f.advice().is_empty() == speaks_for_itself),
+                .all(|f| f.level() == level && f.note.advice.is_empty() == speaks_for_itself),
             "{words}: {text:#?}"
         );
         let worst = found.iter().map(|f| f.level()).max();
@@ -344,7 +344,7 @@ fn an_entry_without_a_domu_is_a_typing_error() {
     let found = fixture.findings();
     let text = found.iter().find(|f| f.level() == Level::Fault).unwrap();
     assert_eq!(
-        text.what().english(),
+        text.note.what.english(),
         "/etc/xen/migrate-tab.txt:1: no domU or config named \"web\""
     );
 }
@@ -396,7 +396,7 @@ fn a_policy_that_discards_no_written_data_is_no_warning() {
             "{zero} {one}: {found:#?}"
         );
         assert_eq!(
-            found.iter().filter(|f| f.check == "after-sb").count(),
+            found.iter().filter(|f| f.code == "after-sb").count(),
             4,
             "listed all the same: {found:#?}"
         );
@@ -416,7 +416,7 @@ fn options_may_differ_while_a_migration_runs() {
     assert!(
         !found
             .iter()
-            .any(|f| f.what().english().contains("without a migration")),
+            .any(|f| f.note.what.english().contains("without a migration")),
         "{found:#?}"
     );
     assert!(
@@ -431,7 +431,7 @@ fn an_unreachable_peer_is_one_fault() {
     let text: Vec<&Finding> = found.iter().filter(|f| f.level() == Level::Fault).collect();
     assert_eq!(text.len(), 1, "{found:#?}");
     assert_eq!(
-        *text[0].what(),
+        text[0].note.what,
         msg!("unreachable ({})", "No route to host")
     );
     assert!(has_unreachable_peer(&found) && !has_faults(&found));
@@ -449,7 +449,8 @@ fn a_name_that_leads_to_another_host_is_a_fault() {
     assert!(
         found
             .iter()
-            .any(|f| f.level() == Level::Fault && f.what().english().contains("leads to this host")),
+            .any(|f| f.level() == Level::Fault
+                && f.note.what.english().contains("leads to this host")),
         "{found:#?}"
     );
     let mut other = fixture.there.clone();
@@ -474,14 +475,19 @@ fn for_a_domu_that_is_away_its_return_is_checked() {
     assert!(
         found
             .iter()
-            .any(|f| f.subject().to_string() == "web <- dom0-b" && f.level() == Level::Ok),
+            .any(|f| f.subject.to_string() == "web <- dom0-b" && f.level() == Level::Ok),
         "{found:#?}"
     );
     fixture.health_here().snapshots[0].free_memory = 10;
     let found = fixture.findings();
-    let text = found.iter().find(|f| f.check == "memory").unwrap();
+    let text = found.iter().find(|f| f.code == "memory").unwrap();
     assert!(
-        text.level() == Level::Fault && text.what().english().starts_with("dom0-a has 10 MiB free"),
+        text.level() == Level::Fault
+            && text
+                .note
+                .what
+                .english()
+                .starts_with("dom0-a has 10 MiB free"),
         "{text:#?}"
     );
 
@@ -490,9 +496,9 @@ fn for_a_domu_that_is_away_its_return_is_checked() {
     fixture.health_here().snapshots[0].free_memory = 4096;
     fixture.health_there().snapshots[0].state_entry = None;
     let found = fixture.findings();
-    let text = found.iter().find(|f| f.check == "way-back").unwrap();
+    let text = found.iter().find(|f| f.code == "way-back").unwrap();
     assert!(
-        text.level() == Level::Fault && text.what().english().contains("no entry for web"),
+        text.level() == Level::Fault && text.note.what.english().contains("no entry for web"),
         "{text:#?}"
     );
     fixture.health_there().snapshots[0].table_hosts = Some(vec!["dom0-a".parse().unwrap()]);
@@ -543,7 +549,7 @@ fn with_two(
 
 fn subjects_of_faults(found: &[Finding]) -> Vec<String> {
     let faults = found.iter().filter(|f| f.level() == Level::Fault);
-    faults.map(|f| f.subject().to_string()).collect()
+    faults.map(|f| f.subject.to_string()).collect()
 }
 
 #[test]
@@ -558,7 +564,7 @@ fn each_host_of_an_entry_is_checked_and_a_problem_here_is_reported_once() {
     assert_eq!(
         found
             .iter()
-            .filter(|f| f.subject().to_string().starts_with("web -> "))
+            .filter(|f| f.subject.to_string().starts_with("web -> "))
             .count(),
         2
     );
@@ -590,7 +596,8 @@ fn problems_of_this_host_are_reported_if_no_peer_answers() {
     let found = with_two(&fixture, [no(), no()], &["web"]);
     assert!(
         found.iter().any(|f| f
-            .what()
+            .note
+            .what
             .english()
             .contains("not checked, its peers are unreachable")),
         "{found:#?}"
@@ -603,7 +610,7 @@ fn problems_of_this_host_are_reported_if_no_peer_answers() {
         has_faults(&found)
             && !found
                 .iter()
-                .any(|f| f.what().english().contains("not checked")),
+                .any(|f| f.note.what.english().contains("not checked")),
         "{found:#?}"
     );
     // A replication link that is down together with its host has no finding of its own.
@@ -627,7 +634,7 @@ fn without_the_key_a_migration_is_checked_by_what_this_host_shows() {
     assert!(
         found
             .iter()
-            .any(|f| f.level() == Level::Fault && f.what().english().contains("is phy:")),
+            .any(|f| f.level() == Level::Fault && f.note.what.english().contains("is phy:")),
         "{found:#?}"
     );
 }
@@ -665,12 +672,13 @@ fn all_domus_together_are_planned_as_by_migrate_all() {
     let found = with_two(&fixture, [Ok(two), Ok(three)], &["web", "mail"]);
     let all = found
         .iter()
-        .find(|f| f.subject().to_string() == "ALL")
+        .find(|f| f.subject.to_string() == "ALL")
         .unwrap();
     assert!(
         all.level() == Level::Warning
             && all
-                .what()
+                .note
+                .what
                 .english()
                 .contains("not enough memory on the other hosts"),
         "{found:#?}"

@@ -3,7 +3,7 @@
 //! `status` reports such a file as a [`DamagedFile`]: what is wrong, what is lost meanwhile, and
 //! how to mend it.
 
-use crate::core::inventory::HostProblem;
+use crate::core::inventory::{HostProblem, ProblemKind};
 use crate::core::stored::status_file;
 use crate::core::words::advice::Advice;
 use crate::core::words::command::OwnCommand;
@@ -42,7 +42,7 @@ impl OwnFile {
         let what = msg!("{} is damaged ({}): {}", path, why, self.consequence());
         DamagedFile {
             path: path.to_string(),
-            problem: HostProblem::new(what, Some(self.advice(path))),
+            problem: HostProblem::new(ProblemKind::DamagedFile, what, Some(self.advice(path))),
         }
     }
 

@@ -127,11 +127,7 @@ impl Inventory {
                     job.resource
                 );
                 let cancel = Advice::repeat_cancel(&job.resource);
-                problems.push(HostProblem::of_kind(
-                    ProblemKind::DiskJob,
-                    what,
-                    Some(cancel),
-                ));
+                problems.push(HostProblem::new(ProblemKind::DiskJob, what, Some(cancel)));
             } else {
                 jobs.push(job);
             }
@@ -146,7 +142,7 @@ impl Inventory {
                 replicas.any(|it| names.contains(&&it.resource) && it.lacks_a_disk_somewhere());
             let is_due = !its_jobs.flat_map(|job| &job.domus).any(&comes_first);
             let advice = is_due.then(|| Advice::resume_disk_job(command, lacks_disk));
-            problems.push(HostProblem::of_kind(ProblemKind::DiskJob, what, advice));
+            problems.push(HostProblem::new(ProblemKind::DiskJob, what, advice));
         }
         problems
     }

@@ -163,7 +163,7 @@ impl Inventory {
                 && let Some(news) = self.news_of(record)
             {
                 let cleanup = record.cleanup().as_fix_if(msg!("{} is up", record.host));
-                problems.push(HostProblem::of_kind(
+                problems.push(HostProblem::new(
                     ProblemKind::OldCopyElsewhere,
                     record.describe(&news.now_on),
                     Some(cleanup),
@@ -243,6 +243,7 @@ impl Inventory {
         // A move copies from the disks here, whose own problem comes first.
         let is_source = |name| self.replica(name).is_some_and(|it| it.is_up_to_date());
         Some(HostProblem::new(
+            ProblemKind::SplitDisks,
             what,
             config.resources.iter().all(is_source).then_some(advice),
         ))

@@ -3,12 +3,14 @@
 
 use crate::core::stored::former_replica::FormerReplica;
 use crate::core::stored::left_behind::OldGeneration;
-use crate::core::words::advice::Advice;
+use crate::core::words::advice::{Advice, Note};
 use crate::core::words::command::OwnCommand;
+use crate::core::words::finding::{Finding, Severity};
 use crate::core::words::message::Message;
 use crate::core::words::names::{DomuName, HostName, ResourceName, has_host};
 use crate::msg;
 use serde::{Deserialize, Serialize};
+use strum::{IntoStaticStr, VariantNames};
 
 /// A problem of a host that belongs to none of its domUs.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -30,9 +32,12 @@ pub struct HostProblem {
     pub is_critical: bool,
 }
 
-/// The problems that are more than printed.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+/// The name of a variant is its code in JSON, and between hosts.
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, IntoStaticStr, VariantNames,
+)]
 #[serde(rename_all = "kebab-case")]
+#[strum(serialize_all = "kebab-case")]
 pub enum ProblemKind {
     /// The host lacks files that `init` gets back from the others.
     LostFiles,
@@ -46,16 +51,52 @@ pub enum ProblemKind {
     StrayReplica,
     /// `setup --renamed-from` is missing, so other advice may be refused.
     Rename,
-    /// Also a kind of a later release.
+    /// Like `FailedDisk`, but a new disk could join two sides, or the old one may yet appear.
+    DetachedDisk,
+    /// This host has a replica that `disk move` has replaced.
+    OldCopy,
+    /// The disks of one domU have different standbys.
+    SplitDisks,
+    ResyncRefused,
+    VerifyOwed,
+    VerifyRefused,
+    /// A domU writes to the volume below DRBD.
+    WriteBelowDrbd,
+    VolumeRenamed,
+    DrbdConf,
+    DrbdNotAtBoot,
+    UnreadableGeneration,
+    /// Not every domU of a dead host is known.
+    UnknownGuests,
+    /// A standby lacks this host's list, or could not use it.
+    StandbyNotReady,
+    Timer,
+    ConfigFault,
+    TableFault,
+    SettingFault,
+    DamagedFile,
+    /// The host cannot read its record, so it permits no start.
+    RecordLost,
+    /// A file system is full or read-only.
+    Unwritable,
+    LoginSession,
+    Xendomains,
+    /// A kind that the host's release, or this one, has no name for.
     #[serde(other)]
     Other,
 }
 
+impl ProblemKind {
+    pub(crate) fn code(self) -> &'static str {
+        self.into()
+    }
+}
+
 impl HostProblem {
     /// A problem that concerns no resource, and for which no domU is down.
-    pub(crate) fn new(what: Message, advice: Option<Advice>) -> HostProblem {
+    pub(crate) fn new(kind: ProblemKind, what: Message, advice: Option<Advice>) -> HostProblem {
         HostProblem {
-            kind: ProblemKind::Other,
+            kind,
             resource: None,
             what,
             fix: advice.as_ref().and_then(Advice::command).map(String::from),
@@ -67,16 +108,9 @@ impl HostProblem {
         }
     }
 
-    pub(crate) fn of_kind(kind: ProblemKind, what: Message, advice: Option<Advice>) -> HostProblem {
-        HostProblem {
-            kind,
-            ..HostProblem::new(what, advice)
-        }
-    }
-
     pub(crate) fn of_lost_files(what: Message) -> HostProblem {
         let init = OwnCommand::InitWrite.as_fix();
-        HostProblem::of_kind(ProblemKind::LostFiles, what, Some(init))
+        HostProblem::new(ProblemKind::LostFiles, what, Some(init))
     }
 
     /// The problem of a domU that was started in a login session. `start` takes its processes out
@@ -86,7 +120,11 @@ impl HostProblem {
             "{} was started in a login session: a shutdown of the host kills its qemu before it can migrate or shut down",
             domu
         );
-        HostProblem::new(what, Some(OwnCommand::Start(domu).as_fix()))
+        HostProblem::new(
+            ProblemKind::LoginSession,
+            what,
+            Some(OwnCommand::Start(domu).as_fix()),
+        )
     }
 
     /// The problem of a host that has this record about itself. `abandoned` is what its failovers
@@ -97,17 +135,34 @@ impl HostProblem {
             .iter()
             .any(|it| it.resource == record.resource && has_host(&record.now_on, &it.host));
         if !is_written {
-            return HostProblem::new(note.what, note.advice.pop());
+            return HostProblem::new(ProblemKind::OldCopy, note.what, note.advice.pop());
         }
         let what = msg!(
             "{}; a failover has written to it, and the others lack those writes",
             note.what
         );
-        HostProblem::new(what, Some(record.cleanup_with_loss()))
+        HostProblem::new(ProblemKind::OldCopy, what, Some(record.cleanup_with_loss()))
     }
 
     pub(crate) fn is_fixed_by_init(&self) -> bool {
         self.kind == ProblemKind::LostFiles
+    }
+
+    /// This problem of `host`, for a person who reads it on `reader`.
+    pub(crate) fn finding(&self, host: &HostName, reader: &HostName) -> Finding {
+        let advice = self.all_advice(host).into_iter();
+        let advice = advice.map(|it| it.on(host).as_seen_from(reader));
+        let severity = if self.is_critical {
+            Severity::Critical
+        } else {
+            Severity::Warning
+        };
+        Finding::new(
+            host,
+            self.kind.code(),
+            severity,
+            Note::new(self.what.clone(), advice),
+        )
     }
 
     /// Like `advice`, with the alternatives that `host` has no field to send.

@@ -4,7 +4,7 @@
 //! the list has changed since. A standby that takes the list answers with a *receipt*, which lists
 //! only what is wrong: for example, that it has newer configs than this host, as after a restore.
 
-use crate::core::inventory::HostProblem;
+use crate::core::inventory::{HostProblem, ProblemKind};
 use crate::core::stored::domu_list::{DomuList, ListReceipt};
 use crate::core::stored::status_file::Moment;
 use crate::core::words::command::OwnCommand;
@@ -113,7 +113,11 @@ impl OwnList {
                 DeliveryResult::Failed(why) => {
                     let what = msg!("cannot send the list of domUs to {}: {}", host, why);
                     let sync = OwnCommand::CheckSync.as_fix_if(msg!("{} is reachable again", host));
-                    problems.push(HostProblem::new(what, Some(sync)));
+                    problems.push(HostProblem::new(
+                        ProblemKind::StandbyNotReady,
+                        what,
+                        Some(sync),
+                    ));
                 }
                 DeliveryResult::TakesNoList | DeliveryResult::NoStandby => {}
             }
@@ -144,7 +148,7 @@ pub(crate) fn problem_of_lost_starts_at_boot(domus: &BTreeSet<&DomuName>) -> Opt
 pub(crate) fn timer_problem(why: &str) -> HostProblem {
     let what = msg!("cannot send the list of domUs: {}", why);
     let sync = OwnCommand::CheckSync.as_fix_if(msg!("that is resolved"));
-    HostProblem::new(what, Some(sync))
+    HostProblem::new(ProblemKind::Timer, what, Some(sync))
 }
 
 /// Adds the problems in a standby's receipt: domUs that the list lacks, newer configs there, and
@@ -169,6 +173,6 @@ fn add_problems(problems: &mut Vec<HostProblem>, host: &HostName, receipt: &List
     }
     for (domu, why) in &receipt.refused {
         let what = msg!("{} cannot take over {}: {}", host, domu, why);
-        problems.push(HostProblem::new(what, None));
+        problems.push(HostProblem::new(ProblemKind::StandbyNotReady, what, None));
     }
 }

@@ -235,21 +235,6 @@ impl Advice {
         ))
     }
 
-    /// The advice that a sentence of a message was made of, if it has a command and names no host.
-    pub(crate) fn of_sentence(sentence: &str, values: &[Message]) -> Option<Advice> {
-        let [MessagePart::Command(command)] = values.last()?.parts() else {
-            return None;
-        };
-        let command = command.clone();
-        match (sentence, values) {
-            ("Fix: {}", _) => Some(Advice::Fix(command)),
-            ("See: {}", _) => Some(Advice::See(command)),
-            ("Then: {}", _) => Some(Advice::Then(command)),
-            ("If {}: {}", [condition, _]) => Some(Advice::If(condition.clone(), command)),
-            _ => None,
-        }
-    }
-
     /// The command to paste, if there is one.
     pub fn command(&self) -> Option<&str> {
         match self {
@@ -260,6 +245,12 @@ impl Advice {
             Advice::On(_, advice) => advice.command(),
             Advice::Do(_) => None,
         }
+    }
+
+    /// Whether this advises to type `command` on `host`.
+    pub(crate) fn is_command_on(&self, command: OwnCommand<'_>, host: &HostName) -> bool {
+        let is_there = matches!(self, Advice::On(on, _) if on.same_host(host));
+        is_there && self.command() == Some(&command.to_string())
     }
 
     /// Whether this is a command that changes something.
@@ -316,10 +307,8 @@ impl Advice {
             other => other.clone(),
         }
     }
-}
 
-impl ToMessage for Advice {
-    fn to_message(&self) -> Message {
+    pub(crate) fn sentence(&self) -> Message {
         let command = Message::command(self.command().unwrap_or_default());
         match self {
             Advice::Fix(_) => msg!("Fix: {}", command),
@@ -331,9 +320,18 @@ impl ToMessage for Advice {
                 Advice::See(_) => msg!("See (on {}): {}", host, command),
                 Advice::If(condition, _) => msg!("If {} (on {}): {}", condition, host, command),
                 Advice::Then(_) => msg!("Then (on {}): {}", host, command),
-                advice => advice.to_message(),
+                advice => advice.sentence(),
             },
             Advice::Do(sentence) => sentence.clone(),
+        }
+    }
+}
+
+impl ToMessage for Advice {
+    fn to_message(&self) -> Message {
+        match self {
+            Advice::Do(sentence) => sentence.clone(),
+            _ => Message::of_parts(vec![MessagePart::Advice(Box::new(self.clone()))]),
         }
     }
 }

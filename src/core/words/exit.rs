@@ -1,7 +1,7 @@
 //! The exit codes (docs/reference.md, "Exit codes"), and the error that ends a command with one.
 
 use crate::core::words::advice::{self, Advice, Note};
-use crate::core::words::diagnostic::{Diagnostic, Severity, Subject};
+use crate::core::words::finding::{Finding, Severity, Subject};
 use crate::core::words::message::{Message, ToMessage};
 use crate::core::words::stored_note::StoredNote;
 use serde::{Deserialize, Serialize};
@@ -80,7 +80,7 @@ pub(crate) fn combined_exit(exits: &[Exit]) -> Exit {
 #[serde(from = "StoredFailure", into = "StoredFailure")]
 pub struct Failure {
     pub exit: Exit,
-    pub(crate) diagnostic: Box<Diagnostic>,
+    pub(crate) finding: Box<Finding>,
 }
 
 impl Failure {
@@ -97,27 +97,24 @@ impl Failure {
     /// A failure whose text begins with its subject, like a problem in `status`.
     pub(crate) fn with_subject(exit: Exit, subject: impl Into<Subject>, note: Note) -> Failure {
         // For monitoring, every failure is UNKNOWN: the command has ended without a result.
-        let diagnostic = Box::new(Diagnostic::new(subject, Severity::Unknown, note));
-        Failure { exit, diagnostic }
+        let finding = Box::new(Finding::new(subject, "failure", Severity::Unknown, note));
+        Failure { exit, finding }
     }
 
     /// What went wrong, and each advice on a line of its own.
     pub fn text(&self) -> Message {
-        let mut text = self.diagnostic.headline();
-        text += advice::indented_lines(&self.diagnostic.note.advice);
+        let mut text = self.finding.headline();
+        text += advice::indented_lines(&self.finding.note.advice);
         text
     }
 
     /// What went wrong, with its subject, and the advice.
     pub(crate) fn to_note(&self) -> Note {
-        Note::new(
-            self.diagnostic.headline(),
-            self.diagnostic.note.advice.clone(),
-        )
+        Note::new(self.finding.headline(), self.finding.note.advice.clone())
     }
 
     pub(crate) fn with_advice(mut self, advice: Advice) -> Failure {
-        self.diagnostic.note.advice.push(advice);
+        self.finding.note.advice.push(advice);
         self
     }
 
@@ -130,7 +127,7 @@ impl Failure {
 
     /// Adds text to what went wrong, before the advice.
     pub(crate) fn append_text(&mut self, more: Message) {
-        self.diagnostic.note.what += more;
+        self.finding.note.what += more;
     }
 }
 

@@ -5,6 +5,7 @@
 //! English ([`Message::english`]) for logs, files, JSON and other hosts.
 //! [`crate::core::words::stored_note`] stores and sends its parts beside that text.
 
+use crate::core::words::advice::Advice;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::borrow::Cow;
 use std::fmt::{self, Display};
@@ -57,6 +58,8 @@ pub enum MessagePart {
     /// An English sentence, as it stands in the catalog, with `{}` for each placeholder, and the
     /// values that fill them.
     Sentence(Cow<'static, str>, Vec<Message>),
+    /// It gets its words only when it is printed, because they depend on the reader's host.
+    Advice(Box<Advice>),
 }
 
 /// Makes a [`Message`] of a sentence with `{}` placeholders, and their values: names, numbers or
@@ -160,6 +163,7 @@ impl Message {
                     text +=
                         &fill_placeholders(sentence, values.iter().map(Message::english).collect());
                 }
+                MessagePart::Advice(advice) => text += &advice.sentence().english(),
             }
         }
         text

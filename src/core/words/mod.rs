@@ -3,9 +3,9 @@
 pub(crate) mod advice;
 pub mod check;
 pub(crate) mod command;
-pub(crate) mod diagnostic;
 pub(crate) mod event;
 pub mod exit;
+pub(crate) mod finding;
 pub mod message;
 pub mod names;
 pub(crate) mod similar;

@@ -86,6 +86,9 @@ enum StoredPart {
     Sentence {
         sentence: String,
         values: Vec<StoredMessage>,
+        /// What the sentence stands for, if it is advice.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        advice: Option<StoredAdvice>,
     },
     /// Another form of `Plain`, which is only read.
     English {
@@ -119,6 +122,12 @@ impl StoredPart {
             MessagePart::Sentence(sentence, values) => StoredPart::Sentence {
                 sentence: sentence.to_string(),
                 values: values.iter().map(StoredMessage::of).collect(),
+                advice: None,
+            },
+            MessagePart::Advice(advice) => StoredPart::Sentence {
+                sentence: "{}".to_string(),
+                values: vec![StoredMessage::of(&advice.sentence())],
+                advice: Some(StoredAdvice::of(advice)),
             },
         }
     }
@@ -127,7 +136,14 @@ impl StoredPart {
         match self {
             StoredPart::Plain(text) => MessagePart::Plain(text.clone()),
             StoredPart::Command { command } => MessagePart::Command(command.clone()),
-            StoredPart::Sentence { sentence, values } => {
+            StoredPart::Sentence {
+                sentence,
+                values,
+                advice,
+            } => {
+                if let Some(advice) = advice.as_ref().and_then(StoredAdvice::to_advice) {
+                    return MessagePart::Advice(Box::new(advice));
+                }
                 let values = values.iter().map(StoredMessage::to_message).collect();
                 MessagePart::Sentence(sentence.clone().into(), values)
             }
@@ -266,6 +282,14 @@ mod tests {
         );
         let expected = r#"[{"sentence":"{}: {} ({})","values":[[{"sentence":"DRBD {} is down","values":[["web"]]}],[{"command":"xl list"}],["as it was"]]}]"#;
         assert_eq!(json, expected);
+    }
+
+    #[test]
+    fn advice_inside_a_message_is_read_back_as_advice() {
+        let message = Advice::Fix("drbdadm up web".to_string()).to_message();
+        let json = serde_json::to_string(&StoredMessage::of(&message)).unwrap();
+        let read = serde_json::from_str::<StoredMessage>(&json).unwrap();
+        assert_eq!(read.to_message().parts(), message.parts());
     }
 
     #[test]

@@ -3,7 +3,7 @@
 use super::domus::default_listed_domus;
 use super::{LocalStatus, full_snapshot, inspect_when_settled};
 use crate::core::drbd::Replica;
-use crate::core::inventory::{HostProblem, Inventory, InventoryScope};
+use crate::core::inventory::{HostProblem, Inventory, InventoryScope, ProblemKind};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::words::names::{DomuName, HostName, ResourceName, add_missing};
 use crate::fleet::own_inventory;
@@ -181,7 +181,7 @@ fn unread_generation_problems(host_state: &HostState, replicas: &[Replica]) -> V
             );
             problems.push(HostProblem {
                 resource: Some(replica.resource.clone()),
-                ..HostProblem::new(what, None)
+                ..HostProblem::new(ProblemKind::UnreadableGeneration, what, None)
             });
         }
     }

@@ -26,19 +26,19 @@ impl LocalStatus {
         let mut problems = self.setup_problems(system);
         if let Some(why) = write_probe::why_unwritable(system, "/run") {
             let what = msg!("/run cannot be written ({}), so no domU can start", why);
-            problems.push(HostProblem::new(what, None));
+            problems.push(HostProblem::new(ProblemKind::Unwritable, what, None));
         }
         for stray in self.stray_replica_problems(system) {
             let recover = OwnCommand::RecoverAll.as_fix();
             problems.push(HostProblem {
                 resource: Some(stray.resource),
-                ..HostProblem::of_kind(ProblemKind::StrayReplica, stray.what, Some(recover))
+                ..HostProblem::new(ProblemKind::StrayReplica, stray.what, Some(recover))
             });
         }
         let only_domus = None;
         for fault in table_faults(system, &self.host_state, only_domus) {
             let what = msg!("{} line {}: {}", migrate_tab::PATH, fault.line, fault.what);
-            problems.push(HostProblem::new(what, None));
+            problems.push(HostProblem::new(ProblemKind::TableFault, what, None));
         }
         problems
     }
@@ -55,7 +55,11 @@ impl LocalStatus {
         if conflicts::is_drbd_left_down(system) && !host_state.drbd.conf.resources.is_empty() {
             let what = msg!("DRBD is not started at boot, so no domU on it is");
             let fix = Advice::Fix("systemctl enable drbd".to_string());
-            problems.push(HostProblem::new(what, Some(fix)));
+            problems.push(HostProblem::new(
+                ProblemKind::DrbdNotAtBoot,
+                what,
+                Some(fix),
+            ));
         }
         problems
     }
@@ -72,7 +76,7 @@ impl LocalStatus {
             "/etc is full or read-only, so not even a failover can bring these domUs home: {}",
             join(domus, ", ")
         );
-        Some(HostProblem::new(what, None))
+        Some(HostProblem::new(ProblemKind::Unwritable, what, None))
     }
 
     /// Without a list of the dead host, a volume on a shared resource is all that tells of a guest
@@ -102,7 +106,7 @@ impl LocalStatus {
         );
         (!left.is_empty()).then(|| HostProblem {
             is_critical: true,
-            ..HostProblem::new(what, None)
+            ..HostProblem::new(ProblemKind::UnknownGuests, what, None)
         })
     }
 
@@ -147,7 +151,7 @@ impl LocalStatus {
         }
         problems.extend(record::problem(system));
         for error in settings::errors(system) {
-            problems.push(HostProblem::new(error, None));
+            problems.push(HostProblem::new(ProblemKind::SettingFault, error, None));
         }
         let is_listed = |domu: &DomuName| self.listed.contains(domu);
         for domu in login_sessions::domus_in_login_session(system, &self.host_state, is_listed) {

@@ -22,11 +22,7 @@ pub(crate) fn problem(system: &dyn System, state: &HostState) -> Option<HostProb
     };
     let what = msg!("a migration key here is for {}, and none for {}", old, new);
     let advice = HostRename { old, new }.advice();
-    Some(HostProblem::of_kind(
-        ProblemKind::Rename,
-        what,
-        Some(advice),
-    ))
+    Some(HostProblem::new(ProblemKind::Rename, what, Some(advice)))
 }
 
 /// The name of the migration key, if there is none for this host's present name.

@@ -4,7 +4,7 @@
 //! bitmap, so the next resync may miss blocks. Nobody tells us of an attach, so the file has what
 //! one would change: the id of the boot, and drbd-utils' note of the volume's size.
 
-use crate::core::inventory::{HostProblem, UnfinishedDisk};
+use crate::core::inventory::{HostProblem, ProblemKind, UnfinishedDisk};
 use crate::core::snapshot::verify_is_owed;
 use crate::core::stored::former_replica::FormerReplica;
 use crate::core::words::advice::Advice;
@@ -114,7 +114,11 @@ pub(crate) fn problems(system: &dyn System, old_copies: &[FormerReplica]) -> Vec
         let job = disk_jobs::read::<UnfinishedDisk>(system, &format!("grow-{resource}"));
         if let Some(command) = owed_verify(system, &resource).filter(|_| job.is_none()) {
             let advice = Some(Advice::Fix(command));
-            problems.push(HostProblem::new(verify_is_owed(&resource), advice));
+            problems.push(HostProblem::new(
+                ProblemKind::VerifyOwed,
+                verify_is_owed(&resource),
+                advice,
+            ));
         }
     }
     problems

@@ -1,7 +1,7 @@
 //! The resyncs that DRBD's helper has refused since the boot, for `status`. Each is an empty file.
 
 use crate::core::drbd::Replica;
-use crate::core::inventory::HostProblem;
+use crate::core::inventory::{HostProblem, ProblemKind};
 use crate::msg;
 use crate::system::System;
 use std::path::Path;
@@ -39,7 +39,7 @@ pub(crate) fn problems(system: &dyn System, replicas: &[Replica]) -> Vec<HostPro
                 "DRBD {} has refused to be overwritten by the other side of a split brain; recover --keep chooses a side",
                 replica.resource
             );
-            problems.push(HostProblem::new(what, None));
+            problems.push(HostProblem::new(ProblemKind::ResyncRefused, what, None));
         }
     }
     problems

@@ -4,8 +4,8 @@
 use crate::core::config::file_error;
 use crate::core::config::plain_text;
 use crate::core::config::settings::{HostSettings, SettingsFile};
-use crate::core::health::Finding;
 use crate::core::health::settings::wrong_setting;
+use crate::core::words::finding::Finding;
 use crate::core::words::message::Message;
 use crate::host::context::Context;
 use crate::host::observe::hostname;

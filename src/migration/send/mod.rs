@@ -229,7 +229,7 @@ fn target_unreachable(
     // is this host that cannot connect.
     if session.context.asked_by.is_some() {
         let with_advice = search::unreachable_failure(session.context, &here.host, &error);
-        let note = with_advice.diagnostic.note;
+        let note = with_advice.finding.note;
         let exit = Failure::from(error).exit;
         return Failure::with_subject(exit, &here.host, note);
     }

@@ -21,9 +21,10 @@ mod text;
 pub(super) use collect::run_checks;
 
 use crate::cli::status::CheckArgs;
-use crate::core::health::{self, Finding, Level};
+use crate::core::health::{self, Level};
 use crate::core::words::advice::Advice;
 use crate::core::words::exit::{CommandResult, Exit};
+use crate::core::words::finding::Finding;
 use crate::core::words::message::Message;
 use crate::core::words::names::HostName;
 use crate::host::context::Context;
@@ -80,11 +81,11 @@ impl<'a> FindingJson<'a> {
     fn of(finding: &'a Finding) -> FindingJson<'a> {
         FindingJson {
             level: finding.level(),
-            about: finding.subject().to_string(),
-            check: finding.check,
-            what: finding.what(),
-            advice: finding.advice().first(),
-            unreachable: finding.unreachable,
+            about: finding.subject.to_string(),
+            check: finding.check(),
+            what: &finding.note.what,
+            advice: finding.note.advice.first(),
+            unreachable: finding.is_unreachable_peer(),
         }
     }
 }

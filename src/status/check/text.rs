@@ -1,9 +1,9 @@
 //! Prints the findings of `check` for a person: one line for each, with its advice, and a summary.
 //! Findings that differ only in their host or domU share a line.
 
-use crate::core::health::{Finding, Level};
+use crate::core::health::Level;
 use crate::core::words::advice::Advice;
-use crate::core::words::diagnostic::Subject;
+use crate::core::words::finding::{Finding, Subject};
 use crate::core::words::message::Message;
 use crate::core::words::names::{HostName, join};
 use crate::host::context::Context;
@@ -22,13 +22,14 @@ struct FindingGroup<'a> {
 fn findings_to_show(found: &[Finding], verbose: bool) -> Vec<&Finding> {
     // A domU can be ok and still not ready to migrate, as when its home is another host. If nothing
     // is wrong and no domU is ready, the findings of the check "domu" are shown, which say why.
-    let is_ok_but_not_ready = |finding: &Finding| finding.level() == Level::Ok && !finding.ready;
+    let is_ok_but_not_ready =
+        |finding: &Finding| finding.level() == Level::Ok && finding.ready_domu().is_none();
     let must_explain_none_ready = found.iter().all(is_ok_but_not_ready);
     let is_shown = |finding: &&Finding| {
         verbose
             || finding.level() != Level::Ok
             || finding.is_unmanaged_domain()
-            || (must_explain_none_ready && finding.check == "domu")
+            || (must_explain_none_ready && finding.check() == "domu")
     };
     found.iter().filter(is_shown).collect()
 }
@@ -39,15 +40,16 @@ fn group_findings<'a>(this_host: &HostName, shown: Vec<&'a Finding>) -> Vec<Find
     // The index in `groups` for each level and text. A new one gets the index after the last.
     let mut positions = BTreeMap::new();
     for finding in shown {
-        let key = (finding.level(), finding.what().english());
+        let key = (finding.level(), finding.note.what.english());
         let position = *positions.entry(key).or_insert(groups.len());
         let advice = finding
-            .advice()
+            .note
+            .advice
             .iter()
             .map(|advice| advice.as_seen_from(this_host));
         match groups.get_mut(position) {
             Some(group) => {
-                group.subjects.push(finding.subject());
+                group.subjects.push(&finding.subject);
                 for advice in advice {
                     if !group.advice.contains(&advice) {
                         group.advice.push(advice);
@@ -56,7 +58,7 @@ fn group_findings<'a>(this_host: &HostName, shown: Vec<&'a Finding>) -> Vec<Find
             }
             None => groups.push(FindingGroup {
                 first: finding,
-                subjects: vec![finding.subject()],
+                subjects: vec![&finding.subject],
                 advice: advice.collect(),
             }),
         }
@@ -74,7 +76,7 @@ pub(super) fn print(
 ) {
     let groups = group_findings(this_host, findings_to_show(found, verbose));
     for group in &groups {
-        let what = group.first.what();
+        let what = &group.first.note.what;
         let level = match group.first.level() {
             Level::Ok if group.first.is_unmanaged_domain() => "note     ",
             Level::Ok => "ok       ",
@@ -82,7 +84,7 @@ pub(super) fn print(
             Level::Fault => "ERROR    ",
         };
         // A finding about a file needs no subject, because its text begins with the file's name.
-        let what = if matches!(group.first.subject(), Subject::File(_)) {
+        let what = if matches!(group.first.subject, Subject::File(_)) {
             msg!("{}{}", level, what)
         } else {
             msg!("{}{}: {}", level, join(&group.subjects, ", "), what)

@@ -3,7 +3,7 @@
 use serde::Serialize;
 
 use crate::core::words::advice::Advice;
-use crate::core::words::diagnostic::{Diagnostic, Severity};
+use crate::core::words::finding::{Finding, Severity};
 use crate::core::words::message::Message;
 use crate::core::words::names::{DomuName, HostName};
 use crate::status::report::ProblemReport;
@@ -17,6 +17,7 @@ pub(super) struct DiagnosticsJson {
 
 #[derive(Serialize)]
 struct DiagnosticJson {
+    code: &'static str,
     severity: Severity,
     about: String,
     domu: Option<DomuName>,
@@ -46,7 +47,7 @@ impl DiagnosticsJson {
     }
 }
 
-fn diagnostic_json(found: &Diagnostic, reader: &HostName) -> DiagnosticJson {
+fn diagnostic_json(found: &Finding, reader: &HostName) -> DiagnosticJson {
     let advice = found.note.advice.iter().map(|advice| AdviceJson {
         kind: kind_of(advice),
         text: advice.clone(),
@@ -57,6 +58,7 @@ fn diagnostic_json(found: &Diagnostic, reader: &HostName) -> DiagnosticJson {
         },
     });
     DiagnosticJson {
+        code: found.code,
         severity: found.severity,
         about: found.subject.to_string(),
         domu: found.subject.domu().cloned(),

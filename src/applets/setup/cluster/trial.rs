@@ -2,8 +2,8 @@
 
 use crate::core::fleet::Fleet;
 use crate::core::words::advice::Note;
-use crate::core::words::diagnostic::{Diagnostic, Severity};
 use crate::core::words::exit::{CommandResult, failed};
+use crate::core::words::finding::Finding;
 use crate::core::words::message::{Message, ToMessage};
 use crate::fleet;
 use crate::host::context::Context;
@@ -27,7 +27,7 @@ pub(super) fn run(context: Context<'_>) -> CommandResult<Fleet> {
         let (us, mut paragraphs) = (&fleet.here.host, Vec::new());
         for (subject, note) in problems {
             let advice = Vec::from_iter(note.advice.iter().map(|it| it.as_seen_from(us)));
-            let headline = Diagnostic::new(subject, Severity::Warning, note).headline();
+            let headline = Finding::warning(subject, "cluster", note).headline();
             paragraphs.push(Note::new(headline, advice).to_message());
         }
         return Err(failed(Message::join(paragraphs, "\n")));

@@ -12,7 +12,7 @@
 
 use crate::core::start::Decision;
 use crate::core::words::advice::Note;
-use crate::core::words::diagnostic::{Diagnostic, Severity, Subject};
+use crate::core::words::finding::Severity;
 use crate::core::words::message::Message;
 use crate::core::words::stored_note::as_lines;
 use crate::core::words::table_cell::TableCell;
@@ -76,15 +76,6 @@ impl StartOutcome {
         let exists =
             matches!(self, StartOutcome::Decided(Decision::Exists(reason)) if reason.is_healthy);
         exists || matches!(self, StartOutcome::Started(_))
-    }
-
-    /// What `status` and `explain` say about the config of this name.
-    pub(crate) fn diagnostic(&self, name: &str) -> Diagnostic {
-        Diagnostic::new(
-            Subject::DomainOrResource(name.to_string()),
-            self.severity(),
-            self.evidence(),
-        )
     }
 
     fn severity(&self) -> Severity {

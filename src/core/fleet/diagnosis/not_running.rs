@@ -235,9 +235,10 @@ impl<'a> Domu<'a> {
             .or_else(|| self.objection_by_notes_of_others(host))?;
         // The host that refuses does not know whether the one that it advises is in maintenance.
         for there in self.hosts.iter().filter(|it| it.is_in_maintenance) {
-            let start = Advice::start_if_wanted(&self.name).on(there.host);
-            for advice in refusal.advice.iter_mut().filter(|it| **it == start) {
-                *advice = start.clone().after_maintenance();
+            for advice in &mut refusal.advice {
+                if advice.is_command_on(OwnCommand::Start(&self.name), there.host) {
+                    *advice = advice.clone().after_maintenance();
+                }
             }
         }
         Some(refusal)

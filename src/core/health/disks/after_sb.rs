@@ -5,9 +5,10 @@
 use super::DrbdOnHost;
 use super::safe_advice::change_drbd_conf;
 use crate::core::drbd::policies::SplitBrainPolicies;
-use crate::core::health::{Finding, HostFacts};
+use crate::core::health::HostFacts;
 use crate::core::inventory::{AfterSplitBrain, Health};
 use crate::core::words::advice::Note;
+use crate::core::words::finding::Finding;
 use crate::core::words::names::ResourceName;
 use crate::msg;
 

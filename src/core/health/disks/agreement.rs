@@ -4,7 +4,8 @@
 use super::DrbdOnHost;
 use super::safe_advice::change_drbd_conf;
 use crate::core::drbd::terms::ConnectionTerms;
-use crate::core::health::{Finding, HostFacts};
+use crate::core::health::HostFacts;
+use crate::core::words::finding::Finding;
 use crate::core::words::message::Message;
 use crate::core::words::names::HostName;
 use crate::msg;

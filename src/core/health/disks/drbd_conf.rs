@@ -4,9 +4,9 @@
 use super::safe_advice::change_drbd_conf;
 use super::{DrbdOnHost, names_where};
 use crate::core::drbd::DrbdVersion;
-use crate::core::health::Finding;
 use crate::core::replication::shared::unnamed_hosts_problem;
 use crate::core::words::advice::{Advice, Note};
+use crate::core::words::finding::Finding;
 use crate::core::words::names::{ResourceName, join, unique};
 use crate::msg;
 

@@ -22,10 +22,11 @@ mod out_of_sync;
 mod safe_advice;
 mod sectors;
 
-use crate::core::health::{Finding, HostFacts, Level};
+use crate::core::health::{HostFacts, Level};
 use crate::core::inventory::{Health, Inventory};
 use crate::core::snapshot::ResourceSnapshot;
 use crate::core::words::advice::{Advice, Note};
+use crate::core::words::finding::Finding;
 use crate::core::words::message::Message;
 use crate::core::words::names::{HostName, join, unique};
 use crate::msg;

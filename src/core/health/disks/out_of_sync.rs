@@ -5,10 +5,11 @@
 //! a partner such blocks prevent a migration, and are reported with the domU instead.
 
 use crate::core::drbd::{Peer, Role};
-use crate::core::health::{Finding, HostFacts};
+use crate::core::health::HostFacts;
 use crate::core::replication::verify;
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::core::words::advice::Note;
+use crate::core::words::finding::Finding;
 use crate::core::words::names::HostName;
 
 /// Checks the resources of each checked domU that are Primary on this host.

@@ -1,9 +1,10 @@
 //! Finds replicas on disks with different logical sector sizes. DRBD calls them UpToDate, but a
 //! guest cannot use both.
 
-use crate::core::health::{Finding, HostFacts};
+use crate::core::health::HostFacts;
 use crate::core::inventory::SectorSize;
 use crate::core::words::advice::{Advice, Note};
+use crate::core::words::finding::Finding;
 use crate::msg;
 
 pub(super) fn check_are_alike(facts: &HostFacts<'_>, findings: &mut Vec<Finding>) {

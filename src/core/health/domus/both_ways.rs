@@ -1,6 +1,5 @@
 //! What the checks of a migration have in common, whether it leaves this host or returns to it.
 
-use crate::core::health::Finding;
 use crate::core::lifecycle::configs;
 use crate::core::migration::Migration;
 use crate::core::migration::precheck::{self, Objection};
@@ -8,7 +7,7 @@ use crate::core::snapshot::{DomuSnapshot, network};
 use crate::core::words::advice::{Advice, Note};
 use crate::core::words::check::Check;
 use crate::core::words::command::OwnCommand;
-use crate::core::words::diagnostic::Subject;
+use crate::core::words::finding::{Finding, Subject};
 use crate::core::words::names::add_missing;
 use crate::msg;
 

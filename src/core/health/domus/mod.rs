@@ -16,14 +16,14 @@ mod way_back;
 
 use crate::core::config::migrate_tab;
 use crate::core::fleet::{Domu, InCheck, Location, running_twice_warning};
-use crate::core::health::{CheckedDomu, Finding, HostFacts};
+use crate::core::health::{CheckedDomu, HostFacts};
 use crate::core::lifecycle::configs;
 use crate::core::placement::{Home, HostRecords, Placement};
 use crate::core::snapshot::{DomuSnapshot, network};
 use crate::core::storage::own_resource_advice;
 use crate::core::words::advice::{Advice, Note};
 use crate::core::words::command::OwnCommand;
-use crate::core::words::diagnostic::Subject;
+use crate::core::words::finding::{Finding, Subject};
 use crate::core::words::names::{DomuName, HostName};
 use crate::core::words::similar;
 use crate::msg;

@@ -5,7 +5,8 @@ use super::both_ways::{
     blank_target, finding, objections, warn_of_bridge_settings, warn_of_missed_changes,
 };
 use crate::core::fleet::{Domu, Location};
-use crate::core::health::{CheckedDomu, Finding, HostFacts, KeyState};
+use crate::core::health::READY;
+use crate::core::health::{CheckedDomu, HostFacts, KeyState};
 use crate::core::lifecycle::configs;
 use crate::core::migration::Migration;
 use crate::core::migration::precheck::{self, Objection};
@@ -13,7 +14,7 @@ use crate::core::snapshot::{DomuSnapshot, has_other_disks_in_copy};
 use crate::core::stored::status_file::MigrationState;
 use crate::core::words::advice::Note;
 use crate::core::words::check::Check;
-use crate::core::words::diagnostic::Subject;
+use crate::core::words::finding::{Finding, Subject};
 use crate::core::words::names::{DomuName, HostName};
 use crate::msg;
 
@@ -64,7 +65,7 @@ pub(super) fn check_migrations(
                 Some(_) => msg!("ready"),
                 None => msg!("ready, but stopped"),
             };
-            findings.push(Finding::ready(&about, what));
+            findings.push(Finding::ok(&about, READY, what));
         }
     }
     // This takes the place of "ready". Any other finding has most likely told the reason already.

@@ -1,11 +1,12 @@
 //! Checks the return of a domU that runs on another host, as `reverse` would make it.
 
 use super::both_ways::{finding, objections, warn_of_bridge_settings, warn_of_missed_changes};
-use crate::core::health::{CheckedDomu, Finding, HostFacts};
+use crate::core::health::READY;
+use crate::core::health::{CheckedDomu, HostFacts};
 use crate::core::migration::{Migration, precheck};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::words::advice::Note;
-use crate::core::words::diagnostic::Subject;
+use crate::core::words::finding::{Finding, Subject};
 use crate::core::words::names::HostName;
 use crate::msg;
 
@@ -30,7 +31,7 @@ pub(super) fn check_return(
     for objection in &objections {
         // The messages say "here" and "there" as seen from the sending host.
         let mut reported = finding(&about, objection);
-        reported.diagnostic.note.what = msg!("{} (reported by {})", reported.what(), host);
+        reported.note.what = msg!("{} (reported by {})", reported.note.what, host);
         findings.push(reported);
     }
     // Apart from those checks, that host has to be willing to send the domU to this one.
@@ -41,6 +42,6 @@ pub(super) fn check_return(
             Note::new(objection.what, [objection.advice]),
         ));
     } else if objections.is_empty() && here.maintenance.is_none() {
-        findings.push(Finding::ready(&about, msg!("ready to return")));
+        findings.push(Finding::ok(&about, READY, msg!("ready to return")));
     }
 }

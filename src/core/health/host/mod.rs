@@ -15,12 +15,12 @@ mod setup;
 pub(crate) use peer::check_peer;
 
 use crate::core::config::migrate_tab;
-use crate::core::health::{Finding, HostFacts, KeyState, Level};
+use crate::core::health::{HostFacts, KeyState, Level};
 use crate::core::inventory::Inventory;
 use crate::core::stored::status_file;
 use crate::core::words::advice::{Advice, Note};
 use crate::core::words::command::OwnCommand;
-use crate::core::words::diagnostic::Subject;
+use crate::core::words::finding::{Finding, Subject};
 use crate::core::words::message::Message;
 use crate::msg;
 

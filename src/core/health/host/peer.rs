@@ -6,11 +6,12 @@
 use super::{count_problems, setup, versions};
 use crate::core::drbd::DrbdVersion;
 use crate::core::fleet::{HostAnswer, NoAnswer};
-use crate::core::health::{Finding, HostFacts, KeyState, Level};
+use crate::core::health::{HostFacts, KeyState, UNREACHABLE};
 use crate::core::inventory::{Health, Inventory};
 use crate::core::login;
 use crate::core::words::advice::{Advice, Note};
 use crate::core::words::command::OwnCommand;
+use crate::core::words::finding::{Finding, Severity};
 use crate::core::words::names::{HostName, join};
 use crate::core::words::xen::is_older_xen;
 use crate::msg;
@@ -25,10 +26,7 @@ pub(crate) fn check_peer(facts: &HostFacts<'_>, asked: &HostAnswer, findings: &m
     let inventory = match &asked.answer {
         Ok(inventory) => inventory,
         Err(no_answer) => {
-            findings.push(Finding {
-                unreachable: true,
-                ..finding_for_no_answer(facts, host, no_answer)
-            });
+            findings.push(finding_for_no_answer(facts, host, no_answer));
             return;
         }
     };
@@ -68,14 +66,14 @@ fn finding_for_no_answer(facts: &HostFacts<'_>, host: &HostName, no_answer: &NoA
     if matches!(facts.key.state, KeyState::Missing) {
         let setup = OwnCommand::for_missing_key(host.as_str(), facts.here.has_narrow_keys).as_fix();
         let note = Note::new(msg!("not checked without the key"), [setup]);
-        return Finding::warning(host, "peer", note);
+        return Finding::warning(host, UNREACHABLE, note);
     }
     // `status --fleet` tells what to do if the host is dead.
     let see = no_answer
         .is_silence()
         .then(|| OwnCommand::StatusOfFleet.as_see());
     let advice = no_answer.advice_unless_silent().or(see);
-    Finding::fault(host, "peer", Note::new(no_answer.describe(), advice))
+    Finding::fault(host, UNREACHABLE, Note::new(no_answer.describe(), advice))
 }
 
 /// Reports a peer that was asked as `host`, and whose `own_name` is another.
@@ -154,17 +152,13 @@ fn check_same_software(
     findings: &mut Vec<Finding>,
 ) {
     let host = &inventory.host;
-    let mut add = |level, what, advice| {
-        findings.push(Finding::new(
-            level,
-            host,
-            "versions",
-            Note::new(what, [advice]),
-        ));
+    let mut add = |severity, what, advice| {
+        let note = Note::new(what, [advice]);
+        findings.push(Finding::new(host, "versions", severity, note));
     };
     if inventory.version != here.version {
         let what = msg!("xen-migrate {}, here {}", inventory.version, here.version);
-        add(Level::Warning, what, install_same_version("xen-migrate"));
+        add(Severity::Warning, what, install_same_version("xen-migrate"));
     }
     if inventory.toolstack != here.toolstack {
         let what = msg!(
@@ -173,7 +167,7 @@ fn check_same_software(
             here.toolstack
         );
         let advice = Advice::Do(msg!("Use the same toolstack on both hosts."));
-        add(Level::Fault, what, advice);
+        add(Severity::Critical, what, advice);
     }
     if is_older_xen(&health.xen, &health_here.xen) || is_older_xen(&health_here.xen, &health.xen) {
         let what = msg!(
@@ -181,7 +175,7 @@ fn check_same_software(
             health.xen,
             health_here.xen
         );
-        add(Level::Warning, what, install_same_version("Xen"));
+        add(Severity::Warning, what, install_same_version("Xen"));
     }
     if health.major_version != health_here.major_version {
         let what = msg!(
@@ -189,7 +183,7 @@ fn check_same_software(
             drbd_version(health),
             drbd_version(health_here)
         );
-        add(Level::Warning, what, install_same_version("DRBD"));
+        add(Severity::Warning, what, install_same_version("DRBD"));
     }
 }
 

@@ -1,10 +1,11 @@
 //! The checks of one host by itself, which are the same for this host and for each peer.
 
-use crate::core::health::{Finding, HostFacts, hotplug};
+use crate::core::health::{HostFacts, hotplug};
 use crate::core::inventory::{Health, HostProblem, Inventory};
 use crate::core::login;
 use crate::core::words::advice::{Advice, Note};
 use crate::core::words::command::OwnCommand;
+use crate::core::words::finding::Finding;
 use crate::core::words::message::Message;
 use crate::core::words::names::HostName;
 use crate::msg;

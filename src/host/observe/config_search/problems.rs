@@ -8,7 +8,7 @@ use super::parsed_file::ParsedFile;
 use crate::core::domu_config::BOOT_FOLDER;
 use crate::core::domu_config::rivals::RivalConfigs;
 use crate::core::domu_config::rivals::UsedDisks;
-use crate::core::inventory::{ConfigSummary, HostProblem};
+use crate::core::inventory::{ConfigSummary, HostProblem, ProblemKind};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::storage::DiskSnapshot;
 use crate::core::stored::domu_list::other_owners_of;
@@ -38,7 +38,7 @@ impl HostState {
         }
         found
             .into_iter()
-            .map(|what| HostProblem::new(what, None))
+            .map(|what| HostProblem::new(ProblemKind::ConfigFault, what, None))
             .collect()
     }
 
@@ -121,6 +121,7 @@ impl HostState {
                 && why.kind() != ErrorKind::NotFound
             {
                 problems.push(HostProblem::new(
+                    ProblemKind::ConfigFault,
                     msg!("cannot read {}: {}", folder, why),
                     None,
                 ));
@@ -132,7 +133,7 @@ impl HostState {
                 && self.may_be_on_drbd(system, file)
             {
                 let what = msg!("cannot read {}: {}", file.path(), why);
-                problems.push(HostProblem::new(what, None));
+                problems.push(HostProblem::new(ProblemKind::ConfigFault, what, None));
             }
         }
         problems

@@ -3,7 +3,7 @@
 use super::boot_services::resources_without_unit;
 use crate::core::config::settings::shell_value;
 use crate::core::drbd::NO_DISK;
-use crate::core::inventory::HostProblem;
+use crate::core::inventory::{HostProblem, ProblemKind};
 use crate::core::storage::DiskKind;
 use crate::core::stored::status_file::Moment;
 use crate::core::words::advice::Advice;
@@ -29,7 +29,7 @@ impl HostState {
                 "with XENDOMAINS_MIGRATE, a shutdown migrates the domUs without checking DRBD"
             );
             let fix = Advice::Fix(format!("echo XENDOMAINS_MIGRATE= >> {file}"));
-            problems.push(HostProblem::new(what, Some(fix)));
+            problems.push(HostProblem::new(ProblemKind::Xendomains, what, Some(fix)));
         }
         for name in record::known(system)
             .verifies
@@ -39,7 +39,7 @@ impl HostState {
                 "DRBD has refused for a month to verify {}; the timer's log says why",
                 name
             );
-            problems.push(HostProblem::new(what, None));
+            problems.push(HostProblem::new(ProblemKind::VerifyRefused, what, None));
         }
         let left_down = resources_without_unit(system, &self.drbd.conf.resources);
         if !left_down.is_empty() {
@@ -47,7 +47,11 @@ impl HostState {
             let units = join(left_down.iter().map(|(_, unit)| quoted(unit)), " ");
             let what = msg!("no unit brings up DRBD {} at boot", names);
             let fix = Advice::Fix(format!("systemctl enable {units}"));
-            problems.push(HostProblem::new(what, Some(fix)));
+            problems.push(HostProblem::new(
+                ProblemKind::DrbdNotAtBoot,
+                what,
+                Some(fix),
+            ));
         }
         for dangling in &self.drbd.conf.dangling_resync_afters {
             let what = msg!(
@@ -55,7 +59,7 @@ impl HostState {
                 dangling.resource,
                 dangling.missing
             );
-            problems.push(HostProblem::new(what, None));
+            problems.push(HostProblem::new(ProblemKind::DrbdConf, what, None));
         }
         problems
     }
@@ -76,7 +80,7 @@ impl HostState {
                         volume.disk,
                         configured.resource
                     );
-                    problems.push(HostProblem::new(what, None));
+                    problems.push(HostProblem::new(ProblemKind::VolumeRenamed, what, None));
                 }
             }
         }
@@ -103,7 +107,11 @@ impl HostState {
                         disk.target,
                         name
                     );
-                    problems.push(HostProblem::new(what, self.full_resync(name)));
+                    problems.push(HostProblem::new(
+                        ProblemKind::WriteBelowDrbd,
+                        what,
+                        self.full_resync(name),
+                    ));
                 }
             }
         }
@@ -163,7 +171,7 @@ fn stopped_timer(system: &dyn System) -> Option<HostProblem> {
         let fix = Advice::Fix(format!(
             "systemctl enable {TIMER} && systemctl restart {TIMER}"
         ));
-        return Some(HostProblem::new(what, Some(fix)));
+        return Some(HostProblem::new(ProblemKind::Timer, what, Some(fix)));
     }
     if system.access(Path::new("/etc/crontab")).is_err() || is_first_run_to_come(0) {
         return None;
@@ -171,7 +179,7 @@ fn stopped_timer(system: &dyn System) -> Option<HostProblem> {
     let what = msg!(
         "cron does not run the sync every minute, so the standbys are not kept ready for a failover; see \"Without systemd\" in docs/install.md"
     );
-    Some(HostProblem::new(what, None))
+    Some(HostProblem::new(ProblemKind::Timer, what, None))
 }
 
 /// How many seconds after the boot the unit was started. `None`: it is not active.

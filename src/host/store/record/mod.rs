@@ -10,7 +10,7 @@ mod format_1;
 #[cfg(test)]
 mod tests;
 
-use crate::core::inventory::HostProblem;
+use crate::core::inventory::{HostProblem, ProblemKind};
 use crate::core::words::advice::{Advice, Note};
 use crate::core::words::command::OwnCommand;
 use crate::core::words::message::Message;
@@ -299,9 +299,13 @@ pub(crate) fn mend(system: &dyn System) {
 pub(crate) fn problem(system: &dyn System) -> Option<HostProblem> {
     if let Err(mut why) = read(system) {
         let what = msg!("no domU starts here: {}", why.what);
-        return Some(HostProblem::new(what, why.advice.pop()));
+        return Some(HostProblem::new(
+            ProblemKind::RecordLost,
+            what,
+            why.advice.pop(),
+        ));
     }
     let what = msg!("/var and /etc cannot be written: a reboot would lose this host's last notes");
     let is_at_risk = Copies::current(system).is_only_in_memory();
-    is_at_risk.then(|| HostProblem::new(what, None))
+    is_at_risk.then(|| HostProblem::new(ProblemKind::Unwritable, what, None))
 }

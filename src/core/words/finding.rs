@@ -9,15 +9,17 @@ use crate::msg;
 use serde::Serialize;
 use std::fmt;
 
-/// One problem: what it is about, how urgent it is, and what to do.
+/// One thing that was found: what it is about, how urgent it is, and what to do.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Diagnostic {
+pub(crate) struct Finding {
+    /// Its kind, as a word that no release changes. Code and scripts go by this, never by the note.
+    pub code: &'static str,
     pub subject: Subject,
     pub severity: Severity,
     pub note: Note,
 }
 
-/// What a diagnostic is about.
+/// What a finding is about.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Subject {
     Host(HostName),
@@ -36,7 +38,7 @@ pub(crate) enum Subject {
     Cluster,
     /// The evacuation at this host's shutdown.
     Shutdown,
-    /// A file, by the word that `check --json` has for it, such as `settings`. The diagnostic's
+    /// A file, by the word that `check --json` has for it, such as `settings`. The finding's
     /// note begins with the file's path, so the headline does not name the subject.
     File(&'static str),
     /// A place in a file, as `PATH:LINE:COLUMN`.
@@ -68,13 +70,27 @@ impl Severity {
     }
 }
 
-impl Diagnostic {
-    pub(crate) fn new(subject: impl Into<Subject>, severity: Severity, note: Note) -> Diagnostic {
-        Diagnostic {
+impl Finding {
+    pub(crate) fn new(
+        subject: impl Into<Subject>,
+        code: &'static str,
+        severity: Severity,
+        note: impl Into<Note>,
+    ) -> Finding {
+        Finding {
+            code,
             subject: subject.into(),
             severity,
-            note,
+            note: note.into(),
         }
+    }
+
+    pub(crate) fn warning(
+        subject: impl Into<Subject>,
+        code: &'static str,
+        note: impl Into<Note>,
+    ) -> Finding {
+        Finding::new(subject, code, Severity::Warning, note)
     }
 
     /// The subject and what is wrong with it, without the advice.
@@ -130,7 +146,7 @@ impl From<&DomuName> for Subject {
     }
 }
 
-/// Lets [`Diagnostic::new`] take a borrowed subject, like a borrowed name.
+/// Lets [`Finding::new`] take a borrowed subject, like a borrowed name.
 impl From<&Subject> for Subject {
     fn from(subject: &Subject) -> Subject {
         subject.clone()
