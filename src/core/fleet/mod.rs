@@ -16,7 +16,7 @@
 //! | which hosts may have it, unseen | [`Domu::possible_unseen_hosts`] | `unseen_hosts.rs` |
 //! | where it belongs | [`Domu::placement`] | `../placement` |
 //! | the columns STATE and DRBD | [`DomuState`], [`DrbdHealth`] | `state_column.rs`, `drbd_column.rs` |
-//! | what is wrong | [`Problem`] | `diagnosis/`, `disk_diagnosis/`, `disk_in_use.rs`; its words: `problem.rs`; its advice: `problem_advice.rs` |
+//! | what is wrong | [`Problem`] | `diagnosis/`, `disk_diagnosis/`, `disk_in_use.rs`; its words and advice: `problem_note.rs` |
 //! | whether a host is blank | [`Fleet::blank`] | `blank.rs` |
 //! | whose entries are lost, or were moved | [`Fleet::lost_entries_problem`], [`Problem`] | `lost_entries.rs`, `rehoming.rs` |
 //! | whether connected disks disagree | [`Domu::mismatches`] | `mismatches.rs` |
@@ -29,7 +29,7 @@
 //! | which problems have one cause | [`Cause`] | `causes.rs` |
 //! | whether it is down | [`Verdict`] | `verdict.rs` |
 //! | which disks a missing host was using | [`Fleet::unclaimed_disk_problems`] | `last_use.rs` |
-//! | how urgent it is, and how it is treated | [`Problem::traits`] | `problem_traits.rs`, `severity.rs` |
+//! | how urgent it is, and how it is treated | [`Problem::traits`] | `problem.rs`, `severity.rs` |
 //! | which problem gets the command | [`Domu::problems_in_order`] | `order.rs` |
 //! | with which host `recover` works | [`Domu::recovery_peer`] | `recovery.rs` |
 //! | which standby was disconnected | [`Domu::disconnected_standby`] | `standby.rs` |
@@ -70,8 +70,7 @@ mod order;
 mod orphans;
 mod power_off;
 mod problem;
-mod problem_advice;
-mod problem_traits;
+mod problem_note;
 mod quorum;
 mod readiness;
 mod recovery;
@@ -108,9 +107,8 @@ pub use namesakes::Namesake;
 pub(crate) use on_host::{Activity, DiskOnHost, DomuOnHost, is_useless_migration_domain};
 pub use orphans::Orphan;
 pub(crate) use orphans::{AskedFor, Consent, Orphans, PlanLimits, RoomPlan};
-pub(crate) use problem::DomuProblem;
 pub use problem::Problem;
-pub(crate) use problem_traits::{InCheck, Trait};
+pub(crate) use problem::{DomuProblem, InCheck, Trait};
 pub(crate) use recovery::EntryCorrection;
 pub(crate) use rehearsal::Rehearsal;
 pub(crate) use resync::{

@@ -1,13 +1,14 @@
-//! What can be wrong with a domU, as `status` reports it: the kinds of [`Problem`], and the message
-//! for each. Other files of this folder find them. `problem_traits.rs` classifies them, and
-//! `problem_advice.rs` has the advice.
+//! What can be wrong with a domU, as `status` reports it: the kinds of [`Problem`], and how each is
+//! treated. Other files of this folder find them, and `problem_note.rs` has the message and the advice.
+//! No wildcard stands for a problem in either file, so a new one has to be classified and worded.
 //!
 //! A [`DomuProblem`] ties a problem to a domU and to the host on which it is seen. In this file
 //! *here* and *this host* mean that host, which need not be the one where the command is typed.
 
+use super::Namesake;
+use super::causes::SeenCause;
 use super::disk_diagnosis::ChoiceOfSide;
-use super::order::Precedent;
-use super::{Namesake, Trait};
+use super::order::{Precedent, Urgency};
 use crate::core::drbd::links::DrbdLink;
 use crate::core::drbd::{Connection, Suspension};
 use crate::core::host_facts::lock_holder::LockHolder;
@@ -17,10 +18,9 @@ use crate::core::replication::shared::SharedSplitBrain;
 use crate::core::stored::left_behind::OldGeneration;
 use crate::core::stored::status_file::{Moment, StateEntry};
 use crate::core::words::advice::{Advice, Note};
-use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, HostName, ResourceName, join};
+use crate::core::words::finding::Severity::{self, Critical, Unknown, Warning};
+use crate::core::words::names::{DomuName, HostName, ResourceName};
 use crate::core::words::xen::{Domain, Toolstack};
-use crate::msg;
 use std::net::IpAddr;
 use strum::{IntoStaticStr, VariantNames};
 
@@ -341,6 +341,54 @@ pub enum LinkFix {
     Nothing,
 }
 
+/// How a problem is treated: its place in the order, its severity, and what commands conclude from it.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Traits<'a> {
+    pub urgency: Urgency,
+    /// `None`: critical if the domU is down, and else a warning.
+    pub severity: Option<Severity>,
+    pub cause: Option<SeenCause<'a>>,
+    /// The resource that its advice connects. `Domu::problem_on` asks whether that is safe.
+    pub resource_to_connect: Option<&'a ResourceName>,
+    /// The resource whose failed disk its advice attaches, which may not be safe either.
+    pub resource_to_attach: Option<&'a ResourceName>,
+    in_check: Option<InCheck>,
+    others: &'static [Trait],
+}
+
+/// How `check` reports a problem, and with which code.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum InCheck {
+    Warn(&'static str),
+    Fault(&'static str),
+    /// Only on the host that has it. The domU can still leave, so no migration would object.
+    OwnFault(&'static str),
+    /// The checks of a migration would only show its consequences, so they are left out.
+    LastFault(&'static str),
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Trait {
+    /// Its words say that the domU is not doing its work.
+    Outage,
+    /// It says no more than that the domU is not running.
+    OnlyAStop,
+    /// `recover` solves it, or says how. Until then a migration would be refused.
+    Recover,
+    /// Only the operator can decide what to do: the domU was seen on two hosts, or the tables leave
+    /// in doubt where its home is.
+    NeedsPerson,
+    /// DRBD suggests that the domU also runs on a host that was not seen. Unlike `NeedsPerson`, this
+    /// is for `recover`, once the operator has looked at that host.
+    SuspectedTwice,
+    /// The domU or its resync stands still, and waiting does not help.
+    Hang,
+    /// Another domain has a disk of the domU open, as after a rename.
+    DiskHeld,
+    /// Its text reads the same on every host, so it needs no host's name in front of it.
+    SameEverywhere,
+}
+
 impl Problem {
     pub(crate) fn needs_recover(&self) -> bool {
         self.has(Trait::Recover)
@@ -354,326 +402,181 @@ impl Problem {
     pub(crate) fn is_frozen_domu(&self) -> bool {
         self.is_hang() && self.has(Trait::Outage)
     }
-}
 
-impl DomuProblem {
-    /// The problem with its advice, for a person who reads it on the host `reader`.
-    pub fn note(&self, reader: &HostName) -> Note {
-        let what = if self.host.same_host(reader) || self.problem.has(Trait::SameEverywhere) {
-            self.what()
-        } else {
-            msg!("{}: {}", self.host, self.what())
-        };
-        let advice = self
-            .advice()
-            .into_iter()
-            .map(|advice| advice.on(&self.host).as_seen_from(reader));
-        Note::new(what, advice)
+    pub(crate) fn has(&self, wanted: Trait) -> bool {
+        self.traits().others.contains(&wanted)
     }
 
-    /// What is wrong, without the advice.
-    fn what(&self) -> Message {
-        match &self.problem {
-            // Where the domU is.
-            Problem::RunningTwice(domains) | Problem::SeenTwiceWhileMigrating(domains) => {
-                let hosts = domains
-                    .iter()
-                    .map(|domain| format!("{} (id {})", domain.host, domain.id));
-                msg!("RUNNING TWICE on {}", join(hosts, " and "))
-            }
-            Problem::ProbablyRunningTwice(peer) => msg!(
-                "probably RUNNING TWICE: it runs here, and {} uses its disks",
-                peer.display_name
-            ),
-            Problem::MayRunTwice(peer) => {
-                msg!(
-                    "split brain, may be RUNNING on {} as well",
-                    peer.display_name
-                )
-            }
-            Problem::SecondDomain(domain) => {
-                msg!("second domain on {}: {}", self.host, domain.describe())
-            }
-            Problem::Namesake(namesake) => namesake.describe(),
-            Problem::TwoHomes(one, other) => {
-                msg!("both {} and {} list it as their own", one, other)
-            }
-            Problem::RehomedWhileAway { former, new } => msg!(
-                "its entry is now on {}, but it still counts as a visitor from {}",
-                new,
-                former
-            ),
-            Problem::NotFound => msg!("no domU, config or DRBD resource here has this name"),
-            Problem::Stopped => msg!("stopped"),
-            Problem::StoppedWithOlderDisk { resource, .. } => {
-                msg!(
-                    "stopped, and the disks of {} may lack its last writes",
-                    resource
-                )
-            }
-            Problem::StoppedOnOldData(old) => msg!("stopped, and {}", old.describe()),
-            Problem::RunningButKeptOff => {
-                msg!("running, but marked as stopped: nothing would start it again")
-            }
-            Problem::StoppedAway(host) => msg!("stopped on {}", host),
-            Problem::StoppedOrRebootingAway(host) => {
-                msg!("stopped on {}, or rebooting there", host)
-            }
-            Problem::StartedElsewhere => {
-                msg!("started away from its home {}, as by a failover", self.host)
-            }
-            Problem::NotRunningHere => {
-                msg!("not running here; a shared resource does not show whether it runs elsewhere")
-            }
+    /// `None`: it is left to the checks of a migration, and to `status`.
+    pub(crate) fn in_check(&self) -> Option<InCheck> {
+        self.traits().in_check
+    }
 
-            // The stop mark.
-            Problem::MissedStop(_) => {
-                msg!("{} was not told of its stop, and may start it", self.host)
+    /// The arms are grouped by their [`Urgency`].
+    pub(super) fn traits(&self) -> Traits<'_> {
+        use {InCheck::*, SeenCause::*, Trait::*, Urgency::*};
+        match self {
+            Self::RunningTwice(_) => DataInDanger.with(&[NeedsPerson, SameEverywhere]),
+            Self::SharedSplit(_) => DataInDanger.with(&[Recover, SameEverywhere]),
+            Self::ProbablyRunningTwice(_) | Self::MayRunTwice(_) => {
+                DataInDanger.with(&[Recover, SuspectedTwice])
             }
-            Problem::MissedStart { .. } => msg!(
-                "{} was not told of its start, and would keep it off in a failover",
-                self.host
-            ),
-            Problem::DamagedStopMark(why, _) => {
-                msg!("cannot read whether it was stopped on purpose: {}", why)
+            Self::StandAlone | Self::DualPrimary(_, PrimaryFix::Recover) => {
+                DataInDanger.with(&[Recover])
             }
+            Self::DualPrimary(_, PrimaryFix::AwaitNamelessDomain | PrimaryFix::Inspect(_))
+            | Self::SecondWriter(..)
+            | Self::GenerationsDiffer(_) => DataInDanger.with(&[]),
+            Self::RunningOnSecondary(_) => DataInDanger.with(&[]).check(LastFault("drbd")),
+            Self::NoDiskLeft(resource) => DataInDanger.with(&[Outage]).attaches(resource),
+            Self::OnlyOlderDisk { resource, .. } => DataInDanger.with(&[Outage]).attaches(resource),
+            Self::NoDiskReached(..) => DataInDanger.with(&[Outage, Hang]),
+            Self::ResyncSourceLost(_) => DataInDanger.with(&[Outage]),
+            Self::OnlyDiskDisconnected(..) => DataInDanger.with(&[Outage]),
 
-            // The state file.
-            Problem::Interrupted(host, interruption) => interruption.describe(host),
-            Problem::CleanupPending {
-                dual_primary_resources,
-                ..
-            } => msg!(
-                "cleanup pending, dual-primary mode of {} is still enabled",
-                join(dual_primary_resources, ", ")
-            ),
-            Problem::PeerNotNotified(host) => {
-                msg!("{} has not been told yet that it was started here", host)
-            }
-            Problem::RunsHereButRecordedOn(host) => {
-                msg!("running here, but the state file says it is on {}", host)
-            }
-            Problem::ReturnedHomeUnrecorded { home, recorded } => msg!(
-                "running on {}, but the state file says it is on {}",
-                home,
-                recorded
-            ),
-            Problem::OutdatedEntry(entry) => msg!(
-                "the state file of {} is outdated ({} {})",
-                self.host,
-                entry.state,
-                entry.host
-            ),
-            Problem::VisitorGone(host) => {
-                msg!("migrated here from {}, no longer running here", host)
-            }
+            Self::Interrupted(..) => UnfinishedMigration.with(&[Recover, Outage]),
+            Self::SecondDomain(_) => UnfinishedMigration.with(&[Recover, SameEverywhere]),
+            Self::OutdatedEntry(_) => UnfinishedMigration.with(&[Recover, SameEverywhere]),
+            Self::RunsHereButRecordedOn(_)
+            | Self::ReturnedHomeUnrecorded { .. }
+            | Self::LeftoverDomain(_)
+            | Self::LeftoverCpuCap
+            | Self::MigrateProcessKilled
+            | Self::PrimaryWithoutDomu(_, PrimaryFix::Recover)
+            | Self::StandAloneAfterMigration => UnfinishedMigration.with(&[Recover]),
+            Self::LockHolderSuspended(..) => UnfinishedMigration.with(&[]),
+            Self::CleanupPending { waits_for, .. } => match waits_for {
+                None => UnfinishedMigration.with(&[Recover]),
+                Some(host) => StateEntry.with(&[Recover]).cause(WaitsFor(host)),
+            },
 
-            // Its domain, and the process that works on it.
-            Problem::LeftoverDomain(domain) => {
-                msg!("a migration has left a domain here: {}", domain.describe())
+            Self::DrbdDown(name) => DiskNotFree.with(&[]).connects(name).cause(DrbdDown),
+            Self::AddressMissing(name, ..) => DiskNotFree.with(&[]).connects(name),
+            Self::DiskLate(name, _) => DiskNotFree.with(&[]).attaches(name),
+            Self::DiskUsedBy(..) | Self::PrimaryWithoutDomu(_, PrimaryFix::AwaitNamelessDomain) => {
+                DiskNotFree.with(&[DiskHeld])
             }
-            Problem::Crashed(_) => msg!("crashed, its disks are still in use"),
-            Problem::Paused | Problem::PausedAndMayRunElsewhere | Problem::PausedAndCutOff => {
-                msg!("paused")
-            }
-            Problem::DomainSuspended => msg!("down, frozen (suspended)"),
-            Problem::NoXlMonitor => {
-                msg!("its xl process has ended, so it will not restart when it reboots")
-            }
-            Problem::LeftoverCpuCap => msg!("still slowed by the CPU cap of a migration"),
-            Problem::LockHolderSuspended(holder, _) => msg!("{} is suspended", holder),
-            Problem::MigrateProcessKilled => {
-                msg!("xen-migrate was killed, and xl continues the migration")
-            }
+            Self::PrimaryWithoutDomu(..) => DiskNotFree.with(&[]),
+            // The `recover` of a pending cleanup demotes it too, and tells if it is held open.
+            Self::DualPrimary(_, PrimaryFix::DemoteHere) => DiskNotFree.with(&[]).always(Critical),
 
-            // Its network.
-            Problem::NoUplink { lost, .. } => lost.describe(&self.host),
-
-            // Its disks.
-            Problem::DrbdDown(name) => msg!("DRBD {} is down", name),
-            Problem::AddressMissing(name, address, _) => {
-                msg!(
-                    "DRBD {} is down, and its address {} is missing",
-                    name,
-                    address
-                )
-            }
-            Problem::RunningOnSecondary(name) => {
-                msg!("running without its disk: DRBD {} is Secondary here", name)
-            }
-            Problem::DiskUsedBy(name, user) | Problem::ConfigHasDiskOf(name, user) => {
-                msg!("its disk {} is in use by {}", name, user)
-            }
-            Problem::PrimaryWithoutDomu(name, PrimaryFix::AwaitNamelessDomain)
-            | Problem::DualPrimary(name, PrimaryFix::AwaitNamelessDomain) => msg!(
-                "DRBD {} is Primary here, and the ended domain (null) may still hold it",
-                name
-            ),
-            Problem::PrimaryWithoutDomu(name, _) => {
-                msg!("DRBD {} is Primary here without a domU", name)
-            }
-            Problem::DualPrimary(name, _) => {
-                msg!("DRBD {} is Primary on both hosts without a migration", name)
-            }
-            Problem::DualPrimaryLeftEnabled(name) => {
-                msg!("dual-primary mode of {} was left enabled", name)
-            }
-            Problem::StandAlone if self.deferred_to == Some(Precedent::DiskJob) => {
-                msg!("DRBD is StandAlone until the move of its disk goes on")
-            }
-            Problem::StandAlone if self.has_writers_apart => {
-                msg!("DRBD is StandAlone, probably a split brain")
-            }
-            Problem::StandAlone => msg!("DRBD is StandAlone"),
-            Problem::StandAloneAfterMigration => {
-                msg!("DRBD is StandAlone after an interrupted migration")
-            }
-            Problem::TiebreakerStandAlone(name, _) => {
-                msg!("the tiebreaker of {} is StandAlone", name)
-            }
-            Problem::SharedSplit(split) => split.note().what,
-            Problem::SecondWriter(other, host) => {
-                msg!("{} on {} WRITES TO THE SAME DISK", other, host)
-            }
-            Problem::SharedNotPromoted(name, host) => {
-                msg!("cannot migrate: DRBD {} is Secondary on {}", name, host)
-            }
-            Problem::CannotStart(note) => note.what.clone(),
-            Problem::NotConnected { peer, effect, .. } => effect.describe(&peer.display_name),
-            Problem::LocalDiskFailed { resource, peer, .. } => msg!(
-                "local disk of {} failed, running on the disk of {}",
-                resource,
-                peer.display_name
-            ),
-            Problem::DiskLate(name, host) => msg!(
-                "the backing device of {} on {} has not appeared since the boot",
-                name,
-                host
-            ),
-            Problem::NoDiskLeft(name) => {
-                msg!("no disk of {} is left, neither here nor connected", name)
-            }
-            Problem::ResyncSourceLost(name) => {
-                msg!("DRBD {} is Inconsistent, and reaches no good disk", name)
-            }
-            Problem::OnlyDiskDisconnected(name, peer) => msg!(
-                "local disk of {} failed, and {} is not connected",
-                name,
-                peer.display_name
-            ),
-            Problem::NoDiskReached(name, _) => msg!(
-                "cannot read or write: {} has no disk on this host, and reaches no good one",
-                name
-            ),
-            Problem::OnlyOlderDisk { resource, peer, .. } => msg!(
-                "local disk of {} failed, and {} has only older data",
-                resource,
-                peer.display_name
-            ),
-            Problem::PeerDiskFailed {
-                peer,
-                is_replicated: true,
-                ..
-            } => {
-                msg!("its disk on {} failed; still replicated", peer.display_name)
-            }
-            Problem::PeerDiskFailed { peer, .. } => {
-                msg!("not replicated, its disk on {} failed", peer.display_name)
-            }
-            Problem::NoQuorum { resource, .. } => {
-                msg!("cannot write: DRBD {} has lost its quorum", resource)
-            }
-            Problem::IoSuspended(name, Suspension::Unexplained) => {
-                msg!("hangs: DRBD {} has suspended I/O", name)
-            }
-            Problem::IoSuspended(name, why) => {
-                msg!("hangs: DRBD {} has suspended I/O ({})", name, why)
-            }
-            Problem::ResyncStalled(name, since) => {
-                msg!(
-                    "the resync of {} has made no progress since {}",
-                    name,
-                    since
-                )
-            }
-            Problem::ResyncStuck {
-                note,
+            Self::Stopped | Self::StoppedAway(_) => Down.with(&[Outage, OnlyAStop, SameEverywhere]),
+            Self::NotFound
+            | Self::NotRunningHere
+            | Self::StoppedOrRebootingAway(_)
+            | Self::CannotStart(_) => Down.with(&[Outage, OnlyAStop]),
+            Self::StoppedWithOlderDisk { .. } => Down.with(&[Outage, SameEverywhere]),
+            Self::StoppedOnOldData(_) => Down.with(&[Outage, SameEverywhere]),
+            Self::Crashed(_)
+            | Self::Paused
+            | Self::PausedAndMayRunElsewhere
+            | Self::PausedAndCutOff
+            | Self::DomainSuspended => Down.with(&[Outage]),
+            Self::NoQuorum { .. } | Self::IoSuspended(..) => Down.with(&[Outage, Hang]),
+            Self::ResyncStuck {
                 holds_back_io: true,
-            } => msg!("hangs: {}", note.what),
-            Problem::ResyncStuck { note, .. } => note.what.clone(),
-            Problem::PeerBehind(peer) => msg!(
-                "replication to {} is behind (Ahead), the link is too slow",
-                peer.display_name
-            ),
-            Problem::OutOfSync(note) | Problem::GenerationsDiffer(note) => note.what.clone(),
-            Problem::NotAdjusted(_, peer) => msg!(
-                "not replicated to {}, which only drbd.conf knows",
-                peer.display_name
-            ),
-
-            // What could not be seen.
-            Problem::ReadError(what) => Message::plain(what),
-            Problem::UnreadableConfig { path, why } => msg!("cannot read {}: {}", path, why),
-        }
-    }
-}
-
-impl Interruption {
-    /// Describes the interruption. `host` is the other host of the migration.
-    fn describe(self, host: &HostName) -> Message {
-        match self {
-            Interruption::RunningOnSource => msg!("interrupted migration to {}", host),
-            Interruption::FrozenOnSource => msg!(
-                "down, frozen (suspended) by an interrupted migration to {}",
-                host
-            ),
-            Interruption::HandedOver => {
-                msg!("interrupted migration to {}, which uses its disks", host)
-            }
-            Interruption::NotOnSource => {
-                msg!("not running here: interrupted migration to {}", host)
-            }
-            Interruption::RunningOnTarget => msg!("interrupted migration from {}", host),
-            Interruption::NotOnTarget => {
-                msg!("not running here: interrupted migration from {}", host)
-            }
-        }
-    }
-}
-
-impl LinkEffect {
-    fn describe(&self, peer: &str) -> Message {
-        match self {
-            LinkEffect::NotReplicated {
-                state,
-                since,
-                is_peer_outdated,
-            } => {
-                let what = match since {
-                    Some(since) => msg!(
-                        "not replicated since {}, DRBD is {} to {}",
-                        since,
-                        state,
-                        peer
-                    ),
-                    None => msg!("not replicated, DRBD is {} to {}", state, peer),
-                };
-                if *is_peer_outdated {
-                    return msg!("{}, whose replica is Outdated", what);
+                ..
+            } => Down
+                .with(&[Outage, Recover, Hang, SameEverywhere])
+                .always(Critical),
+            Self::NotConnected { peer, effect, fix } => {
+                // An outage has no common cause, because the joined text would not tell of it.
+                let is_not_at_home = *effect == LinkEffect::NotAtHome;
+                let others: &[Trait] = if is_not_at_home { &[Outage] } else { &[] };
+                match fix {
+                    LinkFix::Failover => Down.with(others),
+                    _ if is_not_at_home => Other.with(others),
+                    LinkFix::RepairLink => Other.with(others).cause(LostLink(peer)),
+                    LinkFix::Rebuild(name, host) => Other.with(others).cause(Blank(host, name)),
+                    LinkFix::Nothing => Other.with(others),
                 }
-                what
             }
-            LinkEffect::StillReplicatedTo(other) => {
-                msg!(
-                    "DRBD is not connected to {}; still replicated to {}",
-                    peer,
-                    other
-                )
+
+            Self::VisitorGone(_) => StateEntry.with(&[Recover, Outage, OnlyAStop]),
+
+            Self::MissedStop(_) | Self::MissedStart { .. } => StopMark.with(&[SameEverywhere]),
+            Self::DamagedStopMark(..) | Self::RunningButKeptOff => StopMark.with(&[]),
+
+            // The next check tells whether it really runs twice.
+            Self::SeenTwiceWhileMigrating(_) => {
+                Other.with(&[NeedsPerson, SameEverywhere]).always(Warning)
             }
-            LinkEffect::NotAtHome => {
-                msg!("not running here, and DRBD is not connected to {}", peer)
+            Self::TwoHomes(..) => Other
+                .with(&[NeedsPerson, SameEverywhere])
+                .check(Warn("table")),
+            Self::Namesake(_) => Other.with(&[SameEverywhere]).check(LastFault("name")),
+            Self::SharedNotPromoted(..) => Other.with(&[SameEverywhere]),
+            Self::PeerNotNotified(host) => Other.with(&[Recover]).cause(WaitsFor(host)),
+            Self::NoUplink { is_cut_off, .. } => Traits {
+                severity: is_cut_off.then_some(Critical),
+                ..Other.with(&[SameEverywhere]).check(Fault("bridges"))
+            },
+            Self::TiebreakerStandAlone(name, _)
+            | Self::DualPrimaryLeftEnabled(name)
+            | Self::NotAdjusted(name, _) => Other.with(&[]).connects(name),
+            Self::LocalDiskFailed { resource, .. } => Other
+                .with(&[])
+                .attaches(resource)
+                .cause(FailedDisk)
+                .check(OwnFault("drbd")),
+            Self::PeerDiskFailed { resource, peer, .. } => {
+                Other.with(&[]).attaches(resource).cause(FailedDiskOf(peer))
             }
-            LinkEffect::Other => msg!("DRBD is not connected to {}", peer),
+            Self::ResyncStuck { .. } => Other.with(&[Recover, Hang, SameEverywhere]),
+            Self::ResyncStalled(..) => Other.with(&[Hang]),
+            Self::ReadError(_) => Other.with(&[]).always(Unknown),
+            Self::NoXlMonitor
+            | Self::ConfigHasDiskOf(..)
+            | Self::PeerBehind(_)
+            | Self::OutOfSync(_)
+            | Self::UnreadableConfig { .. } => Other.with(&[]),
+
+            Self::StartedElsewhere => AwayFromHome.with(&[SameEverywhere]).cause(StartedAway),
+            Self::RehomedWhileAway { .. } => AwayFromHome
+                .with(&[Recover, SameEverywhere])
+                .check(Warn("table")),
         }
+    }
+}
+
+impl Urgency {
+    /// What endangers data is critical even while the domU runs.
+    fn with(self, others: &'static [Trait]) -> Traits<'static> {
+        Traits {
+            urgency: self,
+            severity: (self == Urgency::DataInDanger).then_some(Critical),
+            cause: None,
+            resource_to_connect: None,
+            resource_to_attach: None,
+            in_check: None,
+            others,
+        }
+    }
+}
+
+impl<'a> Traits<'a> {
+    fn always(mut self, severity: Severity) -> Self {
+        self.severity = Some(severity);
+        self
+    }
+
+    fn cause(mut self, cause: SeenCause<'a>) -> Self {
+        self.cause = Some(cause);
+        self
+    }
+
+    fn check(mut self, how: InCheck) -> Self {
+        self.in_check = Some(how);
+        self
+    }
+
+    fn connects(mut self, resource: &'a ResourceName) -> Self {
+        self.resource_to_connect = Some(resource);
+        self
+    }
+
+    fn attaches(mut self, resource: &'a ResourceName) -> Self {
+        self.resource_to_attach = Some(resource);
+        self
     }
 }

@@ -15,7 +15,7 @@ use crate::core::fleet::hosts::AnswerStatus;
 use crate::core::fleet::location::{Domu, Location};
 use crate::core::fleet::on_host::{DiskOnHost, DomuOnHost};
 use crate::core::fleet::problem::{DomuProblem, Problem};
-use crate::core::fleet::problem_advice::attach_and_compare;
+use crate::core::fleet::problem_note::attach_and_compare;
 use crate::core::replication::shared::how_to_prepare;
 use crate::core::stored::left_behind::OldGeneration;
 use crate::core::stored::status_file::MigrationState;

@@ -1,8 +1,7 @@
-//! The advice for each [`Problem`] of a domU: the commands that are printed below its message.
+//! The message and the advice for each [`Problem`] of a domU.
 //!
-//! `usual_advice` is a table with an arm for each problem, in the groups of [`Problem`]. The longer
-//! answers are functions below it. [`DomuProblem::advice`] replaces the result where following it
-//! would endanger data.
+//! `what` and `usual_advice` have an arm for each problem, in the groups of [`Problem`].
+//! [`DomuProblem::advice`] replaces the usual advice where following it would endanger data.
 //!
 //! The kinds of [`Advice`]: `Fix` is a command that mends the problem, `If` a command with a
 //! condition that the operator has to judge, `Then` the command after that, `See` a command that
@@ -10,16 +9,279 @@
 //! Without it, that is the host on which the problem is seen, `self.host`.
 
 use super::Namesake;
-use super::problem::{DomuProblem, LinkFix, PeerName, PrimaryFix, Problem};
+use super::problem::{
+    DomuProblem, Interruption, LinkEffect, LinkFix, PeerName, PrimaryFix, Problem, Trait,
+};
 use crate::core::drbd::Suspension;
 use crate::core::fleet::DomuOnHost;
 use crate::core::replication::connect;
-use crate::core::words::advice::{Advice, advice_to_pause_all};
+use crate::core::words::advice::{Advice, Note, advice_to_pause_all};
 use crate::core::words::command::OwnCommand;
+use crate::core::words::message::Message;
 use crate::core::words::names::{DomuName, HostName, ResourceName, join};
 use crate::msg;
 
 impl DomuProblem {
+    /// The problem with its advice, for a person who reads it on the host `reader`.
+    pub fn note(&self, reader: &HostName) -> Note {
+        let what = if self.host.same_host(reader) || self.problem.has(Trait::SameEverywhere) {
+            self.what()
+        } else {
+            msg!("{}: {}", self.host, self.what())
+        };
+        let advice = self
+            .advice()
+            .into_iter()
+            .map(|advice| advice.on(&self.host).as_seen_from(reader));
+        Note::new(what, advice)
+    }
+
+    /// What is wrong, without the advice.
+    fn what(&self) -> Message {
+        match &self.problem {
+            // Where the domU is.
+            Problem::RunningTwice(domains) | Problem::SeenTwiceWhileMigrating(domains) => {
+                let hosts = domains
+                    .iter()
+                    .map(|domain| format!("{} (id {})", domain.host, domain.id));
+                msg!("RUNNING TWICE on {}", join(hosts, " and "))
+            }
+            Problem::ProbablyRunningTwice(peer) => msg!(
+                "probably RUNNING TWICE: it runs here, and {} uses its disks",
+                peer.display_name
+            ),
+            Problem::MayRunTwice(peer) => {
+                msg!(
+                    "split brain, may be RUNNING on {} as well",
+                    peer.display_name
+                )
+            }
+            Problem::SecondDomain(domain) => {
+                msg!("second domain on {}: {}", self.host, domain.describe())
+            }
+            Problem::Namesake(namesake) => namesake.describe(),
+            Problem::TwoHomes(one, other) => {
+                msg!("both {} and {} list it as their own", one, other)
+            }
+            Problem::RehomedWhileAway { former, new } => msg!(
+                "its entry is now on {}, but it still counts as a visitor from {}",
+                new,
+                former
+            ),
+            Problem::NotFound => msg!("no domU, config or DRBD resource here has this name"),
+            Problem::Stopped => msg!("stopped"),
+            Problem::StoppedWithOlderDisk { resource, .. } => {
+                msg!(
+                    "stopped, and the disks of {} may lack its last writes",
+                    resource
+                )
+            }
+            Problem::StoppedOnOldData(old) => msg!("stopped, and {}", old.describe()),
+            Problem::RunningButKeptOff => {
+                msg!("running, but marked as stopped: nothing would start it again")
+            }
+            Problem::StoppedAway(host) => msg!("stopped on {}", host),
+            Problem::StoppedOrRebootingAway(host) => {
+                msg!("stopped on {}, or rebooting there", host)
+            }
+            Problem::StartedElsewhere => {
+                msg!("started away from its home {}, as by a failover", self.host)
+            }
+            Problem::NotRunningHere => {
+                msg!("not running here; a shared resource does not show whether it runs elsewhere")
+            }
+
+            // The stop mark.
+            Problem::MissedStop(_) => {
+                msg!("{} was not told of its stop, and may start it", self.host)
+            }
+            Problem::MissedStart { .. } => msg!(
+                "{} was not told of its start, and would keep it off in a failover",
+                self.host
+            ),
+            Problem::DamagedStopMark(why, _) => {
+                msg!("cannot read whether it was stopped on purpose: {}", why)
+            }
+
+            // The state file.
+            Problem::Interrupted(host, interruption) => interruption.describe(host),
+            Problem::CleanupPending {
+                dual_primary_resources,
+                ..
+            } => msg!(
+                "cleanup pending, dual-primary mode of {} is still enabled",
+                join(dual_primary_resources, ", ")
+            ),
+            Problem::PeerNotNotified(host) => {
+                msg!("{} has not been told yet that it was started here", host)
+            }
+            Problem::RunsHereButRecordedOn(host) => {
+                msg!("running here, but the state file says it is on {}", host)
+            }
+            Problem::ReturnedHomeUnrecorded { home, recorded } => msg!(
+                "running on {}, but the state file says it is on {}",
+                home,
+                recorded
+            ),
+            Problem::OutdatedEntry(entry) => msg!(
+                "the state file of {} is outdated ({} {})",
+                self.host,
+                entry.state,
+                entry.host
+            ),
+            Problem::VisitorGone(host) => {
+                msg!("migrated here from {}, no longer running here", host)
+            }
+
+            // Its domain, and the process that works on it.
+            Problem::LeftoverDomain(domain) => {
+                msg!("a migration has left a domain here: {}", domain.describe())
+            }
+            Problem::Crashed(_) => msg!("crashed, its disks are still in use"),
+            Problem::Paused | Problem::PausedAndMayRunElsewhere | Problem::PausedAndCutOff => {
+                msg!("paused")
+            }
+            Problem::DomainSuspended => msg!("down, frozen (suspended)"),
+            Problem::NoXlMonitor => {
+                msg!("its xl process has ended, so it will not restart when it reboots")
+            }
+            Problem::LeftoverCpuCap => msg!("still slowed by the CPU cap of a migration"),
+            Problem::LockHolderSuspended(holder, _) => msg!("{} is suspended", holder),
+            Problem::MigrateProcessKilled => {
+                msg!("xen-migrate was killed, and xl continues the migration")
+            }
+
+            // Its network.
+            Problem::NoUplink { lost, .. } => lost.describe(&self.host),
+
+            // Its disks.
+            Problem::DrbdDown(name) => msg!("DRBD {} is down", name),
+            Problem::AddressMissing(name, address, _) => {
+                msg!(
+                    "DRBD {} is down, and its address {} is missing",
+                    name,
+                    address
+                )
+            }
+            Problem::RunningOnSecondary(name) => {
+                msg!("running without its disk: DRBD {} is Secondary here", name)
+            }
+            Problem::DiskUsedBy(name, user) | Problem::ConfigHasDiskOf(name, user) => {
+                msg!("its disk {} is in use by {}", name, user)
+            }
+            Problem::PrimaryWithoutDomu(name, PrimaryFix::AwaitNamelessDomain)
+            | Problem::DualPrimary(name, PrimaryFix::AwaitNamelessDomain) => msg!(
+                "DRBD {} is Primary here, and the ended domain (null) may still hold it",
+                name
+            ),
+            Problem::PrimaryWithoutDomu(name, _) => {
+                msg!("DRBD {} is Primary here without a domU", name)
+            }
+            Problem::DualPrimary(name, _) => {
+                msg!("DRBD {} is Primary on both hosts without a migration", name)
+            }
+            Problem::DualPrimaryLeftEnabled(name) => {
+                msg!("dual-primary mode of {} was left enabled", name)
+            }
+            Problem::StandAlone if self.deferred_to == Some(Precedent::DiskJob) => {
+                msg!("DRBD is StandAlone until the move of its disk goes on")
+            }
+            Problem::StandAlone if self.has_writers_apart => {
+                msg!("DRBD is StandAlone, probably a split brain")
+            }
+            Problem::StandAlone => msg!("DRBD is StandAlone"),
+            Problem::StandAloneAfterMigration => {
+                msg!("DRBD is StandAlone after an interrupted migration")
+            }
+            Problem::TiebreakerStandAlone(name, _) => {
+                msg!("the tiebreaker of {} is StandAlone", name)
+            }
+            Problem::SharedSplit(split) => split.note().what,
+            Problem::SecondWriter(other, host) => {
+                msg!("{} on {} WRITES TO THE SAME DISK", other, host)
+            }
+            Problem::SharedNotPromoted(name, host) => {
+                msg!("cannot migrate: DRBD {} is Secondary on {}", name, host)
+            }
+            Problem::CannotStart(note) => note.what.clone(),
+            Problem::NotConnected { peer, effect, .. } => effect.describe(&peer.display_name),
+            Problem::LocalDiskFailed { resource, peer, .. } => msg!(
+                "local disk of {} failed, running on the disk of {}",
+                resource,
+                peer.display_name
+            ),
+            Problem::DiskLate(name, host) => msg!(
+                "the backing device of {} on {} has not appeared since the boot",
+                name,
+                host
+            ),
+            Problem::NoDiskLeft(name) => {
+                msg!("no disk of {} is left, neither here nor connected", name)
+            }
+            Problem::ResyncSourceLost(name) => {
+                msg!("DRBD {} is Inconsistent, and reaches no good disk", name)
+            }
+            Problem::OnlyDiskDisconnected(name, peer) => msg!(
+                "local disk of {} failed, and {} is not connected",
+                name,
+                peer.display_name
+            ),
+            Problem::NoDiskReached(name, _) => msg!(
+                "cannot read or write: {} has no disk on this host, and reaches no good one",
+                name
+            ),
+            Problem::OnlyOlderDisk { resource, peer, .. } => msg!(
+                "local disk of {} failed, and {} has only older data",
+                resource,
+                peer.display_name
+            ),
+            Problem::PeerDiskFailed {
+                peer,
+                is_replicated: true,
+                ..
+            } => {
+                msg!("its disk on {} failed; still replicated", peer.display_name)
+            }
+            Problem::PeerDiskFailed { peer, .. } => {
+                msg!("not replicated, its disk on {} failed", peer.display_name)
+            }
+            Problem::NoQuorum { resource, .. } => {
+                msg!("cannot write: DRBD {} has lost its quorum", resource)
+            }
+            Problem::IoSuspended(name, Suspension::Unexplained) => {
+                msg!("hangs: DRBD {} has suspended I/O", name)
+            }
+            Problem::IoSuspended(name, why) => {
+                msg!("hangs: DRBD {} has suspended I/O ({})", name, why)
+            }
+            Problem::ResyncStalled(name, since) => {
+                msg!(
+                    "the resync of {} has made no progress since {}",
+                    name,
+                    since
+                )
+            }
+            Problem::ResyncStuck {
+                note,
+                holds_back_io: true,
+            } => msg!("hangs: {}", note.what),
+            Problem::ResyncStuck { note, .. } => note.what.clone(),
+            Problem::PeerBehind(peer) => msg!(
+                "replication to {} is behind (Ahead), the link is too slow",
+                peer.display_name
+            ),
+            Problem::OutOfSync(note) | Problem::GenerationsDiffer(note) => note.what.clone(),
+            Problem::NotAdjusted(_, peer) => msg!(
+                "not replicated to {}, which only drbd.conf knows",
+                peer.display_name
+            ),
+
+            // What could not be seen.
+            Problem::ReadError(what) => Message::plain(what),
+            Problem::UnreadableConfig { path, why } => msg!("cannot read {}: {}", path, why),
+        }
+    }
+
     /// The advice for this problem, as it is typed on `self.host`.
     pub(super) fn advice(&self) -> Vec<Advice> {
         if self.deferred_to.is_some() {
@@ -420,4 +682,64 @@ fn choose_older_disk(
         advice.push(Advice::Then(OwnCommand::Recover(domu).to_string()));
     }
     advice
+}
+
+impl Interruption {
+    /// Describes the interruption. `host` is the other host of the migration.
+    fn describe(self, host: &HostName) -> Message {
+        match self {
+            Interruption::RunningOnSource => msg!("interrupted migration to {}", host),
+            Interruption::FrozenOnSource => msg!(
+                "down, frozen (suspended) by an interrupted migration to {}",
+                host
+            ),
+            Interruption::HandedOver => {
+                msg!("interrupted migration to {}, which uses its disks", host)
+            }
+            Interruption::NotOnSource => {
+                msg!("not running here: interrupted migration to {}", host)
+            }
+            Interruption::RunningOnTarget => msg!("interrupted migration from {}", host),
+            Interruption::NotOnTarget => {
+                msg!("not running here: interrupted migration from {}", host)
+            }
+        }
+    }
+}
+
+impl LinkEffect {
+    fn describe(&self, peer: &str) -> Message {
+        match self {
+            LinkEffect::NotReplicated {
+                state,
+                since,
+                is_peer_outdated,
+            } => {
+                let what = match since {
+                    Some(since) => msg!(
+                        "not replicated since {}, DRBD is {} to {}",
+                        since,
+                        state,
+                        peer
+                    ),
+                    None => msg!("not replicated, DRBD is {} to {}", state, peer),
+                };
+                if *is_peer_outdated {
+                    return msg!("{}, whose replica is Outdated", what);
+                }
+                what
+            }
+            LinkEffect::StillReplicatedTo(other) => {
+                msg!(
+                    "DRBD is not connected to {}; still replicated to {}",
+                    peer,
+                    other
+                )
+            }
+            LinkEffect::NotAtHome => {
+                msg!("not running here, and DRBD is not connected to {}", peer)
+            }
+            LinkEffect::Other => msg!("DRBD is not connected to {}", peer),
+        }
+    }
 }
