@@ -23,7 +23,7 @@ use crate::fleet::{self, FleetRequest, WithoutKey};
 use crate::host::act::add_lines::add_lines;
 use crate::host::context::Context;
 use crate::host::observe::inspect::{HostState, SnapshotPurpose};
-use crate::host::peers::signs_of_life::inspect_host;
+use crate::host::remember::inspect_host;
 use crate::host::store::domu_lists;
 use crate::host::store::record;
 use crate::msg;

@@ -16,7 +16,7 @@ use crate::core::words::names::{DomuName, join};
 use crate::fleet::LocalStatus;
 use crate::host::context::Context;
 use crate::host::observe::{cluster_status, hostname};
-use crate::host::peers::signs_of_life::inspect_host;
+use crate::host::remember::inspect_host;
 use crate::host::store::last_migration::{self, LastMigration};
 use crate::host::store::{autostart_files, status_file};
 use crate::system::{LockHolder, LockHolderState, To};

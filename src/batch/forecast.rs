@@ -13,7 +13,7 @@ use crate::core::words::exit::{CommandResult, Exit};
 use crate::core::words::names::{DomuName, HostName, ResourceName};
 use crate::host::context::Context;
 use crate::host::observe::inspect::SnapshotPurpose;
-use crate::host::peers::signs_of_life::inspect_host;
+use crate::host::remember::inspect_host;
 use crate::migration::session;
 use crate::msg;
 use crate::peer::RemoteHost;

@@ -10,7 +10,7 @@ use crate::batch::setbacks::RetryHistory;
 use crate::core::words::exit::{CommandResult, Exit, Failure};
 use crate::core::words::names::DomuName;
 use crate::host::context::Context;
-use crate::host::peers::signs_of_life::inspect_host;
+use crate::host::remember::inspect_host;
 use crate::host::store::maintenance;
 use crate::messages::Language;
 use crate::msg;

@@ -7,7 +7,7 @@ use crate::core::words::exit::{Failure, failed};
 use crate::core::words::names::{DomuName, HostName};
 use crate::host::context::Context;
 use crate::host::observe::inspect::{HostState, InspectError};
-use crate::host::peers::signs_of_life::inspect_host;
+use crate::host::remember::inspect_host;
 use crate::host::store::shutdown_list::EvacuatedDomus;
 use crate::msg;
 use std::collections::BTreeSet;

@@ -22,7 +22,7 @@ use crate::fleet::own_inventory;
 use crate::host::context::Context;
 use crate::host::observe::conflicts::ExternallyManagedDomus;
 use crate::host::observe::hostname;
-use crate::host::peers::signs_of_life::inspect_host;
+use crate::host::remember::inspect_host;
 use crate::migration::replicas::{self, RepairScope};
 use crate::msg;
 use crate::system::To;

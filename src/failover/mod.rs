@@ -38,7 +38,7 @@ use crate::core::words::exit::{CommandResult, Exit, Failure};
 use crate::core::words::names::{DomuName, HostName};
 use crate::host::act::connections::resume::resume_and_await_peers;
 use crate::host::context::Context;
-use crate::host::peers::signs_of_life::inspect_host;
+use crate::host::remember::inspect_host;
 use crate::host::store::maintenance;
 use crate::migration::verbosity::{self, VerbosityFilter};
 use crate::msg;

@@ -16,7 +16,7 @@ use crate::fleet::{self, FleetRequest, WithoutKey, inventory_for_failover};
 use crate::host::context::Context;
 use crate::host::observe::cluster_status;
 use crate::host::observe::inspect::HostState;
-use crate::host::peers::signs_of_life::inspect_host;
+use crate::host::remember::inspect_host;
 use crate::{msg, standby};
 
 /// Asks all hosts. `None` unless each of the `dead` ones may be dead.

@@ -10,7 +10,7 @@ use crate::core::words::stored_note::StoredNote;
 use crate::host::context::Context;
 use crate::host::observe::inspect::{HostState, InspectError};
 use crate::host::observe::inventory;
-use crate::host::peers::signs_of_life::inspect_host;
+use crate::host::remember::inspect_host;
 use crate::host::start_facts::WantedStart;
 use crate::host::store::{autostart_files, resyncs};
 use crate::system::System;

@@ -2,6 +2,7 @@
 //!
 //! * `observe` reads its domains, DRBD and configs, `act` changes it, and `store` keeps its files
 //!   and locks.
+//! * `remember` saves what `observe` has seen.
 //! * `placement` saves where a domU belongs, and `peers` asks the other hosts.
 //! * `context` is what every command is given: the system, the console and the common options.
 //! * `start_facts` collects what the gate needs to know before a start. `disk_doubts`,
@@ -19,5 +20,6 @@ pub(crate) mod observe;
 pub(crate) mod old_copies;
 pub(crate) mod peers;
 pub(crate) mod placement;
+pub(crate) mod remember;
 pub(crate) mod start_facts;
 pub(crate) mod store;

@@ -1,9 +1,8 @@
 //! Collects what this host knows about a domU into [`StartFacts`], and asks the gate whether the
 //! domU may start here.
 //!
-//! Collecting also drops what DRBD shows to be out of date: the declaration about a dead host that
-//! it has met again. Except for a forecast, it also saves what the answers tell of old data, notes
-//! forks, and ends this host's own fence.
+//! A forecast only reads. A start also ends the declaration about a dead host that DRBD has met again,
+//! saves what the answers tell of old data, notes forks, and ends this host's own fence.
 
 use crate::core::autostart::boot_state::BootState;
 use crate::core::drbd::links::resource_connected_to;
@@ -25,7 +24,7 @@ use crate::host::observe::inspect::HostState;
 use crate::host::peers::before_joining;
 use crate::host::peers::signs_of_life;
 use crate::host::store::autostart_files::{self, PlannedStart};
-use crate::host::store::{disk_jobs, domu_lock, maintenance};
+use crate::host::store::{dead_hosts, disk_jobs, domu_lock, maintenance};
 use crate::msg;
 use crate::system::{LockHolder, System};
 
@@ -126,6 +125,9 @@ impl<'a> WantedStart<'a> {
         let host_state = without_leftover_domain.as_ref().unwrap_or(host_state);
 
         let drbd = &host_state.drbd;
+        if matches!(occasion, Occasion::Start(_)) {
+            signs_of_life::declarations_in_force(system, drbd);
+        }
         let declarations = self.dead_host_declarations(system, host_state, answers);
         let resources = all_resources_of(&self.planned.disks);
         let mut dead_peers = drbd.dead_peers(system, &declarations, &resources);
@@ -330,8 +332,8 @@ impl<'a> WantedStart<'a> {
         host_state: &HostState,
         answers: &PeerAnswers,
     ) -> Vec<DeadHost> {
-        // This ends the declarations whose host DRBD has met since, and returns the others.
-        let made_here = signs_of_life::declarations_in_force(system, &host_state.drbd);
+        let mut made_here = dead_hosts::read(system);
+        made_here.retain(|dead| host_state.drbd.sign_of_life(system, dead).is_none());
         // The answers have only those whose host does not respond to this host either.
         let made_on_peers = answers.declared_dead.clone();
         let mut declarations = [made_here, made_on_peers].concat();

@@ -12,7 +12,7 @@ use crate::host::observe::hostname;
 use crate::host::observe::inspect::{self, DrbdState};
 use crate::host::peers::signs_of_life;
 use crate::host::store::brief_lock::brief_lock;
-use crate::host::store::{arrival, autostart_files, domu_lock};
+use crate::host::store::{arrival, autostart_files, domu_lock, owed_resyncs};
 use crate::msg;
 use crate::system::poll::Poll;
 use crate::system::{LockGuard, System};
@@ -56,6 +56,7 @@ impl<'a> LockedResource<'a> {
             _ => inspect::drbd_state(system, &hostname::host(system)?),
         };
         drbd.check_was_read()?;
+        owed_resyncs::forget_spent(system, &drbd.replicas);
         let Some(snapshot) = drbd.resource_without_options(name) else {
             let used = DrbdUse::Resource(name.clone());
             return Err(

@@ -21,7 +21,7 @@ use crate::core::words::names::{DomuName, HostName, ResourceName, unique};
 use crate::host::context::Context;
 use crate::host::observe::conflicts;
 use crate::host::observe::inspect::{HostState, SnapshotPurpose};
-use crate::host::peers::signs_of_life::inspect_host;
+use crate::host::remember::inspect_host;
 use crate::migration::{session, verbosity};
 use crate::peer::RemoteHost;
 use crate::system::LockGuard;

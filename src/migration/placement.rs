@@ -16,10 +16,10 @@ use crate::core::words::exit::CommandResult;
 use crate::core::words::names::{DomuName, HostName};
 use crate::host::context::Context;
 use crate::host::observe::placement::ask_files;
-use crate::host::peers::signs_of_life::inspect_host;
 use crate::host::placement::{
     end_starts_as_standby, has_takeover, record, save_or_warn, warn_of_unsaved_takeover,
 };
+use crate::host::remember::inspect_host;
 use crate::host::store::domu_lists;
 use crate::migration::session::Session;
 use crate::msg;

@@ -15,7 +15,7 @@ use crate::host::act::connections::stuck;
 use crate::host::context::Context;
 use crate::host::observe::cluster_status;
 use crate::host::observe::inspect::HostState;
-use crate::host::peers::signs_of_life::inspect_host;
+use crate::host::remember::inspect_host;
 use crate::host::store::{domu_lock, status_file};
 use crate::migration::{recover, send};
 use crate::msg;

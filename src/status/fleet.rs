@@ -16,7 +16,7 @@ use crate::core::words::names::{DomuName, HostName, join};
 use crate::fleet::witness::ask_witnesses_for_guests;
 use crate::fleet::{ask_all, domu_not_found};
 use crate::host::context::Context;
-use crate::host::peers::signs_of_life::inspect_host;
+use crate::host::remember::inspect_host;
 use crate::msg;
 use crate::system::To;
 use std::collections::HashSet;

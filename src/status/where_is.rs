@@ -8,7 +8,7 @@ use crate::core::words::message::Message;
 use crate::core::words::names::{DomuName, join};
 use crate::fleet::{ask_all, domu_not_found, other_host_of_domu};
 use crate::host::context::Context;
-use crate::host::peers::signs_of_life::inspect_host;
+use crate::host::remember::inspect_host;
 use crate::msg;
 use crate::system::To;
 

@@ -255,40 +255,95 @@ fn core_touches_nothing() {
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
+/// The calls that change a file, take a lock, or start a daemon.
+const CHANGING_CALLS: [&str; 12] = [
+    "system.replace(",
+    "system.overwrite(",
+    "system.append(",
+    "system.remove(",
+    "system.lock(",
+    "spawn_daemon",
+    "write(system",
+    "delete(system",
+    ".save(system",
+    ".save_or_log(system",
+    ".update(system",
+    ".remove(system",
+];
+
+/// The functions of `host` that change something, themselves or through others, as `module::name`.
+fn changing_functions() -> BTreeSet<(String, String)> {
+    let mut functions = Vec::new();
+    for (file, text) in sources() {
+        if !file.starts_with("src/host/") || file.ends_with("tests.rs") {
+            continue;
+        }
+        for item in tests_cut(&text).split("\n}\n") {
+            let is_head = |line: &&str| !line.starts_with(' ') && line.contains("fn ");
+            if let Some(head) = code_lines(item).find(is_head) {
+                let name = head.split_once("fn ").unwrap().1.split(['(', '<']).next();
+                let body = item.split_once(head).unwrap().1.to_string();
+                functions.push((module_of(&file), name.unwrap().to_string(), body));
+            }
+        }
+    }
+    let mut changing = BTreeSet::new();
+    loop {
+        let count = changing.len();
+        for (module, name, body) in &functions {
+            if code_lines(body).any(|line| changes_something(line, module, &changing)) {
+                changing.insert((module.clone(), name.clone()));
+            }
+        }
+        if changing.len() == count {
+            return changing;
+        }
+    }
+}
+
+fn module_of(file: &str) -> String {
+    let path = file.trim_end_matches(".rs").trim_end_matches("/mod");
+    path.rsplit('/').next().unwrap().to_string()
+}
+
+/// Whether a line of `module` has one of the `CHANGING_CALLS`, or calls or imports a `changing` function.
+fn changes_something(line: &str, module: &str, changing: &BTreeSet<(String, String)>) -> bool {
+    let words = Vec::from_iter(line.split(|c: char| !c.is_alphanumeric() && !"_:.".contains(c)));
+    let is_used = |(owner, name): &(String, String)| {
+        if !line.contains(name.as_str()) {
+            return false;
+        }
+        let path = format!("{owner}::{name}");
+        let is_bare = words.contains(&name.as_str());
+        let is_own = owner == module && line.contains(&format!("{name}("));
+        let is_imported = line.starts_with("use ") && line.contains(&format!("{owner}::{{"));
+        words.iter().any(|word| word.ends_with(&path)) || (is_bare && (is_own || is_imported))
+    };
+    CHANGING_CALLS.iter().any(|call| line.contains(call)) || changing.iter().any(is_used)
+}
+
+/// Only the cache of parsed configs is filled on the way, and no result depends on that.
 #[test]
 fn observing_changes_nothing_and_the_store_asks_no_peer() {
-    let changing = [
-        "host::act",
-        "host::peers",
-        "host::placement",
-        "system.replace(",
-        "system.remove(",
-        "system.lock(",
-        "spawn_daemon",
-        "::save",
-        "::update",
-        "::note(",
-        "::note_",
-        "::mend",
-        "::record(",
-        "::record_",
-        "::remove",
-        ".save(system",
-        ".save_or_log(system",
-        ".update(system",
-        ".remove(system",
-    ];
+    let changing = changing_functions();
+    for call in [
+        "owed_resyncs::forget_spent(system, replicas);",
+        "let before = remember::inspect_host(context)?;",
+        "use crate::host::store::record::{known, note};",
+    ] {
+        assert!(changes_something(call, "other", &changing), "{call}");
+    }
     let mut wrong = Vec::new();
     for (file, text) in sources() {
-        let forbidden: &[&str] = if file.starts_with("src/host/observe/") {
-            &changing
-        } else if file.starts_with("src/host/store/") {
-            &["crate::peer", "host::peers"]
-        } else {
-            continue;
-        };
         for line in code_lines(tests_cut(&text)) {
-            if forbidden.iter().any(|word| line.contains(word)) {
+            let names = |folders: &[&str]| folders.iter().any(|it| line.contains(it));
+            let is_wrong = if file.starts_with("src/host/observe/") {
+                names(&["host::act", "host::peers", "host::placement"])
+                    || changes_something(line, &module_of(&file), &changing)
+            } else {
+                file.starts_with("src/host/store/") && names(&["crate::peer", "host::peers"])
+            };
+            if is_wrong {
                 wrong.push(format!("{file}: {}", line.trim()));
             }
         }

@@ -6,7 +6,7 @@ use crate::core::words::names::{DomuName, HostName, ResourceName};
 use crate::host::context::Context;
 use crate::host::observe::generations;
 use crate::host::observe::inspect::{self, SnapshotPurpose};
-use crate::host::peers::signs_of_life::inspect_host;
+use crate::host::remember::inspect_host;
 
 /// The full snapshot of a domU on this host. `resources` are those that the peer says it has. This
 /// also notes the signs of life that DRBD shows, which end the declaration that a peer is dead.

@@ -22,7 +22,7 @@ use crate::core::words::table_cell::TableCell;
 use crate::fleet::LocalStatus;
 use crate::host::context::Context;
 use crate::host::observe::inspect::HostState;
-use crate::host::peers::signs_of_life::inspect_host;
+use crate::host::remember::inspect_host;
 use crate::host::start_facts::WantedStart;
 use crate::host::store::autostart_files::{self, PlannedStart};
 use crate::msg;

@@ -15,7 +15,7 @@ use crate::core::batch::{BatchPlan, BlockedDomu};
 use crate::core::words::exit::{CommandResult, Exit, Failure};
 use crate::core::words::names::DomuName;
 use crate::host::observe::inspect::{HostState, InspectError};
-use crate::host::peers::signs_of_life::inspect_host;
+use crate::host::remember::inspect_host;
 use crate::host::store::shutdown_mark;
 use crate::msg;
 use crate::system::To;

@@ -24,7 +24,7 @@ use crate::core::batch::BatchPlan;
 use crate::core::words::exit::{CommandResult, Exit, Failure};
 use crate::host::context::Context;
 use crate::host::observe::inspect::HostState;
-use crate::host::peers::signs_of_life::inspect_host;
+use crate::host::remember::inspect_host;
 use crate::host::store::shutdown_mark;
 use crate::migration::{fail_if_cancelled, migrate as migrate_one};
 use std::collections::BTreeSet;

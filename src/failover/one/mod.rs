@@ -37,7 +37,7 @@ use crate::host::act::routine_verify;
 use crate::host::context::Context;
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::HostState;
-use crate::host::peers::signs_of_life::inspect_host;
+use crate::host::remember::inspect_host;
 use crate::host::store::autostart_files::PlannedStart;
 use crate::host::store::history::HistoryRecorder;
 use crate::migration::session::Session;

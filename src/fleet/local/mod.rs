@@ -30,7 +30,7 @@ use crate::fleet::own_inventory;
 use crate::host::context::Context;
 use crate::host::observe::inspect::{HostState, InspectError, SnapshotPurpose};
 use crate::host::old_copies;
-use crate::host::peers::signs_of_life::inspect_host;
+use crate::host::remember::inspect_host;
 use crate::msg;
 use crate::system::{SleepEnd, System};
 use domus::default_listed_domus;

@@ -1,5 +1,6 @@
 //! Notes the roles that DRBD shows of the other hosts, for the time when it has lost them.
 
+use crate::core::drbd::DrbdVersion;
 use crate::core::replication::lone_writes::consent_path;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::storage::all_resources_of;
@@ -11,7 +12,7 @@ use crate::host::observe::hostname;
 use crate::host::observe::inspect::{DrbdState, HostState};
 use crate::host::store::record;
 use crate::host::store::run_files::WATCHED_PEERS;
-use crate::host::store::{domu_lists, domu_notes};
+use crate::host::store::{domu_lists, domu_notes, owed_resyncs};
 use crate::system::System;
 use std::cell::LazyCell;
 use std::collections::BTreeMap;
@@ -64,6 +65,9 @@ pub(crate) fn note_news_from(system: &dyn System, host: &HostName) {
 }
 
 fn note_with(system: &dyn System, drbd: &DrbdState, is_used_here: &dyn Fn(&ResourceName) -> bool) {
+    if drbd.major_version == Some(DrbdVersion::V9) {
+        owed_resyncs::forget_spent(system, &drbd.replicas);
+    }
     if !drbd.read_errors.is_empty() {
         return;
     }
@@ -96,6 +100,9 @@ pub(crate) fn note_own_writes(system: &dyn System, names: Vec<ResourceName>) {
         .filter(|it| exists(system, it))
     {
         system.log_error(delete(system, &path));
+    }
+    for name in &names {
+        owed_resyncs::forget(system, name);
     }
     if let Ok(us) = hostname::host(system) {
         let _ = record::note(system, |record| {

@@ -1,15 +1,12 @@
 //! Ends the declaration that a host is dead, when the host has shown that it is not.
 //!
 //! Only [`record`] does that. Whoever hears from a host tells it. What DRBD has seen reaches it
-//! through [`inspect_host`], with which commands begin, and through [`declarations_in_force`].
+//! through [`declarations_in_force`].
 
-use super::{PeerState, roles};
+use super::PeerState;
 use crate::core::stored::dead_host::DeadHost;
 use crate::core::words::names::HostName;
-use crate::host::context::Context;
-use crate::host::cut_links;
-use crate::host::observe::inspect::{self, DrbdState, HostState, InspectError};
-use crate::host::store;
+use crate::host::observe::inspect::DrbdState;
 use crate::host::store::{dead_hosts, last_probes, remembered_fleet};
 use crate::peer::ssh::SshFailure;
 use crate::peer::{PeerError, PeerFault, RemoteHost};
@@ -50,30 +47,6 @@ pub(super) fn may_only_have_new_key(
     error.fault == PeerFault::Unreachable(SshFailure::HostKeyChanged)
         && !dead_hosts::read(system).iter().any(is_about_it)
         && !remembered_fleet::read(system).is_called_dead(host)
-}
-
-/// Inspects this host. A host that DRBD has had contact with no longer counts as dead after this,
-/// and the roles of the others are noted.
-pub(crate) fn inspect_host(context: Context<'_>) -> Result<HostState, InspectError> {
-    let host_state = inspect::host_state(context.system, context.toolstack)?;
-    declarations_in_force(context.system, &host_state.drbd);
-    roles::note_without_domains(context.system, &host_state.drbd);
-    forget_regained_replicas(context.system, &host_state.drbd);
-    cut_links::forget_lifted_marks(context.system, &host_state.drbd);
-    Ok(host_state)
-}
-
-/// A replica that has a disk again may get data that no other host has.
-fn forget_regained_replicas(system: &dyn System, drbd: &DrbdState) {
-    let _ = store::record::note(system, |record| {
-        record.lost_replicas.names.retain(|name| {
-            let mut volumes = drbd
-                .kernel_replica(name)
-                .into_iter()
-                .flat_map(|it| &it.volumes);
-            volumes.all(|volume| volume.disk.is_lost())
-        });
-    });
 }
 
 /// The declarations that still hold, for a decision that relies on them. Those about hosts that

@@ -22,31 +22,37 @@ pub(crate) fn forget(system: &dyn System, name: &ResourceName) {
     }
 }
 
-/// Shows the disks that have a note as Inconsistent, so that no host takes them for good. A note
-/// ends when DRBD shows that itself, or if a person has promoted the disk.
+fn is_noted(system: &dyn System, replica: &Replica) -> bool {
+    let paths = owed_resync_paths(&replica.resource);
+    replica.is_up() && paths.iter().any(|it| exists(system, it))
+}
+
+/// Shows the disks that have a note as Inconsistent, so that no host takes them for good. Whoever
+/// has promoted such a disk by hand has accepted its data.
 pub(crate) fn apply(system: &dyn System, replicas: &mut [Replica]) {
-    for replica in replicas.iter_mut().filter(|it| it.is_up()) {
-        if !owed_resync_paths(&replica.resource)
-            .iter()
-            .any(|it| exists(system, it))
-        {
+    for replica in replicas {
+        if replica.role == Role::Primary || is_inconsistent(replica) || !is_noted(system, replica) {
             continue;
         }
-        let is_invalidated = replica
-            .volumes
-            .iter()
-            .all(|it| it.disk == Disk::Inconsistent);
-        if is_invalidated || replica.role == Role::Primary {
-            forget(system, &replica.resource);
-            continue;
-        }
-        for volume in replica
-            .volumes
-            .iter_mut()
-            .filter(|it| it.disk.is_attached())
-        {
-            volume.disk = Disk::Inconsistent;
-            replica.owes_full_resync = true;
+        for volume in &mut replica.volumes {
+            if volume.disk.is_attached() {
+                volume.disk = Disk::Inconsistent;
+                replica.owes_full_resync = true;
+            }
         }
     }
+}
+
+/// Ends the notes that [`apply`] has passed over. A later resync would discard good data.
+pub(crate) fn forget_spent(system: &dyn System, replicas: &[Replica]) {
+    for replica in replicas.iter().filter(|it| !it.owes_full_resync) {
+        if replica.role == Role::Primary || is_inconsistent(replica) {
+            forget(system, &replica.resource);
+        }
+    }
+}
+
+fn is_inconsistent(replica: &Replica) -> bool {
+    let mut volumes = replica.volumes.iter();
+    replica.is_up() && volumes.all(|it| it.disk == Disk::Inconsistent)
 }

@@ -6,7 +6,7 @@ use crate::core::words::message::Message;
 use crate::core::words::names::HostName;
 use crate::host::context::Context;
 use crate::host::observe::inspect::SnapshotPurpose;
-use crate::host::peers::signs_of_life::inspect_host;
+use crate::host::remember::inspect_host;
 use crate::msg;
 use crate::system::To;
 

@@ -29,7 +29,7 @@ use crate::core::words::names::{DomuName, HostName};
 use crate::host::context::Context;
 use crate::host::observe::inspect::SnapshotPurpose;
 use crate::host::observe::{conflicts, hostname};
-use crate::host::peers::signs_of_life::inspect_host;
+use crate::host::remember::inspect_host;
 use crate::host::store::status_file;
 use crate::migration::route::unlisted_target_objection;
 use crate::migration::session::{BothSnapshots, Session};

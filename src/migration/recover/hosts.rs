@@ -14,7 +14,7 @@ use crate::core::words::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::words::names::HostName;
 use crate::fleet::LocalStatus;
 use crate::host::context::Context;
-use crate::host::peers::signs_of_life::inspect_host;
+use crate::host::remember::inspect_host;
 use crate::migration::replicas;
 use crate::migration::session::Session;
 use crate::msg;

@@ -23,7 +23,7 @@ use crate::host::context::Context;
 use crate::host::left_behind::own_notes;
 use crate::host::observe::inspect::{self, SnapshotPurpose};
 use crate::host::peers::Peers;
-use crate::host::peers::signs_of_life::inspect_host;
+use crate::host::remember::inspect_host;
 use crate::migration::replicas::LONGEST_RESYNC;
 use crate::migration::{self, session, verbosity};
 use crate::peer::printable;

@@ -14,7 +14,7 @@ use crate::core::words::names::{DomuName, HostName, unique};
 use crate::fleet;
 use crate::host::context::Context;
 use crate::host::observe::inspect::HostState;
-use crate::host::peers::signs_of_life::inspect_host;
+use crate::host::remember::inspect_host;
 use crate::host::store::status_file;
 use crate::migration::migrate;
 use crate::migration::search::{PeerInspection, SnapshotDepth};

@@ -17,7 +17,7 @@ use crate::fleet::{self, own_inventory};
 use crate::host::context::Context;
 use crate::host::observe::conflicts;
 use crate::host::observe::inspect::HostState;
-use crate::host::peers::signs_of_life::inspect_host;
+use crate::host::remember::inspect_host;
 use crate::host::store::{history, settings, status_file};
 use crate::peer::ssh;
 use crate::status::rehearsal;
