@@ -19,9 +19,9 @@ use xen_drbd::core::drbd::{
     Connection, Disk, Peer, PeerVolume, Replica, Replication, Role, Volume,
 };
 use xen_drbd::core::inventory::{ConfigSummary, Inventory};
+use xen_drbd::core::report::xen::{Domain, DomainState, Toolstack};
 use xen_drbd::core::snapshot::PROTOCOL;
-use xen_drbd::core::stored::status_file::Moment;
-use xen_drbd::core::words::xen::{Domain, DomainState, Toolstack};
+use xen_drbd::core::stored::state_file::Moment;
 use xen_drbd::peer::Answer;
 
 const DOMUS: usize = 100;

@@ -4,7 +4,7 @@ use serde_json::Value;
 use std::path::{Path, PathBuf};
 use xen_drbd::core::config::{migrate_tab, plain_text};
 use xen_drbd::core::domu_config::{DomuConfig, DrbdUse};
-use xen_drbd::core::stored::status_file;
+use xen_drbd::core::stored::state_file;
 use xen_drbd::xen::parse::{json, sxp, xm_config};
 
 /// What the disks of each file come to, `xl` and `xm`; `fault` where starting it fails or DRBD would not be found, `refused` where the
@@ -207,9 +207,9 @@ fn a_file_says_the_same_whatever_editor_has_saved_it() {
         }
     }
     let text = "# Zürich\n# version 1\nweb  away  dom0-beta  2026-01-01T00:00:00Z  open=web\n# EOF rows=1\n";
-    let clean = status_file::parse(text).unwrap();
+    let clean = state_file::parse(text).unwrap();
     for (editor, bytes, _) in as_saved(text) {
-        let read = status_file::parse(&plain_text::normalized_text(&bytes)).unwrap();
+        let read = state_file::parse(&plain_text::normalized_text(&bytes)).unwrap();
         assert!(
             read.state_entries[0]
                 .host

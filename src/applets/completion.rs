@@ -8,9 +8,9 @@ use crate::cli::xen_drbd_auto::XenDrbdAutoCli;
 use crate::cli::xen_migrate::XenMigrateCli;
 use crate::core::config::{migrate_tab, plain_text};
 use crate::core::domu_config::CONFIG_COPIES_FOLDER;
-use crate::core::stored::status_file;
-use crate::core::words::check::Check;
-use crate::core::words::names::HostName;
+use crate::core::report::check::Check;
+use crate::core::report::names::HostName;
+use crate::core::stored::state_file;
 use crate::host::store::autostart_files;
 use crate::system::System;
 use clap::{Arg, Command, CommandFactory, ValueHint};
@@ -63,7 +63,7 @@ pub(crate) fn root_option_in(argv: &[String]) -> Option<String> {
 fn names_for_migrate(system: &dyn System) -> CompletionNames {
     let read = |path: &str| system.read(Path::new(path)).unwrap_or_default();
     let table = migrate_tab::parse(&plain_text::normalized_text(&read(migrate_tab::PATH)));
-    let state_file = status_file::parse(&plain_text::normalized_text(&read(status_file::PATH)));
+    let state_file = state_file::parse(&plain_text::normalized_text(&read(state_file::PATH)));
     let mut names = CompletionNames::default();
     for entry in table.entries {
         names.domus.push(entry.domu.to_string());

@@ -2,12 +2,12 @@
 
 use super::every_host::EveryHost;
 use crate::cli::lifecycle::HistoryArgs;
+use crate::core::report::exit::{CommandResult, Exit, failed};
+use crate::core::report::message::{Message, ToMessage};
+use crate::core::report::names::{DomuName, HostName, join, unique};
+use crate::core::report::similar::did_you_mean;
+use crate::core::report::table_cell::{Color, TableCell};
 use crate::core::stored::history::{self, HistoryRecord};
-use crate::core::words::exit::{CommandResult, Exit, failed};
-use crate::core::words::message::{Message, ToMessage};
-use crate::core::words::names::{DomuName, HostName, join, unique};
-use crate::core::words::similar::did_you_mean;
-use crate::core::words::table_cell::{Color, TableCell};
 use crate::fleet;
 use crate::host::context::Context;
 use crate::host::observe::hostname;

@@ -6,17 +6,17 @@
 //! points to another home. Files are only written with `--write`.
 
 use crate::cli::xen_migrate::InitArgs;
+use crate::core::command_forwarding::future_home;
 use crate::core::config::migrate_tab;
 use crate::core::domu_config::BOOT_FOLDER;
 use crate::core::fleet::{Fleet, NoAnswer};
 use crate::core::inventory::InventoryScope;
-use crate::core::right_host::future_home;
+use crate::core::report::advice::Advice;
+use crate::core::report::command::OwnCommand;
+use crate::core::report::exit::{CommandResult, Exit, failed};
+use crate::core::report::message::{Message, ToMessage};
+use crate::core::report::names::{DomuName, HostName, add_missing, join, unique};
 use crate::core::stored::lost_replicas::LostReplicas;
-use crate::core::words::advice::Advice;
-use crate::core::words::command::OwnCommand;
-use crate::core::words::exit::{CommandResult, Exit, failed};
-use crate::core::words::message::{Message, ToMessage};
-use crate::core::words::names::{DomuName, HostName, add_missing, join, unique};
 use crate::disk::kept::kept_generations;
 use crate::fleet::own_inventory;
 use crate::fleet::{self, FleetRequest, WithoutKey};

@@ -1,8 +1,8 @@
 //! `xen-migrate maintenance`: until it ends, this host accepts and starts no domUs.
 
 use crate::cli::xen_migrate::MaintenanceArgs;
-use crate::core::stored::status_file::Moment;
-use crate::core::words::exit::{CommandResult, Exit, failed};
+use crate::core::report::exit::{CommandResult, Exit, failed};
+use crate::core::stored::state_file::Moment;
 use crate::host::context::Context;
 use crate::host::observe::hostname;
 use crate::host::store::maintenance;

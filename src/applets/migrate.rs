@@ -10,12 +10,12 @@
 use crate::batch::{self, BatchRequest};
 use crate::cli::migrate::{DomuArgument, MigrateArgs, ReverseArgs};
 use crate::core::config::settings::SettingsFile;
-use crate::core::words::exit::CommandResult;
-use crate::core::words::names::HostName;
-use crate::core::words::similar::most_similar;
+use crate::core::report::exit::CommandResult;
+use crate::core::report::names::HostName;
+use crate::core::report::similar::most_similar;
 use crate::host::context::Context;
 use crate::host::observe::{hostname, inspect};
-use crate::host::store::{remembered_fleet, settings, shutdown_mark, status_file};
+use crate::host::store::{remembered_fleet, settings, shutdown_mark, state_file};
 use crate::migration::placement;
 use crate::migration::{json, migrate as migrate_one};
 use crate::migration::{reverse as reverse_one, verbosity};
@@ -96,7 +96,7 @@ fn is_meant_as_host(
     // takeover.
     let state_file = us
         .as_ref()
-        .and_then(|us| status_file::read(context.system, us).ok())
+        .and_then(|us| state_file::read(context.system, us).ok())
         .unwrap_or_default();
     let fallback_hosts = match domus {
         [DomuArgument::Domu(domu)] => placement::fallback_hosts(context, domu).unwrap_or_default(),

@@ -11,19 +11,19 @@ use clap::{ArgAction, CommandFactory, Parser, parser::ValueSource};
 use crate::applets::{migrate, xen_migrate};
 use crate::cli::migrate::DomuArgument;
 use crate::cli::xen_migrate::{XenMigrateCli, XenMigrateVerb};
+use crate::core::command_forwarding::{CommandPlace, GuestVerb, LocalTraces};
 use crate::core::fleet::Fleet;
 use crate::core::placement::is_own_entry;
-use crate::core::right_host::{CommandPlace, GuestVerb, LocalTraces};
+use crate::core::report::exit::combined_exit;
+use crate::core::report::exit::{CommandResult, Exit, failed};
+use crate::core::report::names::{DomuName, HostName, join, unique};
 use crate::core::stored::domu_list::ListedDomu;
-use crate::core::words::exit::combined_exit;
-use crate::core::words::exit::{CommandResult, Exit, failed};
-use crate::core::words::names::{DomuName, HostName, join, unique};
 use crate::fleet;
 use crate::host::context::Context;
 use crate::host::observe::inspect::HostState;
 use crate::host::observe::{hostname, inspect};
 use crate::host::placement;
-use crate::host::store::{domu_lists, history, migrate_tab, status_file};
+use crate::host::store::{domu_lists, history, migrate_tab, state_file};
 use crate::migration::json;
 use crate::msg;
 use crate::peer::ssh;
@@ -245,7 +245,7 @@ fn domus_of_other_hosts(
         return Some(domus);
     }
     let table = migrate_tab::read(system).ok()?;
-    let state_file = status_file::read(system, &us).ok()?;
+    let state_file = state_file::read(system, &us).ok()?;
     let host_state = LazyCell::new(|| inspect::host_state_without_drbd(system, context.toolstack));
 
     let mut foreign = Vec::new();

@@ -4,10 +4,10 @@
 //! named. If the login fails, it looks for the cause. `setup` uses some of these steps too.
 
 use crate::core::login;
-use crate::core::words::advice::Advice;
-use crate::core::words::command::OwnCommand;
-use crate::core::words::exit::{CommandResult, Exit, Failure};
-use crate::core::words::names::HostName;
+use crate::core::report::advice::Advice;
+use crate::core::report::command::OwnCommand;
+use crate::core::report::exit::{CommandResult, Exit, Failure};
+use crate::core::report::names::HostName;
 use crate::host::context::Context;
 use crate::host::observe::hostname;
 use crate::host::peers::signs_of_life;

@@ -9,19 +9,19 @@ use super::setup::way_back::authorized_keys_path;
 use crate::core::config::migrate_tab;
 use crate::core::config::plain_text::FileText;
 use crate::core::login::AUTHORIZED_KEYS;
+use crate::core::report::advice::{self, Advice};
+use crate::core::report::command::OwnCommand;
+use crate::core::report::exit::{CommandResult, Exit, Failure, failed};
+use crate::core::report::message::Message;
+use crate::core::report::names::HostName;
 use crate::core::stored::rename::HostRename;
-use crate::core::stored::status_file::PATH as STATE_FILE;
-use crate::core::words::advice::{self, Advice};
-use crate::core::words::command::OwnCommand;
-use crate::core::words::exit::{CommandResult, Exit, Failure, failed};
-use crate::core::words::message::Message;
-use crate::core::words::names::HostName;
+use crate::core::stored::state_file::PATH as STATE_FILE;
 use crate::host::act::services::{delete, read, write};
 use crate::host::context::Context;
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::read_drbd_conf;
 use crate::host::observe::renames::{names_of_keys, peers_without_key};
-use crate::host::store::{self, status_file};
+use crate::host::store::{self, state_file};
 use crate::msg;
 use crate::peer::ssh;
 use crate::system::{System, To};
@@ -31,7 +31,7 @@ pub(super) fn run(context: Context<'_>, rename: HostRename<'_>) -> CommandResult
     let us = hostname::host(system)?;
     refuse_if_two_hosts(system, rename, &us)?;
     let is_renamed_here = rename.new.same_host(&us);
-    let mut is_changed = status_file::rename_host(system, rename)?;
+    let mut is_changed = state_file::rename_host(system, rename)?;
     if is_changed {
         print_changed(context, STATE_FILE, rename);
     }

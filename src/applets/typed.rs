@@ -6,8 +6,8 @@ use crate::applets::arguments::{Applet, applet_name};
 use crate::cli::migrate::DomuArgument;
 use crate::cli::xen_drbd_auto::XenDrbdAutoVerb;
 use crate::cli::xen_migrate::{FailoverArgs, XenMigrateVerb};
-use crate::core::right_host::{CommandIntent, TypedCommand};
-use crate::core::words::names::{DomuName, join};
+use crate::core::command_forwarding::{CommandIntent, TypedCommand};
+use crate::core::report::names::{DomuName, join};
 use crate::system::quoted;
 
 /// The command as it was typed. `None` for a verb that takes no domU, and for the forms that

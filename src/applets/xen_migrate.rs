@@ -8,7 +8,7 @@ use crate::cli::migrate::{DomuArgument, MigrateArgs};
 use crate::cli::status::{CheckFormat, StatusFormat};
 use crate::cli::xen_migrate::{KeepArgs, XenMigrateVerb};
 use crate::core::config::settings::SettingsFile;
-use crate::core::words::exit::{CommandResult, Exit};
+use crate::core::report::exit::{CommandResult, Exit};
 use crate::host::context::Context;
 use crate::host::store::settings;
 use crate::lifecycle;

@@ -10,15 +10,15 @@
 
 use crate::core::autostart::boot_state::BootState;
 use crate::core::fleet::{Domu, DomuState, DrbdHealth, Fleet, Rehearsal, Verdict};
-use crate::core::stored::status_file::{MigrationState, Moment, StateFile};
-use crate::core::words::exit::CommandResult;
-use crate::core::words::names::{DomuName, join};
+use crate::core::report::exit::CommandResult;
+use crate::core::report::names::{DomuName, join};
+use crate::core::stored::state_file::{MigrationState, Moment, StateFile};
 use crate::fleet::LocalStatus;
 use crate::host::context::Context;
 use crate::host::observe::{cluster_status, hostname};
 use crate::host::remember::inspect_host;
 use crate::host::store::last_migration::{self, LastMigration};
-use crate::host::store::{autostart_files, status_file};
+use crate::host::store::{autostart_files, state_file};
 use crate::system::{LockHolder, LockHolderState, To};
 use std::collections::BTreeSet;
 use std::fmt::Display;
@@ -32,7 +32,7 @@ pub(crate) fn print(context: Context<'_>) -> CommandResult<i32> {
         daemon: system.lock_holder(autostart_files::DAEMON),
         state_file: hostname::host(system)
             .ok()
-            .and_then(|us| status_file::read(system, &us).ok()),
+            .and_then(|us| state_file::read(system, &us).ok()),
         latest_migration: last_migration::read(system),
         domus: status.as_ref().map(domus),
         missing_domus: status.as_ref().map(missing_domus).unwrap_or_default(),
@@ -348,7 +348,7 @@ mod tests {
     use crate::core::autostart::boot_state::StartOutcome;
     use crate::core::migration::testing::pair;
     use crate::core::start::Decision;
-    use crate::core::stored::status_file::StateEntry;
+    use crate::core::stored::state_file::StateEntry;
     use std::collections::BTreeSet;
 
     fn input() -> MetricsInput {
@@ -357,9 +357,9 @@ mod tests {
             ..BootState::default()
         };
         let wait = |why: &str| {
-            StartOutcome::Decided(Decision::wait(crate::core::words::message::Message::plain(
-                why,
-            )))
+            StartOutcome::Decided(Decision::wait(
+                crate::core::report::message::Message::plain(why),
+            ))
         };
         boot_state.record_outcome(
             "mail.cfg",

@@ -4,9 +4,9 @@
 //! `xen-drbd-shutdown.service` runs [`shut_down_domus`] before xendomains stops, and
 //! `xen-drbd-no-restore.service` runs [`set_images_aside`] before it starts.
 
-use crate::core::words::exit::{CommandResult, failed};
-use crate::core::words::message::Message;
-use crate::core::words::xen::{Domain, ShutdownReason, Toolstack};
+use crate::core::report::exit::{CommandResult, failed};
+use crate::core::report::message::Message;
+use crate::core::report::xen::{Domain, ShutdownReason, Toolstack};
 use crate::host::act::{cap, services};
 use crate::host::context::Context;
 use crate::host::demotion;

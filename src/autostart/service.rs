@@ -11,11 +11,11 @@
 use crate::autostart::round::RoundTrigger;
 use crate::autostart::{round, status};
 use crate::core::autostart::boot_state::BootState;
-use crate::core::stored::status_file::Moment;
-use crate::core::words::advice::Advice;
-use crate::core::words::command::OwnCommand;
-use crate::core::words::exit::{CommandResult, Failure, failed};
-use crate::core::words::message::Message;
+use crate::core::report::advice::Advice;
+use crate::core::report::command::OwnCommand;
+use crate::core::report::exit::{CommandResult, Failure, failed};
+use crate::core::report::message::Message;
+use crate::core::stored::state_file::Moment;
 use crate::host::act::login_scope;
 use crate::host::context::Context;
 use crate::host::demotion;

@@ -4,8 +4,8 @@
 use crate::core::batch::planner::Planner;
 use crate::core::batch::{BatchPlan, BlockedDomu};
 use crate::core::migration::precheck::Objection;
-use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, HostName};
+use crate::core::report::message::Message;
+use crate::core::report::names::{DomuName, HostName};
 use std::collections::BTreeSet;
 
 /// The selected domUs of a run, sorted by whether they can migrate.

@@ -10,9 +10,9 @@ use crate::batch::progress::BatchProgress;
 use crate::batch::retry::PrintOnce;
 use crate::batch::run::{BatchRun, INSPECTION_INTERVAL, inspection_failure, retry_inspection};
 use crate::core::batch::BatchPlan;
-use crate::core::stored::status_file::MigrationState;
-use crate::core::words::exit::{CommandResult, Exit};
-use crate::core::words::names::{DomuName, HostName};
+use crate::core::report::exit::{CommandResult, Exit};
+use crate::core::report::names::{DomuName, HostName};
+use crate::core::stored::state_file::MigrationState;
 use crate::host::context::Context;
 use crate::host::observe::conflicts::ExternallyManagedDomus;
 use crate::host::store::shutdown_mark;
@@ -153,7 +153,7 @@ impl BatchRun<'_> {
 
     /// Whether the domU still has a domain here, or its migration from here has no recorded end.
     fn has_to_leave(&self, domu: &DomuName) -> bool {
-        let entry = self.here.status_file.state_entry(domu);
+        let entry = self.here.state_file.state_entry(domu);
         self.here.has_domain(domu)
             || entry.is_some_and(|entry| entry.state == MigrationState::Leaving)
     }

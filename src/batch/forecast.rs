@@ -6,11 +6,11 @@
 use crate::core::batch::planner::Planner;
 use crate::core::batch::{BlockedDomu, TargetOption};
 use crate::core::migration::{Migration, precheck};
+use crate::core::report::advice::Note;
+use crate::core::report::exit::{CommandResult, Exit};
+use crate::core::report::names::{DomuName, HostName, ResourceName};
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::stored::status_file::Moment;
-use crate::core::words::advice::Note;
-use crate::core::words::exit::{CommandResult, Exit};
-use crate::core::words::names::{DomuName, HostName, ResourceName};
+use crate::core::stored::state_file::Moment;
 use crate::host::context::Context;
 use crate::host::observe::inspect::SnapshotPurpose;
 use crate::host::remember::inspect_host;

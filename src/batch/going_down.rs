@@ -20,8 +20,8 @@ use crate::batch::run::{BatchRun, INSPECTION_INTERVAL, inspection_failure, retry
 use crate::core::batch::BatchPlan;
 use crate::core::drbd::Role;
 use crate::core::fleet::{Certainty, Dependency, Dependent, Resets, is_resyncing};
-use crate::core::words::exit::CommandResult;
-use crate::core::words::names::join;
+use crate::core::report::exit::CommandResult;
+use crate::core::report::names::join;
 use crate::host::context::Context;
 use crate::host::observe::cluster_status;
 use crate::host::observe::inspect::HostState;

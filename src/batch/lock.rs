@@ -5,7 +5,7 @@
 
 use crate::batch::request::BatchRequest;
 use crate::core::host_facts::lock_holder;
-use crate::core::words::exit::{Exit, Failure};
+use crate::core::report::exit::{Exit, Failure};
 use crate::host::context::Context;
 use crate::host::store::shutdown_mark;
 use crate::msg;

@@ -6,10 +6,10 @@
 
 use crate::batch::result::BatchResult;
 use crate::core::batch::{BlockedDomu, PlannedMigration};
-use crate::core::words::advice::Advice;
-use crate::core::words::event::Event;
-use crate::core::words::exit::Exit;
-use crate::core::words::names::DomuName;
+use crate::core::report::advice::Advice;
+use crate::core::report::event::Event;
+use crate::core::report::exit::Exit;
+use crate::core::report::names::DomuName;
 use crate::host::context::Context;
 use crate::migration::json;
 use crate::msg;

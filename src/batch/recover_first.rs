@@ -10,12 +10,12 @@ use crate::batch::run::BatchRun;
 use crate::core::batch::BlockedDomu;
 use crate::core::migration::by_hand::recover_afterwards;
 use crate::core::migration::precheck::Objection;
-use crate::core::stored::status_file::{MigrationState, StateEntry};
-use crate::core::words::advice::Advice;
-use crate::core::words::check::Check;
-use crate::core::words::exit::{CommandResult, Exit};
-use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, HostName};
+use crate::core::report::advice::Advice;
+use crate::core::report::check::Check;
+use crate::core::report::exit::{CommandResult, Exit};
+use crate::core::report::message::Message;
+use crate::core::report::names::{DomuName, HostName};
+use crate::core::stored::state_file::{MigrationState, StateEntry};
 use crate::host::act::connections::stuck;
 use crate::host::context::Context;
 use crate::host::peers::Peers;
@@ -104,7 +104,7 @@ impl BatchRun<'_> {
     /// The entries in the state file of those selected domUs that need a recovery.
     fn interrupted_entries(&self) -> Vec<&StateEntry> {
         let domus = self.domus_to_migrate();
-        let mut entries: Vec<&StateEntry> = self.here.status_file.state_entries.iter().collect();
+        let mut entries: Vec<&StateEntry> = self.here.state_file.state_entries.iter().collect();
         entries.retain(|entry| domus.contains(&entry.domu));
         // An entry that is finished here may be unfinished on the target. A dry run does not ask
         // the targets, and goes by the state file here alone.

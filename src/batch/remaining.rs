@@ -2,10 +2,10 @@
 //! may be about to reboot the host. A domU that is on its way here counts too.
 
 use crate::core::config::migrate_tab;
+use crate::core::report::names::DomuName;
+use crate::core::report::xen::Domain;
 use crate::core::snapshot::{DomainNameKind, domain_name_kind};
-use crate::core::stored::status_file::{MigrationState, StateEntry};
-use crate::core::words::names::DomuName;
-use crate::core::words::xen::Domain;
+use crate::core::stored::state_file::{MigrationState, StateEntry};
 use crate::host::observe::inspect::HostState;
 use crate::system::System;
 
@@ -48,7 +48,7 @@ pub(super) fn remaining_domains(
     host_state: &HostState,
     except: &[DomuName],
 ) -> Vec<RemainingDomain> {
-    let state_entries = &host_state.status_file.state_entries;
+    let state_entries = &host_state.state_file.state_entries;
     let table = &host_state.table;
     let table_domus = table.entries.iter().map(|entry| entry.domu.clone());
     let mut known_domus: Vec<DomuName> = table_domus.chain(table.faulty_domus()).collect();

@@ -3,8 +3,8 @@
 
 use crate::batch::remaining::RemainingDomain;
 use crate::cli::migrate::{DomuSelection, MigrateArgs, MigrateFlags, ReverseArgs};
+use crate::core::report::names::ResourceName;
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::words::names::ResourceName;
 use std::time::Duration;
 
 /// The arguments of `migrate` or `reverse`.
@@ -91,7 +91,7 @@ impl BatchRequest<'_> {
     }
 
     /// Whether a domain that is still on this host after the run makes the exit code
-    /// [`crate::core::words::exit::Exit::PartlyFailed`]. At a shutdown, one that was not selected does
+    /// [`crate::core::report::exit::Exit::PartlyFailed`]. At a shutdown, one that was not selected does
     /// not: `xendomains` stops it.
     pub(super) fn is_failure_if_remaining(&self, domain: &RemainingDomain) -> bool {
         domain.is_included_in_all || !self.is_shutdown()

@@ -8,10 +8,10 @@ use crate::batch::remaining::RemainingDomain;
 use crate::batch::setbacks::RetryHistory;
 use crate::core::batch::BlockedDomu;
 use crate::core::fleet::Dependent;
-use crate::core::words::event::{Event, RunSummary};
-use crate::core::words::exit::Exit;
-use crate::core::words::exit::combined_exit;
-use crate::core::words::names::{DomuName, HostName};
+use crate::core::report::event::{Event, RunSummary};
+use crate::core::report::exit::Exit;
+use crate::core::report::exit::combined_exit;
+use crate::core::report::names::{DomuName, HostName};
 use crate::migration::checks::exit_of_refusal;
 use std::collections::BTreeSet;
 

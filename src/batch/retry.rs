@@ -7,8 +7,8 @@
 use crate::batch::request::BatchRequest;
 use crate::batch::result::BatchEnd;
 use crate::batch::setbacks::RetryHistory;
-use crate::core::words::exit::{CommandResult, Exit, Failure};
-use crate::core::words::names::DomuName;
+use crate::core::report::exit::{CommandResult, Exit, Failure};
+use crate::core::report::names::DomuName;
 use crate::host::context::Context;
 use crate::host::remember::inspect_host;
 use crate::host::store::maintenance;

@@ -2,9 +2,9 @@
 //! inspections of this host that keep it up to date.
 
 use crate::batch::request::BatchRequest;
-use crate::core::words::command::OwnCommand;
-use crate::core::words::exit::{Failure, failed};
-use crate::core::words::names::{DomuName, HostName};
+use crate::core::report::command::OwnCommand;
+use crate::core::report::exit::{Failure, failed};
+use crate::core::report::names::{DomuName, HostName};
 use crate::host::context::Context;
 use crate::host::observe::inspect::{HostState, InspectError};
 use crate::host::remember::inspect_host;

@@ -7,9 +7,9 @@ use crate::batch::candidates::Candidates;
 use crate::batch::remaining::{self, RemainingDomain};
 use crate::batch::request::BatchRequest;
 use crate::batch::run::BatchRun;
-use crate::core::stored::status_file::MigrationState;
-use crate::core::words::exit::Failure;
-use crate::core::words::names::DomuName;
+use crate::core::report::exit::Failure;
+use crate::core::report::names::DomuName;
+use crate::core::stored::state_file::MigrationState;
 use crate::fleet::{self, KnownNames};
 use crate::host::observe::inspect::InspectError;
 use crate::migration::migrate;
@@ -50,7 +50,7 @@ impl BatchRun<'_> {
     /// The domUs that have `state` in the state file, and those whose migration has not ended. So
     /// `ALL` includes every interrupted migration.
     fn domus_in_state_or_in_flight(&self, state: MigrationState) -> Vec<DomuName> {
-        let state_entries = self.here.status_file.state_entries.iter();
+        let state_entries = self.here.state_file.state_entries.iter();
         state_entries
             .filter(|entry| entry.state == state || entry.state.is_in_flight())
             .map(|entry| entry.domu.clone())

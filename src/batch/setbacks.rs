@@ -3,9 +3,9 @@
 //! and to end with an exit code that covers all attempts.
 
 use crate::core::fleet::{Domu, Fleet, Location};
-use crate::core::words::command::OwnCommand;
-use crate::core::words::exit::{CommandResult, Exit, Failure};
-use crate::core::words::names::{DomuName, join};
+use crate::core::report::command::OwnCommand;
+use crate::core::report::exit::{CommandResult, Exit, Failure};
+use crate::core::report::names::{DomuName, join};
 use crate::host::context::Context;
 use crate::{fleet, msg};
 use std::collections::BTreeMap;

@@ -5,10 +5,10 @@
 
 use crate::core::batch::{TargetOption, obstacle};
 use crate::core::migration::precheck::{self, Objection};
+use crate::core::report::command::OwnCommand;
+use crate::core::report::names::{DomuName, HostName, has_host};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::stored::dead_host::DeadHost;
-use crate::core::words::command::OwnCommand;
-use crate::core::words::names::{DomuName, HostName, has_host};
 use crate::host::peers::{PeerState, Peers};
 use crate::msg;
 use crate::peer::{PeerFault, ssh};

@@ -1,7 +1,7 @@
 //! The command line of `block-drbd`, as Xen calls it.
 
 use crate::cli::common::GlobalOptions;
-use crate::core::words::names::{DomuName, ResourceName};
+use crate::core::report::names::{DomuName, ResourceName};
 use clap::{Parser, Subcommand};
 
 /// Xen's hotplug script for drbd: disks. Xen names the disk in XENBUS_PATH

@@ -2,8 +2,8 @@
 
 use crate::cli::common::{BadValue, expected, host};
 use crate::cli::xen_migrate::program;
-use crate::core::words::names::{BadName, HostName, ResourceName};
-use crate::core::words::size::Size;
+use crate::core::report::names::{BadName, HostName, ResourceName};
+use crate::core::report::size::Size;
 use crate::msg;
 use clap::{Args, Subcommand};
 use std::net::IpAddr;

@@ -2,7 +2,7 @@
 
 use crate::cli::common::{Verbosity, domu, host, reason, time};
 use crate::cli::status::ColorOption;
-use crate::core::words::names::{DomuName, HostName};
+use crate::core::report::names::{DomuName, HostName};
 use clap::Args;
 use std::time::Duration;
 

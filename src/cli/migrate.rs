@@ -12,10 +12,10 @@ use crate::cli::common::{
 };
 use crate::core::migration::Transfer;
 use crate::core::pause::MaxPause;
+use crate::core::report::check::Check;
+use crate::core::report::exit::Failure;
+use crate::core::report::names::{DomuName, HostName, unique};
 use crate::core::wire::options::WireOptions;
-use crate::core::words::check::Check;
-use crate::core::words::exit::Failure;
-use crate::core::words::names::{DomuName, HostName, unique};
 use clap::Args;
 use std::num::NonZeroU8;
 use std::time::Duration;

@@ -1,7 +1,7 @@
 //! The command line of `xen-migrate power`.
 
 use crate::cli::common::host;
-use crate::core::words::names::HostName;
+use crate::core::report::names::HostName;
 use clap::{Args, ValueEnum};
 
 pub(crate) const POWER_HELP: &str = "\

@@ -2,7 +2,7 @@
 
 use crate::cli::common::{GlobalOptions, WireFlags, domu, expected};
 use crate::core::pause::MaxPause;
-use crate::core::words::names::{DomuName, HostName, ResourceName};
+use crate::core::report::names::{DomuName, HostName, ResourceName};
 use clap::Parser;
 
 /// The first argument, under any name of the executable.

@@ -1,7 +1,7 @@
 //! The arguments of `status`, `where` and `check`.
 
 use crate::cli::common::{domu, host};
-use crate::core::words::names::{DomuName, HostName};
+use crate::core::report::names::{DomuName, HostName};
 use clap::{Args, ColorChoice, ValueEnum};
 
 pub(crate) const STATUS_HELP: &str = "\

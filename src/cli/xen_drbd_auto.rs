@@ -2,7 +2,7 @@
 
 use crate::cli::common::{GlobalOptions, domu, jobs};
 use crate::cli::status::ColorOption;
-use crate::core::words::names::DomuName;
+use crate::core::report::names::DomuName;
 use clap::{Args, Parser, Subcommand};
 use std::num::NonZeroU8;
 

@@ -15,9 +15,9 @@ use crate::cli::lifecycle::{
 use crate::cli::migrate::{self, DomuArgument};
 use crate::cli::power::{POWER_HELP, PowerArgs};
 use crate::cli::status::{CHECK_HELP, CheckArgs, STATUS_HELP, StatusArgs, WHERE_HELP, WhereArgs};
-use crate::core::right_host::GuestVerb;
-use crate::core::words::exit::Failure;
-use crate::core::words::names::{DomuName, HostName};
+use crate::core::command_forwarding::GuestVerb;
+use crate::core::report::exit::Failure;
+use crate::core::report::names::{DomuName, HostName};
 use crate::msg;
 use clap::{Args, Parser, Subcommand};
 use std::time::Duration;

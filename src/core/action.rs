@@ -4,10 +4,10 @@
 //! ([`Action::to_request_word`], [`Action::from_request_word`]). The protocol fixes
 //! these words, so they cannot follow the names in the code: `open` is `AllowTwoPrimaries`.
 
+use crate::core::report::message::Message;
+use crate::core::report::names::{HostName, ResourceName, join};
 use crate::core::snapshot::DomainNameKind;
-use crate::core::stored::status_file::{MigrationState, StateEntry};
-use crate::core::words::message::Message;
-use crate::core::words::names::{HostName, ResourceName, join};
+use crate::core::stored::state_file::{MigrationState, StateEntry};
 use crate::msg;
 use std::fmt;
 

@@ -18,7 +18,7 @@
 
 use crate::core::drbd::links::links;
 use crate::core::drbd::{Disk, Replica, ResourceConfig, Role};
-use crate::core::words::names::HostName;
+use crate::core::report::names::HostName;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 

@@ -49,8 +49,6 @@
 //! * **exclusive**: no other domU may use the disk at the same time, so its roles tell where the
 //!   domU is. Those of the other two kinds do not: **read-only**, which the domU only reads while
 //!   it writes to another disk, and **shared**, on a shared resource (`DiskSharing`).
-//!   `ExclusiveReason` is something else: why only one *host* at a time can use a disk that lies on
-//!   top of DRBD.
 //! * **link**: the other end of a resource, as one host sees it (`DrbdLink`). It has several hosts
 //!   for a section `on alpha beta`, of which one has the disk, and none if drbd.conf names no host
 //!   (`floating`) or is not known.
@@ -81,8 +79,7 @@
 //! * **claim**: make a resource Primary for a start: set the fencing that the proof calls for,
 //!   promote, and check the peers again (`start::claim`).
 //! * **forced** promotion: one that overrules DRBD's refusal to promote without the absent hosts.
-//!   Only a declaration allows it (`Proof::allows_force`). A *forced command* is unrelated: it is
-//!   what sshd runs for the migration key.
+//!   Only a declaration allows it (`Proof::allows_force`).
 //! * **declared dead**: an operator has said so in a failover, and the **declaration** is saved
 //!   (`DeadHost`). It **covers** the disks that it names, and on a shared resource only the domUs
 //!   that it names. It **counts** for a covered disk only while that has the bitmap UUIDs of then
@@ -110,8 +107,7 @@
 //!   `NotRequested` from known to be empty; a plain one, such as `free_memory` or
 //!   `shared_replicas`, does not.
 //! * **inquiry**: a request for what a snapshot leaves out because it is seldom needed, such as the
-//!   CPUID (`Inquiry`). **details**: the answer (`Details`). `StartInquiry` is something else: it
-//!   asks the other hosts before each start.
+//!   CPUID (`Inquiry`). **details**: the answer (`Details`).
 //! * **inventory**: what one host shows of all its domUs, or of those asked for (`Inventory`).
 //!   **survey**: the request for it. A `Fleet` is this host's inventory with the others' answers.
 //!
@@ -119,14 +115,14 @@
 //!
 //! * **fault**: an error in a file, or, as `PeerFault`, the way in which a request has failed.
 //!   **refusal**: nothing was changed. **failure**: something may have been changed.
-//! * **note** has two meanings. A `Note` is a printed remark with advice, and `StoredNote` its form
-//!   in a file or an answer. Otherwise it is a record that a host keeps, such as the stop mark, the
-//!   takeover in `DomuNotes`.
+//! * **note**: a message with advice (`Note`). **finding**: a note with a code, a subject and a
+//!   severity (`Finding`). What a host stores is its **record**.
 
 pub mod action;
 pub mod autostart;
 pub mod batch;
 pub mod cluster;
+pub mod command_forwarding;
 pub mod config;
 pub(crate) mod disk;
 pub mod domu_config;
@@ -148,11 +144,10 @@ pub(crate) mod power;
 pub(crate) mod property;
 pub mod protocol;
 pub(crate) mod replication;
-pub mod right_host;
+pub mod report;
 pub mod snapshot;
 pub mod standby;
 pub mod start;
 pub mod storage;
 pub mod stored;
 pub mod wire;
-pub mod words;

@@ -2,8 +2,8 @@
 
 use super::image;
 use crate::core::disk::job::{DiskJob, DiskStep, DiskWork};
-use crate::core::words::message::Message;
-use crate::core::words::names::HostName;
+use crate::core::report::message::Message;
+use crate::core::report::names::HostName;
 use crate::host::store::record;
 use crate::msg;
 use crate::system::System;

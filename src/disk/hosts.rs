@@ -3,9 +3,9 @@
 use super::serve::{self, DiskAnswer, DiskOrder};
 use crate::core::disk::job::{DiskJob, DiskStep, DiskTask};
 use crate::core::disk::survey::{HostDisks, MissingHost, Survey};
-use crate::core::words::exit::{CommandResult, failed};
-use crate::core::words::message::Message;
-use crate::core::words::names::{HostName, add_host};
+use crate::core::report::exit::{CommandResult, failed};
+use crate::core::report::message::Message;
+use crate::core::report::names::{HostName, add_host};
 use crate::host::context::Context;
 use crate::peer::retry;
 use crate::peer::root_login::RootLogin;

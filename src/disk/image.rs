@@ -3,10 +3,10 @@
 use super::lvm;
 use super::steps::query;
 use crate::core::disk::job::DiskImage;
+use crate::core::report::message::Message;
+use crate::core::report::size::Size;
 use crate::core::storage::lvm::{LvmVolume, VolumeName};
 use crate::core::storage::superblock::Superblock;
-use crate::core::words::message::Message;
-use crate::core::words::size::Size;
 use crate::host::observe::block_layers::written_sectors;
 use crate::host::store::growing_disks::BOOT_ID;
 use crate::msg;

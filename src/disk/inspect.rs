@@ -10,12 +10,12 @@ use crate::core::disk::survey::{DRBD_CONF, DataOfDisks, HostDisks, RESOURCE_FOLD
 use crate::core::drbd::generation::{JUST_CREATED, ROLE_BIT};
 use crate::core::drbd::layout::ConfLayout;
 use crate::core::drbd::{ConfiguredVolume, Disk, DrbdVersion};
+use crate::core::report::message::Message;
+use crate::core::report::names::{DomuName, HostName, ResourceName, unique};
+use crate::core::report::size::Size;
+use crate::core::report::xen::Toolstack;
 use crate::core::storage::lvm::VolumeName;
 use crate::core::storage::superblock::{AddedSpace, BitmapSlots};
-use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, HostName, ResourceName, unique};
-use crate::core::words::size::Size;
-use crate::core::words::xen::Toolstack;
 use crate::drbd;
 use crate::drbd::dump_xml::layout::parse_layout;
 use crate::host::act::services::{exists, read};
@@ -29,7 +29,7 @@ use crate::host::placement::replica_move;
 use crate::host::store::record;
 use crate::host::store::run_files::WATCHED_PEERS;
 use crate::host::store::{
-    dead_hosts, disk_jobs, domu_lists, domu_lock, growing_disks, remembered_fleet, status_file,
+    dead_hosts, disk_jobs, domu_lists, domu_lock, growing_disks, remembered_fleet, state_file,
 };
 use crate::msg;
 use crate::peer::root_program::program_here;
@@ -335,7 +335,7 @@ fn add_domus(
         .extend(state.table.entries.iter().map(|it| it.domu.clone()));
     host.kept_domus.extend(
         state
-            .status_file
+            .state_file
             .state_entries
             .iter()
             .map(|it| it.domu.clone()),
@@ -405,7 +405,7 @@ pub(super) fn busy_domus<'a>(
     us: &HostName,
     domus: impl IntoIterator<Item = &'a DomuName>,
 ) -> Result<Vec<DomuName>, Message> {
-    let state_file = status_file::read(system, us)?;
+    let state_file = state_file::read(system, us)?;
     let is_busy = |domu: &&DomuName| {
         is_locked(system, domu)
             || state_file

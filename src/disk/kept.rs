@@ -2,8 +2,8 @@
 
 use super::image::read_superblock;
 use super::lvm;
+use crate::core::report::size::Size;
 use crate::core::storage::lvm::LvmVolume;
-use crate::core::words::size::Size;
 use crate::host::act::services::exists;
 use crate::host::observe::block_layers::sectors_of;
 use crate::system::System;

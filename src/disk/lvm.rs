@@ -2,9 +2,9 @@
 
 use super::steps::output_of;
 use crate::core::disk::job::{DiskJob, DiskStep};
+use crate::core::report::message::Message;
+use crate::core::report::size::Size;
 use crate::core::storage::lvm::{LvmVolume, VolumeGroup, VolumeName, tag_of_job};
-use crate::core::words::message::Message;
-use crate::core::words::size::Size;
 use crate::host::observe::block_layers::{lies_on_drbd, sector_size};
 use crate::msg;
 use crate::system::{Call, CallError, System};

@@ -26,9 +26,9 @@ mod work;
 
 use crate::cli::disk::{DiskArgs, DiskConsent, DiskVerb};
 use crate::core::disk::plan::{self, DiskPlan};
-use crate::core::words::exit::{CommandResult, Exit, Failure, failed};
-use crate::core::words::message::ToMessage;
-use crate::core::words::names::HostName;
+use crate::core::report::exit::{CommandResult, Exit, Failure, failed};
+use crate::core::report::message::ToMessage;
+use crate::core::report::names::HostName;
 use crate::host::context::Context;
 use crate::host::observe::hostname;
 use crate::msg;

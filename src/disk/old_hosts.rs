@@ -1,9 +1,9 @@
 //! Saves what a job changes in this host's [`FormerReplica`]s.
 
 use crate::core::disk::job::{DiskJob, DiskWork};
+use crate::core::report::message::Message;
+use crate::core::report::names::HostName;
 use crate::core::stored::former_replica::{FormerReplica, last_move_number};
-use crate::core::words::message::Message;
-use crate::core::words::names::HostName;
 use crate::host::observe::hostname;
 use crate::host::old_copies;
 use crate::host::store::record;

@@ -1,8 +1,8 @@
 //! The progress of long work on a disk: a bar, or without a terminal a line each minute.
 
 use crate::core::disk::resync::Pace;
-use crate::core::words::message::{Message, ToMessage};
-use crate::core::words::names::ResourceName;
+use crate::core::report::message::{Message, ToMessage};
+use crate::core::report::names::ResourceName;
 use crate::host::context::Context;
 use crate::msg;
 use crate::system::progress_bar::{TOTAL_BAR_LENGTH, disk_bar};

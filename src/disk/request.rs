@@ -9,10 +9,10 @@ use crate::core::disk::choose::Choices;
 use crate::core::disk::job::{AddedDisk, DiskImage};
 use crate::core::disk::plan::unreachable;
 use crate::core::disk::request::{DiskRequest, DiskWish};
-use crate::core::words::exit::{CommandResult, Exit, Failure};
-use crate::core::words::names::{HostName, has_host, join};
-use crate::core::words::similar::did_you_mean;
-use crate::core::words::size::{MIB, Size};
+use crate::core::report::exit::{CommandResult, Exit, Failure};
+use crate::core::report::names::{HostName, has_host, join};
+use crate::core::report::similar::did_you_mean;
+use crate::core::report::size::{MIB, Size};
 use crate::msg;
 use crate::system::quoted;
 

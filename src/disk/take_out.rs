@@ -8,10 +8,10 @@ use crate::core::disk::job::{DiskJob, DiskStep, DiskTask};
 use crate::core::disk::left_volumes::LeftVolumes;
 use crate::core::disk::removal::{self, Removal};
 use crate::core::disk::{cancel, plan};
-use crate::core::words::command::OwnCommand;
-use crate::core::words::exit::{CommandResult, Exit, Failure, failed};
-use crate::core::words::message::ToMessage;
-use crate::core::words::names::{HostName, ResourceName, unique};
+use crate::core::report::command::OwnCommand;
+use crate::core::report::exit::{CommandResult, Exit, Failure, failed};
+use crate::core::report::message::ToMessage;
+use crate::core::report::names::{HostName, ResourceName, unique};
 use crate::msg;
 
 /// `None`: `ALL`, which spares the rebuilds that an earlier `cancel` has saved.

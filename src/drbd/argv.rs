@@ -5,7 +5,7 @@
 //! 121 s for a promotion on 8.3, and up to 600 s in later versions. So they are not relied on.
 
 use crate::core::drbd::{DrbdVersion, Options, ResourceConfig};
-use crate::core::words::names::ResourceName;
+use crate::core::report::names::ResourceName;
 use crate::drbd::command_error::{DrbdCommandError, DrbdFailureKind};
 use crate::drbd::show::strength;
 use crate::system::Call;

@@ -16,7 +16,7 @@
 //! or a peer was not understood, and the state never becomes complete.
 
 use crate::core::drbd::{Peer, PeerVolume, Replica, Role, Suspension, UNNAMED_PEER, Volume};
-use crate::core::words::names::ResourceName;
+use crate::core::report::names::ResourceName;
 use crate::drbd::parse_percent_in_hundredths;
 use crate::system::shortened;
 use std::collections::BTreeMap;

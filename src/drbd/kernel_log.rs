@@ -10,7 +10,7 @@
 //! ```
 
 use super::argv::QUERY_TIMEOUT;
-use crate::core::words::names::ResourceName;
+use crate::core::report::names::ResourceName;
 use crate::system::{Call, System};
 use std::collections::BTreeMap;
 

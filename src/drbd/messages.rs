@@ -1,7 +1,7 @@
 //! Makes the messages of DRBD's tools fit to be shown, logged and sent to other hosts. Whatever
 //! quotes them takes them from [`lines`], because they can have the `shared-secret`.
 
-use crate::core::words::names::unique;
+use crate::core::report::names::unique;
 
 /// The words behind which drbdadm may print a secret. A secret can have spaces and quotes, so its
 /// end cannot be told, and the whole rest of the line is hidden.

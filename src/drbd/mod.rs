@@ -41,8 +41,8 @@ use crate::core::drbd::{
     ConfiguredVolume, Disk, DrbdVersion, Options, Peer, Replica, ResourceConfig,
 };
 use crate::core::replication::connect::ConnectPermit;
+use crate::core::report::names::ResourceName;
 use crate::core::snapshot::OptionChange;
-use crate::core::words::names::ResourceName;
 use crate::drbd::argv::{CHANGE_TIMEOUT, QUERY_TIMEOUT, ROLE_CHANGE_TIMEOUT};
 use crate::system::{Call, CallError, Output, System};
 use std::collections::BTreeMap;

@@ -2,9 +2,9 @@
 
 use crate::core::failover::Declaration;
 use crate::core::fleet::Fleet;
+use crate::core::report::exit::Exit;
+use crate::core::report::names::HostName;
 use crate::core::stored::failover_result::FailoverResult;
-use crate::core::words::exit::Exit;
-use crate::core::words::names::HostName;
 use crate::failover::declare::save_declaration;
 use crate::failover::job::Job;
 use crate::failover::{note_end_of_cleanup, stalls, tell_cluster};

@@ -11,14 +11,14 @@ use super::job::Job;
 use crate::core::domu_config::BOOT_FOLDER;
 use crate::core::drbd::{DrbdVersion, Role};
 use crate::core::failover::Declaration;
+use crate::core::report::advice::Advice;
+use crate::core::report::exit::{CommandResult, Exit, failed};
+use crate::core::report::message::Message;
+use crate::core::report::names::{DomuName, HostName, ResourceName, join, unique};
 use crate::core::start::StartCause;
 use crate::core::stored::dead_host::{BitmapUuids, DeadHost};
 use crate::core::stored::left_behind::OldGeneration;
-use crate::core::stored::status_file::Moment;
-use crate::core::words::advice::Advice;
-use crate::core::words::exit::{CommandResult, Exit, failed};
-use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, HostName, ResourceName, join, unique};
+use crate::core::stored::state_file::Moment;
 use crate::host::context::Context;
 use crate::host::left_behind::own_notes;
 use crate::host::observe::inspect::{self, DrbdState};
@@ -26,10 +26,10 @@ use crate::host::observe::{cluster_drbd, cluster_status, hostname};
 use crate::host::placement;
 use crate::host::remember::inspect_host;
 use crate::host::start_facts::WantedStart;
-use crate::host::store::{dead_hosts, history, remembered_fleet, status_file};
+use crate::host::store::{dead_hosts, history, remembered_fleet, state_file};
 use crate::migration::session::Session;
 use crate::msg;
-use crate::start::inquiry::StartInquiry;
+use crate::start::inquiry::PeerQuery;
 use crate::start::procedure::Starter;
 use crate::start::promotion::begin_generation_if_primary;
 use crate::start::single;
@@ -123,9 +123,7 @@ pub(super) fn save_for_primaries(context: Context<'_>, job: &Job) -> CommandResu
     let system = context.system;
     let us = hostname::host(system)?;
     let drbd = cluster_drbd::read(system, &us);
-    let entries = status_file::read(system, &us)
-        .map_err(failed)?
-        .state_entries;
+    let entries = state_file::read(system, &us).map_err(failed)?.state_entries;
     if entries
         .iter()
         .any(|it| it.state.is_in_flight() && it.host.same_host(job.host()))
@@ -293,7 +291,7 @@ fn begin_data_generations(
     let planned = single::find_config(context, &host_state, domu)?;
     let wanted = WantedStart::new(&planned, StartCause::FailoverAll);
     let inquiry =
-        &mut StartInquiry::new(system, &host_state).skipping_absent_hosts(&host_state, &planned);
+        &mut PeerQuery::new(system, &host_state).skipping_absent_hosts(&host_state, &planned);
     let check = starter.check(&host_state, wanted, inquiry)?;
     let (drbd, disks) = (&check.host_state.drbd, &wanted.own_resources());
     // The bitmap UUIDs are not read on DRBD 8.3, so a declaration never counts for its disks.

@@ -8,14 +8,14 @@ use crate::core::failover::{self, FailoverDecision, FailoverFacts, FailoverPlan,
 use crate::core::fleet::{DiskOnHost, Domu, Fleet};
 use crate::core::inventory::InventoryScope;
 use crate::core::login::key_lines::KeyRights;
+use crate::core::report::advice::Note;
+use crate::core::report::command::OwnCommand;
+use crate::core::report::exit::CommandResult;
+use crate::core::report::message::Message;
+use crate::core::report::names::HostName;
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::core::start::{DiskDoubt, StartCause};
 use crate::core::storage::all_resources_of;
-use crate::core::words::advice::Note;
-use crate::core::words::command::OwnCommand;
-use crate::core::words::exit::CommandResult;
-use crate::core::words::message::Message;
-use crate::core::words::names::HostName;
 use crate::failover::job::{FencedBy, Job};
 use crate::fleet::own_inventory;
 use crate::fleet::{self, FleetRequest, WithoutKey};
@@ -26,7 +26,7 @@ use crate::host::start_facts::WantedStart;
 use crate::host::store::autostart_files::{self, PlannedStart};
 use crate::msg;
 use crate::peer::ssh;
-use crate::start::inquiry::StartInquiry;
+use crate::start::inquiry::PeerQuery;
 use crate::start::procedure::{self, StartCheck};
 use crate::system::System;
 
@@ -125,7 +125,7 @@ pub(super) fn check_failover<'a>(
     let wanted = WantedStart::new(planned, job.start_cause());
     // Before a start, the absent hosts are normally asked over ssh, and a dead one costs a timeout.
     // That is skipped here, because `ask_hosts` tries them anyway.
-    let inquiry = &mut StartInquiry::new(system, host_state)
+    let inquiry = &mut PeerQuery::new(system, host_state)
         .with_silent_hosts(&job.silent)
         .skipping_absent_hosts(host_state, planned);
     let boot_state = autostart_files::boot_state(system, context.console);

@@ -2,12 +2,12 @@
 
 use crate::cli::migrate::DomuArgument;
 use crate::cli::xen_migrate::FailoverArgs;
-use crate::core::words::exit::{CommandResult, Exit, Failure};
-use crate::core::words::names::{DomuName, HostName, has_host, unique};
-use crate::core::words::similar::most_similar;
+use crate::core::report::exit::{CommandResult, Exit, Failure};
+use crate::core::report::names::{DomuName, HostName, has_host, unique};
+use crate::core::report::similar::most_similar;
 use crate::host::context::Context;
 use crate::host::observe::{cluster_status, hostname, inspect};
-use crate::host::store::{dead_hosts, domu_lists, migrate_tab, remembered_fleet, status_file};
+use crate::host::store::{dead_hosts, domu_lists, migrate_tab, remembered_fleet, state_file};
 use crate::msg;
 use crate::system::System;
 
@@ -85,7 +85,7 @@ fn is_domu_in_files(system: &dyn System, us: &HostName, name: &DomuName) -> bool
         .values()
         .any(|list| list.current_record(name).is_some())
         || migrate_tab::read(system).is_ok_and(|table| table.entry(name).is_some())
-        || status_file::read(system, us).is_ok_and(|file| file.state_entry(name).is_some())
+        || state_file::read(system, us).is_ok_and(|file| file.state_entry(name).is_some())
 }
 
 fn hosts_in_files(system: &dyn System, us: &HostName) -> Vec<HostName> {

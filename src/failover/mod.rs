@@ -32,10 +32,10 @@ mod views;
 pub(crate) use views::log_result;
 
 use crate::cli::xen_migrate::FailoverArgs;
+use crate::core::report::command::OwnCommand;
+use crate::core::report::exit::{CommandResult, Exit, Failure};
+use crate::core::report::names::{DomuName, HostName};
 use crate::core::stored::failover_result::FailoverResult;
-use crate::core::words::command::OwnCommand;
-use crate::core::words::exit::{CommandResult, Exit, Failure};
-use crate::core::words::names::{DomuName, HostName};
 use crate::host::act::connections::resume::resume_and_await_peers;
 use crate::host::context::Context;
 use crate::host::remember::inspect_host;

@@ -6,14 +6,14 @@
 
 use crate::core::failover::Plan;
 use crate::core::fleet::{Fleet, RoomPlan};
+use crate::core::report::advice::Advice;
+use crate::core::report::advice::Note;
+use crate::core::report::exit::Failure;
+use crate::core::report::exit::{CommandResult, Exit};
+use crate::core::report::message::Message;
+use crate::core::report::names::{DomuName, HostName, join, unique};
 use crate::core::stored::failover_result::DomuOutcome;
 use crate::core::stored::failover_result::FailoverResult;
-use crate::core::words::advice::Advice;
-use crate::core::words::advice::Note;
-use crate::core::words::exit::Failure;
-use crate::core::words::exit::{CommandResult, Exit};
-use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, HostName, join, unique};
 use crate::failover::job::{Job, Part};
 use crate::failover::views;
 use crate::failover::{declaration, report, share, survey};

@@ -6,12 +6,12 @@
 use super::{driver, report, tell_cluster};
 use crate::core::cluster::attributes::NodeAttributes;
 use crate::core::fleet::{Consent, Fleet};
-use crate::core::power::{Power, TrustedWays, Way, WayReading, has_power};
+use crate::core::power::{FencingLevel, LevelReading, Power, TrustedLevels, has_power};
+use crate::core::report::advice::Advice;
+use crate::core::report::exit::{CommandResult, Exit, Failure, failed};
+use crate::core::report::names::{HostName, join};
 use crate::core::stored::failover_result::DomuOutcome;
 use crate::core::stored::failover_result::FailoverResult;
-use crate::core::words::advice::Advice;
-use crate::core::words::exit::{CommandResult, Exit, Failure, failed};
-use crate::core::words::names::{HostName, join};
 use crate::failover::job::Job;
 use crate::fleet::KnownNames;
 use crate::host::context::Context;
@@ -32,9 +32,9 @@ const SILENCE_LIMIT_IF_OFF_ALREADY: Duration = Duration::from_secs(30);
 /// A host that is to be switched off.
 struct Victim<'a> {
     host: &'a HostName,
-    ways: Vec<&'a Way>,
+    ways: Vec<&'a FencingLevel>,
     /// What they have said before any was switched.
-    readings: Vec<WayReading<'a>>,
+    readings: Vec<LevelReading<'a>>,
 }
 
 impl<'a> Victim<'a> {
@@ -43,11 +43,11 @@ impl<'a> Victim<'a> {
     }
 
     /// For a host that was off already, the operator has vouched.
-    fn trusted_ways(&self) -> TrustedWays<'a> {
+    fn trusted_ways(&self) -> TrustedLevels<'a> {
         if self.was_off_already() {
-            return TrustedWays::all(&self.ways);
+            return TrustedLevels::all(&self.ways);
         }
-        TrustedWays::seen_on(&self.readings)
+        TrustedLevels::seen_on(&self.readings)
     }
 }
 
@@ -230,8 +230,13 @@ fn check_domus_could_start(
 }
 
 /// Says what the operator must know before the question.
-fn print_risks(context: Context<'_>, fleet: &Fleet, host: &HostName, readings: &[WayReading<'_>]) {
-    for (switch, power) in readings.iter().flat_map(WayReading::switches) {
+fn print_risks(
+    context: Context<'_>,
+    fleet: &Fleet,
+    host: &HostName,
+    readings: &[LevelReading<'_>],
+) {
+    for (switch, power) in readings.iter().flat_map(LevelReading::switches) {
         if let Power::Unknown(why) = power {
             context.warn(msg!("Warning: {}: {}", switch.to_string(), why));
         }

@@ -5,7 +5,7 @@
 
 use super::silence::SilenceCheck;
 use crate::autostart::pause::StartPause;
-use crate::core::words::message::Message;
+use crate::core::report::message::Message;
 use crate::host::context::Context;
 use crate::msg;
 use crate::start::claim::CreationTurn;

@@ -11,17 +11,17 @@ use crate::core::action::{Action, Step};
 use crate::core::autostart::boot_state::{REBOOT_GRACE_SECONDS, StartOutcome};
 use crate::core::failover::{FailoverPlan, FailoverRefusal, check_unchanged};
 use crate::core::fleet::DomuOnHost;
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::exit::{CommandResult, Failure, failed};
+use crate::core::report::names::join;
+use crate::core::report::xen::Toolstack;
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::stored::status_file::StateEntry;
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::exit::{CommandResult, Failure, failed};
-use crate::core::words::names::join;
-use crate::core::words::xen::Toolstack;
+use crate::core::stored::state_file::StateEntry;
 use crate::failover::job::Job;
 use crate::host::context::Context;
 use crate::migration::session::Session;
 use crate::msg;
-use crate::start::inquiry::StartInquiry;
+use crate::start::inquiry::PeerQuery;
 use crate::start::procedure::{StartCheck, StartResult, Starter};
 use crate::system::SleepEnd;
 use std::time::Duration;
@@ -60,7 +60,7 @@ pub(super) fn start(
     // The checks have waited for hosts that do not answer, and the waits above come on top of that.
     // So this host is inspected and checked again. DRBD is not taken from the cache.
     let host_state = checked.gate.host_state.to_cache().inspect(system)?;
-    let inquiry = &mut StartInquiry::new(system, &host_state)
+    let inquiry = &mut PeerQuery::new(system, &host_state)
         .with_silent_hosts(&job.silent)
         .skipping_absent_hosts(&host_state, wanted.planned);
     let check = starter.check(&host_state, wanted, inquiry)?;

@@ -1,9 +1,9 @@
 //! `failover HOST --not-dead`: takes back the declaration that a host is dead.
 
 use super::tell_cluster;
-use crate::core::words::command::OwnCommand;
-use crate::core::words::exit::{CommandResult, Exit, failed};
-use crate::core::words::names::{HostName, join};
+use crate::core::report::command::OwnCommand;
+use crate::core::report::exit::{CommandResult, Exit, failed};
+use crate::core::report::names::{HostName, join};
 use crate::host::context::Context;
 use crate::host::store::{dead_hosts, history};
 use crate::peer::RemoteHost;

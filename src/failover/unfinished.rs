@@ -3,8 +3,8 @@
 //! host leaves a suspended domain, whose memory is older than the disks if the domU has run on the
 //! target.
 
-use crate::core::words::exit::{CommandResult, failed};
-use crate::core::words::names::DomuName;
+use crate::core::report::exit::{CommandResult, failed};
+use crate::core::report::names::DomuName;
 use crate::host::act::actions;
 use crate::host::context::Context;
 use crate::host::observe::inspect::HostState;
@@ -19,7 +19,7 @@ pub(super) fn remove_migration_leftovers(
     domu: &DomuName,
 ) -> CommandResult<()> {
     let system = context.system;
-    let entry = host_state.status_file.state_entry(domu);
+    let entry = host_state.state_file.state_entry(domu);
     if entry.is_some_and(|entry| entry.state.is_incoming()) {
         actions::end_receiving(system, domu).map_err(failed)?;
     }

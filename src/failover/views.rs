@@ -2,10 +2,10 @@
 //! this process is a part of.
 
 use super::job::Job;
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::message::{Message, ToMessage};
+use crate::core::report::names::{DomuName, HostName, join, unique};
 use crate::core::stored::failover_result::{DomuOutcome, FailoverResult};
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::message::{Message, ToMessage};
-use crate::core::words::names::{DomuName, HostName, join, unique};
 use crate::peer::{make_printable, one_line};
 use crate::system::System;
 use serde::Serialize;

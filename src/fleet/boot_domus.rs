@@ -2,7 +2,7 @@
 //! only its config and the boot state of `xen-drbd-auto` show that it is missing.
 
 use crate::core::inventory::{HostProblem, ProblemKind, domu_of};
-use crate::core::words::names::DomuName;
+use crate::core::report::names::DomuName;
 use crate::host::observe::config_search::is_named_after;
 use crate::host::observe::inspect::HostState;
 use crate::host::placement;

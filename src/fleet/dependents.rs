@@ -8,7 +8,7 @@
 use super::ask::{FleetRequest, WithoutKey, ask};
 use crate::core::fleet::{DependencyFacts, Dependent, Fleet};
 use crate::core::inventory::InventoryScope;
-use crate::core::words::names::{HostName, ResourceName};
+use crate::core::report::names::{HostName, ResourceName};
 use crate::fleet::own_inventory;
 use crate::host::context::Context;
 use crate::host::observe::inspect::{HostState, InspectError};

@@ -5,11 +5,11 @@
 //! the command (`context.typed_command`). Otherwise there is simpler advice, or none.
 
 use super::ask_all;
+use crate::core::command_forwarding::{CommandIntent, WayThroughHome};
 use crate::core::fleet::{Domu, DomuOnHost};
-use crate::core::right_host::{CommandIntent, WayThroughHome};
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::exit::{CommandResult, Exit};
-use crate::core::words::names::{DomuName, HostName, ResourceName};
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::exit::{CommandResult, Exit};
+use crate::core::report::names::{DomuName, HostName, ResourceName};
 use crate::host::context::Context;
 use crate::host::observe::inspect::{HostState, SnapshotPurpose};
 use crate::host::store::history;

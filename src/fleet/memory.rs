@@ -6,12 +6,12 @@ use std::collections::{BTreeMap, HashSet};
 use crate::core::drbd::links::{DrbdLink, resource_connected_to};
 use crate::core::fleet::Fleet;
 use crate::core::inventory::{ConfigSummary, Inventory, InventoryScope};
+use crate::core::report::names::{DomuName, HostName, add_host};
+use crate::core::report::xen::Domain;
 use crate::core::stored::dead_host::DeadHost;
-use crate::core::stored::notes::{StopMark, Takeover};
+use crate::core::stored::domu_record::{StopMark, Takeover};
 use crate::core::stored::remembered_fleet::RememberedFleet;
-use crate::core::stored::status_file::{MigrationState, StateEntry};
-use crate::core::words::names::{DomuName, HostName, add_host};
-use crate::core::words::xen::Domain;
+use crate::core::stored::state_file::{MigrationState, StateEntry};
 use crate::fleet::namesakes;
 use crate::host::observe::inspect::HostState;
 use crate::host::observe::inventory;
@@ -38,7 +38,7 @@ pub(crate) fn remember_this_host(
                 maintenance: maintenance::description(system),
                 configs,
                 domains: &host_state.domains,
-                state_entries: &host_state.status_file.state_entries,
+                state_entries: &host_state.state_file.state_entries,
                 awaiting_autostart: &inventory::domus_awaiting_autostart(system, configs),
                 in_table: host_state.table.entries.iter().map(|it| &it.domu).collect(),
                 taken_over: host_state.takeovers_in_force(system),

@@ -7,8 +7,8 @@
 use super::memory;
 use crate::core::drbd::links::hosts_of_section;
 use crate::core::inventory::InventoryScope;
+use crate::core::report::names::{DomuName, HostName, ResourceName, has_host};
 use crate::core::stored::remembered_fleet::{OwnGuest, RememberedFleet};
-use crate::core::words::names::{DomuName, HostName, ResourceName, has_host};
 use crate::host::observe::inspect::HostState;
 use crate::host::observe::inventory;
 use crate::host::peers::{PeerState, Peers};

@@ -4,9 +4,9 @@
 //! [`add_failover_refusals`] then adds which domUs a failover could not start here.
 
 use crate::core::inventory::{Inventory, InventoryScope, domu_of};
+use crate::core::report::names::{HostName, ResourceName};
+use crate::core::report::stored_note::StoredNote;
 use crate::core::start::{Decision, PeerAnswers, StartCause};
-use crate::core::words::names::{HostName, ResourceName};
-use crate::core::words::stored_note::StoredNote;
 use crate::host::context::Context;
 use crate::host::observe::inspect::{HostState, InspectError};
 use crate::host::observe::inventory;

@@ -13,9 +13,9 @@
 //! This file does the exchange and saves the notes. [`crate::core::stored::absence`] decides on them.
 
 use crate::core::drbd::links::links;
+use crate::core::report::names::{HostName, ResourceName, has_host, unique};
 use crate::core::stored::absence::{AbsentPeer, SurvivorView};
 use crate::core::stored::dead_host::{BitmapUuids, DeadHost};
-use crate::core::words::names::{HostName, ResourceName, has_host, unique};
 use crate::host::observe::inspect::DrbdState;
 use crate::host::store::{dead_hosts, rewritten_uuids};
 use crate::peer::{RemoteHost, ssh};

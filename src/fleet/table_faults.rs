@@ -3,7 +3,7 @@
 use crate::core::config::file_error::{self, Fault};
 use crate::core::config::migrate_options;
 use crate::core::config::migrate_tab::TableEntry;
-use crate::core::words::names::DomuName;
+use crate::core::report::names::DomuName;
 use crate::host::observe::inspect::HostState;
 use crate::msg;
 use crate::system::System;

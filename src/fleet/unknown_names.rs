@@ -3,14 +3,14 @@
 
 use super::elsewhere::{other_host_of_domu, redirect_to_right_host};
 use super::local::known_domus;
+use crate::core::command_forwarding::{CommandIntent, runs_elsewhere_message};
 use crate::core::fleet::Fleet;
-use crate::core::right_host::{CommandIntent, runs_elsewhere_message};
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::command::OwnCommand;
-use crate::core::words::exit::{Exit, Failure, failed};
-use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, HostName, ResourceName, has_host, join, unique};
-use crate::core::words::similar::most_similar;
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::command::OwnCommand;
+use crate::core::report::exit::{Exit, Failure, failed};
+use crate::core::report::message::Message;
+use crate::core::report::names::{DomuName, HostName, ResourceName, has_host, join, unique};
+use crate::core::report::similar::most_similar;
 use crate::host::context::Context;
 use crate::host::observe::inspect::HostState;
 use crate::host::store::{domu_lists, remembered_fleet};

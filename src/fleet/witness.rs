@@ -4,8 +4,8 @@
 use super::memory;
 use crate::core::fleet::{Fleet, Verdict, WitnessedGuests};
 use crate::core::inventory::{ANSWERS_PING, InventoryScope, Reachability};
-use crate::core::words::message::Message;
-use crate::core::words::names::{HostName, has_host};
+use crate::core::report::message::Message;
+use crate::core::report::names::{HostName, has_host};
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::drbd_state;
 use crate::host::peers::Peers;

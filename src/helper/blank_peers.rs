@@ -2,7 +2,7 @@
 
 use crate::core::drbd::links::{DrbdLink, links};
 use crate::core::drbd::{Disk, Replica, Replication, ResourceConfig, Role};
-use crate::core::words::message::Message;
+use crate::core::report::message::Message;
 use crate::drbd::{get_gi, replica_of};
 use crate::host::observe::{cluster_drbd, hostname};
 use crate::host::store::record;

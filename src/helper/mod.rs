@@ -9,8 +9,8 @@ mod lost_links;
 mod overwrites;
 
 use crate::cli::drbd_helper::{DrbdHelperCli, NAME};
-use crate::core::words::exit::{CommandResult, failed};
-use crate::core::words::message::Message;
+use crate::core::report::exit::{CommandResult, failed};
+use crate::core::report::message::Message;
 use crate::host::context::Context;
 use crate::system::Call;
 use overwrites::EventLink;

@@ -1,15 +1,15 @@
 //! The [`Context`] that every command is given: the system, the console, and the common options.
 
 use crate::cli::migrate::MigrateFlags;
+use crate::core::command_forwarding::TypedCommand;
 use crate::core::inventory::Inventory;
-use crate::core::right_host::TypedCommand;
+use crate::core::report::advice::Advice;
+use crate::core::report::event::Event;
+use crate::core::report::exit::{CommandResult, Exit, Failure};
+use crate::core::report::message::{Message, ToMessage};
+use crate::core::report::names::HostName;
+use crate::core::report::xen::Toolstack;
 use crate::core::stored::history;
-use crate::core::words::advice::Advice;
-use crate::core::words::event::Event;
-use crate::core::words::exit::{CommandResult, Exit, Failure};
-use crate::core::words::message::{Message, ToMessage};
-use crate::core::words::names::HostName;
-use crate::core::words::xen::Toolstack;
 use crate::msg;
 use crate::system::console::ADVICE_INDENT;
 use crate::system::poll::Poll;

@@ -2,8 +2,8 @@
 //! missed when no Primary is left.
 
 use crate::core::drbd::{DrbdVersion, Replica, ResourceConfig};
+use crate::core::report::message::Message;
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::words::message::Message;
 use crate::drbd::{PeerConnection, loaded_version};
 use crate::host::act::connections::joined_sides::peers_to_resync;
 use crate::host::observe::hostname;

@@ -6,14 +6,14 @@
 //! * An *old copy*: `disk move` has replaced the replica while this host was dead.
 
 use crate::core::drbd::links::{DrbdLink, links};
+use crate::core::report::message::Message;
+use crate::core::report::names::{HostName, ResourceName, has_host};
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::core::start::{DiskDoubt, PeerAnswers};
 use crate::core::storage::{
     DiskKind, DiskSnapshot, MappingFault, all_resources_of, own_resources_of,
 };
 use crate::core::stored::left_behind::{LeftBehind, OldGeneration};
-use crate::core::words::message::Message;
-use crate::core::words::names::{HostName, ResourceName, has_host};
 use crate::host::left_behind::Disks;
 use crate::host::left_behind::own_notes::left_with;
 use crate::host::observe::inspect::HostState;

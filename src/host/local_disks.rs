@@ -1,9 +1,9 @@
 //! Collects for `block-drbd` whether a domU's disks outside DRBD may hold its data on this host.
 
+use crate::core::report::advice::Note;
+use crate::core::report::names::DomuName;
+use crate::core::report::xen::Toolstack;
 use crate::core::start::local_disks;
-use crate::core::words::advice::Note;
-use crate::core::words::names::DomuName;
-use crate::core::words::xen::Toolstack;
 use crate::host::observe::{inspect, placement};
 use crate::system::System;
 

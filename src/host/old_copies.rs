@@ -3,12 +3,12 @@
 
 use crate::core::drbd::{Replica, ResourceConfig};
 use crate::core::inventory::{Inventory, UnfinishedDisk, unfinished_move};
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::message::Message;
+use crate::core::report::names::{HostName, ResourceName, join};
 use crate::core::start::DiskDoubt;
 use crate::core::stored::former_replica::{FormerReplica, MoveNews};
 use crate::core::stored::left_behind::OldGeneration;
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::message::Message;
-use crate::core::words::names::{HostName, ResourceName, join};
 use crate::host::act::services::{exists, write};
 use crate::host::left_behind;
 use crate::host::observe::hostname;

@@ -8,16 +8,16 @@ use crate::core::autostart::boot_state::BootState;
 use crate::core::drbd::links::resource_connected_to;
 use crate::core::fleet::is_useless_migration_domain;
 use crate::core::placement::Placement;
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::command::OwnCommand;
+use crate::core::report::names::{DomuName, ResourceName, has_host};
+use crate::core::report::xen::Domain;
 use crate::core::snapshot::{DomuSnapshot, domain_name_kind};
 use crate::core::start::forecast;
 use crate::core::start::{self, Decision, DiskDoubt, PeerAnswers, Permit, StartCause, StartFacts};
 use crate::core::storage::{all_resources_of, own_resources_of, shared_resources_of, volumes};
 use crate::core::stored::dead_host::DeadHost;
 use crate::core::stored::domu_list::volume_missing_from_config;
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::command::OwnCommand;
-use crate::core::words::names::{DomuName, ResourceName, has_host};
-use crate::core::words::xen::Domain;
 use crate::host::disk_doubts;
 use crate::host::left_behind::own_notes;
 use crate::host::observe::inspect::HostState;
@@ -225,7 +225,7 @@ impl<'a> WantedStart<'a> {
             disks: &self.planned.disks,
             placement,
             domains,
-            state_entry: host_state.status_file.state_entry(domu),
+            state_entry: host_state.state_file.state_entry(domu),
             why_host_takes_no_domus: why_host_takes_no_domus(system),
             replicas: &host_state.drbd.replicas,
             // A claim restores the options at its end. So if some are left, it was interrupted.
@@ -432,7 +432,7 @@ pub(crate) fn leftover_migration_domain<'a>(
     host_state: &'a HostState,
     domu: &DomuName,
 ) -> Option<&'a Domain> {
-    let entry = host_state.status_file.state_entry(domu)?;
+    let entry = host_state.state_file.state_entry(domu)?;
     match domains_of_domu(host_state, domu)[..] {
         [only] if is_useless_migration_domain(only, entry) => Some(only),
         _ => None,

@@ -9,15 +9,15 @@
 
 use crate::cli::block_drbd::BackgroundTask;
 use crate::core::drbd::Role;
+use crate::core::report::message::Message;
+use crate::core::report::names::{DomuName, ResourceName};
 use crate::core::snapshot::{DomainNameKind, domain_name_kind};
 use crate::core::start::hotplug::has_primary_peer;
-use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, ResourceName};
 use crate::host::act::actions;
 use crate::host::context::Context;
 use crate::host::observe::{hostname, inspect};
 use crate::host::start_facts;
-use crate::host::store::status_file;
+use crate::host::store::state_file;
 use crate::hotplug::reservation::{self, ReservedFor};
 use crate::hotplug::resource::LockedResource;
 use crate::system::{Flow, SleepEnd, System};
@@ -107,8 +107,8 @@ fn after_migration(
     resources: &[ResourceName],
 ) -> Result<Flow, Message> {
     let system = context.system;
-    let status_file = status_file::read(system, &hostname::host(system)?)?;
-    let entry = status_file.state_entry(domu);
+    let state_file = state_file::read(system, &hostname::host(system)?)?;
+    let entry = state_file.state_entry(domu);
     let is_leaving = entry.is_some_and(|entry| entry.is_unfinished() && !entry.state.is_incoming());
     // The migration has been settled, so another process has seen to the disks.
     if !is_leaving {

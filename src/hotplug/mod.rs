@@ -18,8 +18,8 @@ mod reservation;
 mod resource;
 
 use crate::cli::block_drbd::BlockDrbdVerb;
-use crate::core::words::exit::{CommandResult, Exit, Failure};
-use crate::core::words::names::join;
+use crate::core::report::exit::{CommandResult, Exit, Failure};
+use crate::core::report::names::join;
 use crate::host::context::Context;
 use crate::msg;
 use crate::system::{To, shortened};

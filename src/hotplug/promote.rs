@@ -2,10 +2,10 @@
 //! second Primary for a guest that arrives, or by a claim for one that starts. A failure undoes the
 //! promotion.
 
+use crate::core::report::message::Message;
 use crate::core::start::claim::Proof;
 use crate::core::start::hotplug::{has_primary_peer, no_primary_peer_message};
 use crate::core::stored::dead_host::DiskDeclaration;
-use crate::core::words::message::Message;
 use crate::host::act::actions;
 use crate::host::context::Context;
 use crate::hotplug::reservation::{self, Reservation, ReservedFor};

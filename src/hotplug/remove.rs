@@ -4,9 +4,9 @@
 //! the toolstack is about to attach it again, after a reboot of the guest or after its bootloader,
 //! the resource gets a *reservation* and stays Primary for that.
 
+use crate::core::report::message::Message;
+use crate::core::report::xen::Toolstack;
 use crate::core::start::hotplug::may_restart;
-use crate::core::words::message::Message;
-use crate::core::words::xen::Toolstack;
 use crate::host::context::Context;
 use crate::host::left_behind::own_notes;
 use crate::host::peers::roles;

@@ -9,10 +9,10 @@
 //! `block-drbd add` also makes a reservation while it promotes a resource, so that the same process
 //! cleans up if the script is killed.
 
+use crate::core::report::message::Message;
+use crate::core::report::names::ResourceName;
 use crate::core::start::hotplug::DiskAccessMode;
-use crate::core::stored::status_file::Moment;
-use crate::core::words::message::Message;
-use crate::core::words::names::ResourceName;
+use crate::core::stored::state_file::Moment;
 use crate::host::act::hotplug_tasks;
 use crate::host::context::Context;
 use crate::host::store::json_file::{JsonFile, Rules};

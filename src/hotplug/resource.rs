@@ -3,9 +3,9 @@
 
 use crate::core::domu_config::{self, DrbdUse};
 use crate::core::drbd::{Replica, ResourceConfig, Role};
+use crate::core::report::message::Message;
+use crate::core::report::names::{DomuName, ResourceName};
 use crate::core::stored::dead_host::DiskDeclaration;
-use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, ResourceName};
 use crate::drbd::{self, DrbdCommandError, DrbdFailureKind};
 use crate::host::demotion;
 use crate::host::observe::hostname;

@@ -10,20 +10,20 @@ use crate::core::autostart::boot_state::BootState;
 use crate::core::config::migrate_tab;
 use crate::core::fleet::{Domu, Fleet, Location};
 use crate::core::protocol::lifecycle::LifecycleRequest;
+use crate::core::report::advice::Advice;
+use crate::core::report::command::OwnCommand;
+use crate::core::report::exit::{CommandResult, Exit, Failure, failed};
+use crate::core::report::message::{Message, ToMessage};
+use crate::core::report::names::{DomuName, HostName, ResourceName, has_host};
+use crate::core::report::similar::did_you_mean;
 use crate::core::snapshot::{ConfigSnapshot, DomuSnapshot};
+use crate::core::stored::domu_record::DomuRecord;
 use crate::core::stored::history::Operation;
-use crate::core::stored::notes::DomuNotes;
-use crate::core::words::advice::Advice;
-use crate::core::words::command::OwnCommand;
-use crate::core::words::exit::{CommandResult, Exit, Failure, failed};
-use crate::core::words::message::{Message, ToMessage};
-use crate::core::words::names::{DomuName, HostName, ResourceName, has_host};
-use crate::core::words::similar::did_you_mean;
 use crate::host::context::Context;
 use crate::host::store::history::HistoryRecorder;
 use crate::host::store::record;
 use crate::host::store::{
-    autostart_files, config_copies, domu_lists, domu_notes, remembered_fleet, status_file,
+    autostart_files, config_copies, domu_lists, domu_records, remembered_fleet, state_file,
 };
 use crate::lifecycle::{LockedDomu, peer, refuse_if_busy};
 use crate::migration::{self, session, verbosity};
@@ -123,11 +123,11 @@ fn keep_stop_for_dead_hosts(
     if args.dead.is_empty() || !here.is_kept_off() {
         return Ok(());
     }
-    let notes = DomuNotes {
+    let notes = DomuRecord {
         mark: here.mark().cloned(),
-        ..DomuNotes::default()
+        ..DomuRecord::default()
     };
-    domu_notes::replace_all(system, &here.domu, notes)
+    domu_records::replace_all(system, &here.domu, notes)
 }
 
 /// Asks the host of this snapshot to forget the domU. If it does not, prints why, and returns the
@@ -282,11 +282,11 @@ fn operator_config(snapshot: &DomuSnapshot) -> Option<&ConfigSnapshot> {
 
 /// The notes that outlast a `forget`. A `stop` stays if the operator's config would start the domU
 /// again at the next boot.
-fn notes_to_keep(snapshot: &DomuSnapshot) -> DomuNotes {
+fn notes_to_keep(snapshot: &DomuSnapshot) -> DomuRecord {
     let is_needed = snapshot.is_kept_off() && operator_config(snapshot).is_some();
-    DomuNotes {
+    DomuRecord {
         mark: snapshot.mark().filter(|_| is_needed).cloned(),
-        ..DomuNotes::default()
+        ..DomuRecord::default()
     }
 }
 
@@ -326,13 +326,13 @@ pub(super) fn forget_here(system: &dyn System, here: &DomuSnapshot) -> Result<()
             .retain(|name, _| !is_disk_of(here, name))
     });
     config_copies::remove_all(system, domu)?;
-    status_file::remove_entry(system, domu)?;
+    state_file::remove_entry(system, domu)?;
     // Without a config of the operator nothing can start the domU again, so no note has to stay.
     if operator_config(here).is_none() {
         autostart_files::forget_decision_if(system, domu, BootState::has_decision_about);
-        return domu_notes::remove(system, domu);
+        return domu_records::remove(system, domu);
     }
-    domu_notes::replace_all(system, domu, notes_to_keep(here))
+    domu_records::replace_all(system, domu, notes_to_keep(here))
 }
 
 /// Names what the operator has written on that host, which `forget` does not remove.

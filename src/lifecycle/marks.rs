@@ -7,10 +7,10 @@
 use crate::cli::common::Verbosity;
 use crate::core::fleet::{Domu, Fleet};
 use crate::core::lifecycle::events::{PlacementEvent, changes};
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::command::OwnCommand;
-use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, HostName};
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::command::OwnCommand;
+use crate::core::report::message::Message;
+use crate::core::report::names::{DomuName, HostName};
 use crate::host::context::Context;
 use crate::host::placement::{self, FailedPlacementWrite, SaveError};
 use crate::migration::verbosity::VerbosityFilter;

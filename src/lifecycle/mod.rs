@@ -13,11 +13,11 @@ pub(crate) mod stop;
 
 use crate::cli::common::Verbosity;
 use crate::core::fleet::{DomuOnHost, Fleet};
+use crate::core::report::exit::combined_exit;
+use crate::core::report::exit::{CommandResult, Exit, Failure};
+use crate::core::report::names::{DomuName, HostName, ResourceName, unique};
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::stored::status_file::StateEntry;
-use crate::core::words::exit::combined_exit;
-use crate::core::words::exit::{CommandResult, Exit, Failure};
-use crate::core::words::names::{DomuName, HostName, ResourceName, unique};
+use crate::core::stored::state_file::StateEntry;
 use crate::host::context::Context;
 use crate::host::observe::conflicts;
 use crate::host::observe::inspect::{HostState, SnapshotPurpose};

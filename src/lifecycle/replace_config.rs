@@ -5,14 +5,14 @@
 //! until the operator accepts it with this command. The old files are kept as backups.
 
 use crate::core::domu_config::settings::describe_differences;
+use crate::core::report::command::OwnCommand;
+use crate::core::report::exit::{CommandResult, Exit, Failure, failed};
+use crate::core::report::message::Message;
+use crate::core::report::names::DomuName;
 use crate::core::snapshot::{ConfigSnapshot, DomuSnapshot};
+use crate::core::stored::domu_record::ReceivedConfig;
 use crate::core::stored::history::Operation;
-use crate::core::stored::notes::ReceivedConfig;
-use crate::core::stored::status_file::Moment;
-use crate::core::words::command::OwnCommand;
-use crate::core::words::exit::{CommandResult, Exit, Failure, failed};
-use crate::core::words::message::Message;
-use crate::core::words::names::DomuName;
+use crate::core::stored::state_file::Moment;
 use crate::host::context::Context;
 use crate::host::observe::inspect::HostState;
 use crate::host::store::autostart_files::{self, PlannedStart};

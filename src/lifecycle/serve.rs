@@ -7,11 +7,11 @@
 use crate::core::lifecycle::events::{PlacementEvent, PlacementWrite};
 use crate::core::lifecycle::permission::permit;
 use crate::core::protocol::lifecycle::LifecycleRequest;
+use crate::core::report::exit::{Exit, Failure};
+use crate::core::report::message::Message;
+use crate::core::report::names::{DomuName, HostName};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::stored::history::Operation;
-use crate::core::words::exit::{Exit, Failure};
-use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, HostName};
 use crate::host::act::shutdown::{OnSignal, shut_down};
 use crate::host::context::Context;
 use crate::host::left_behind::own_notes;

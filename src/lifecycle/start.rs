@@ -7,12 +7,12 @@
 use crate::cli::lifecycle::StartArgs;
 use crate::core::fleet::{Domu, Trait};
 use crate::core::lifecycle::events::{PlacementEvent, changes};
+use crate::core::report::advice::Advice;
+use crate::core::report::command::OwnCommand;
+use crate::core::report::exit::{CommandResult, Exit, Failure};
+use crate::core::report::names::{DomuName, HostName};
 use crate::core::start::StartCause;
 use crate::core::storage::why_unmanaged;
-use crate::core::words::advice::Advice;
-use crate::core::words::command::OwnCommand;
-use crate::core::words::exit::{CommandResult, Exit, Failure};
-use crate::core::words::names::{DomuName, HostName};
 use crate::fleet::LocalStatus;
 use crate::host::act::login_scope;
 use crate::host::context::Context;

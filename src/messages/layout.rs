@@ -119,7 +119,7 @@ fn columns(text: &str) -> usize {
 
 #[cfg(test)]
 mod tests {
-    use crate::core::words::message::Message;
+    use crate::core::report::message::Message;
     use crate::messages::Language;
     use crate::msg;
 

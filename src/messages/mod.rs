@@ -13,8 +13,8 @@ pub(crate) mod overview;
 pub(crate) mod po;
 pub(crate) mod usage;
 
-use crate::core::words::message::{Message, MessagePart, fill_placeholders};
-use crate::core::words::names::HostName;
+use crate::core::report::message::{Message, MessagePart, fill_placeholders};
+use crate::core::report::names::HostName;
 use std::borrow::Cow;
 use std::collections::HashMap;
 use std::sync::OnceLock;

@@ -2,7 +2,7 @@
 //! them only in English.
 
 use crate::cli::common::BadValue;
-use crate::core::words::message::Message;
+use crate::core::report::message::Message;
 use crate::msg;
 use clap::error::{ContextKind, ErrorKind};
 use std::error::Error as _;

@@ -19,20 +19,20 @@
 use crate::core::action::Action;
 use crate::core::autostart::boot_state::StartOutcome;
 use crate::core::migration::{Migration, Transfer};
+use crate::core::report::message::{Message, ToMessage};
+use crate::core::report::names::{DomuName, HostName, ResourceName, unique};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::StartCause;
-use crate::core::stored::status_file::{MigrationState, Moment, StateEntry};
-use crate::core::words::message::{Message, ToMessage};
-use crate::core::words::names::{DomuName, HostName, ResourceName, unique};
+use crate::core::stored::state_file::{MigrationState, Moment, StateEntry};
 use crate::host::act::actions::act;
 use crate::host::act::shutdown::{OnSignal, shut_down};
 use crate::host::context::Context;
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::{self, HostState};
 use crate::host::start_facts::WantedStart;
-use crate::host::store::{domu_lock, shutdown_list, status_file};
+use crate::host::store::{domu_lock, shutdown_list, state_file};
 use crate::msg;
-use crate::start::inquiry::StartInquiry;
+use crate::start::inquiry::PeerQuery;
 use crate::start::procedure::{StartResult, Starter};
 use crate::start::single;
 use crate::system::LockGuard;
@@ -150,7 +150,7 @@ fn lock_start(context: Context<'_>, domu: &DomuName) -> Result<Box<dyn LockGuard
 /// hosts, and saves where the domU is.
 pub(crate) fn end_move_on_source(context: Context<'_>, domu: &DomuName) -> Result<(), Message> {
     let system = context.system;
-    let file = status_file::read(system, &hostname::host(system)?)?;
+    let file = state_file::read(system, &hostname::host(system)?)?;
     let Some(entry) = file.state_entry(domu) else {
         return Ok(());
     };
@@ -165,7 +165,7 @@ pub(crate) fn write_state_entry(
     domu: &DomuName,
     entry: Option<StateEntry>,
 ) -> Result<(), Message> {
-    Ok(status_file::update(context.system, |file| match entry {
+    Ok(state_file::update(context.system, |file| match entry {
         Some(entry) => file.set_entry(entry),
         None => file.remove_entry(domu),
     })?)
@@ -192,7 +192,7 @@ fn start_unless_here(
     used_resources: &[ResourceName],
 ) -> Result<StateEntry, Message> {
     let host_state = inspect::host_state(context.system, context.toolstack)?;
-    let entry = host_state.status_file.state_entry(domu).cloned();
+    let entry = host_state.state_file.state_entry(domu).cloned();
     let entry = entry.ok_or_else(|| msg!("{} is not in the state file here", domu))?;
     if !host_state.has_domain(domu) {
         start_through_gate(context, &host_state, domu, &entry, used_resources)?;
@@ -234,7 +234,7 @@ fn start_through_gate(
     // The start does not wait for the third hosts that were disconnected for the move. If a start
     // has failed here before, the entry may list more than the disconnected resources. But of any
     // listed resource, only the links that are StandAlone count as disconnected.
-    let inquiry = &mut StartInquiry::new(system, host_state)
+    let inquiry = &mut PeerQuery::new(system, host_state)
         .skipping_disconnected_thirds(host_state, &entry.resources_to_restore);
 
     // Ask the gate. It must refuse a config that lacks a resource which the guest has used. It

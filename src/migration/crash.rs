@@ -2,9 +2,9 @@
 //! that a success.
 
 use crate::core::migration::arrival::has_crashed;
+use crate::core::report::advice::Advice;
+use crate::core::report::event::Event;
 use crate::core::snapshot::{DomuSnapshot, known_to_differ_in_cpu};
-use crate::core::words::advice::Advice;
-use crate::core::words::event::Event;
 use crate::host::context::Context;
 use crate::msg;
 use std::time::Duration;

@@ -5,9 +5,9 @@
 //!
 //! xl also prints nothing during that time, so [`silence_limit_while_freeing`] allows for it.
 
+use crate::core::report::names::ResourceName;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::storage::{Promoter, own_resources_of};
-use crate::core::words::names::ResourceName;
 use crate::drbd;
 use crate::system::{ProgramEvent, SilenceLimitAfterLine, System};
 use crate::xen;

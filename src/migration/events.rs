@@ -3,10 +3,10 @@
 //! `context.events` is the function that prints an event. Without `--json` there is none.
 
 use crate::core::migration::precheck::Objection;
+use crate::core::report::event::{Event, FailedCheck, PlannedMove, RefusedDomu};
+use crate::core::report::message::ToMessage;
+use crate::core::report::names::{DomuName, HostName};
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::words::event::{Event, FailedCheck, PlannedMove, RefusedDomu};
-use crate::core::words::message::ToMessage;
-use crate::core::words::names::{DomuName, HostName};
 use crate::host::context::Context;
 
 /// Reports the plan for one domU: its move, or its refusal if there are objections.

@@ -14,8 +14,8 @@
 use crate::cli::send_stream::SendStreamCli;
 use crate::core::pause::controller::{PauseController, PauseLimit};
 use crate::core::pause::{MaxPause, MemoryCopyEvent, StreamControl, TransportNote};
+use crate::core::report::xen::Toolstack;
 use crate::core::wire::options::WireOptions;
-use crate::core::words::xen::Toolstack;
 use crate::host::act::cap::Throttle;
 use crate::migration::handover::HandoverGuard;
 use crate::system::{Background, System};

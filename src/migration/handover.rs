@@ -8,8 +8,8 @@
 
 use crate::core::drbd::Replica;
 use crate::core::replication::shared::check_handover;
-use crate::core::words::message::Message;
-use crate::core::words::names::{HostName, ResourceName};
+use crate::core::report::message::Message;
+use crate::core::report::names::{HostName, ResourceName};
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::{self, DrbdState};
 use crate::msg;

@@ -8,9 +8,9 @@
 //! So this file remembers the events in [`EventsSoFar`], and makes the last ones from them.
 
 use crate::cli::migrate::DomuSelection;
-use crate::core::words::event::{Event, RunSummary};
-use crate::core::words::exit::{CommandResult, Exit};
-use crate::core::words::names::{DomuName, HostName};
+use crate::core::report::event::{Event, RunSummary};
+use crate::core::report::exit::{CommandResult, Exit};
+use crate::core::report::names::{DomuName, HostName};
 use crate::host::context::Context;
 use crate::messages::Language;
 use crate::system::To;
@@ -175,7 +175,7 @@ impl EventsSoFar {
 mod tests {
     use super::*;
     use crate::cli::migrate::DomuArgument;
-    use crate::core::words::event::PlannedMove;
+    use crate::core::report::event::PlannedMove;
 
     fn which(words: &[&str]) -> DomuSelection {
         let word = |w: &&str| {

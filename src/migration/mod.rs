@@ -40,8 +40,8 @@ pub(crate) mod transfer;
 pub(crate) mod verbosity;
 pub mod wire;
 
-use crate::core::words::exit::{Failure, failed};
-use crate::core::words::names::DomuName;
+use crate::core::report::exit::{Failure, failed};
+use crate::core::report::names::DomuName;
 use crate::host::context::Context;
 use crate::msg;
 

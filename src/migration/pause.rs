@@ -3,12 +3,12 @@
 //! slowing the guest, and measures how long the pause was.
 
 use crate::core::pause::{MaxPause, TransportNote, millis};
+use crate::core::report::advice::Advice;
+use crate::core::report::event::Event;
+use crate::core::report::exit::{Failure, failed};
+use crate::core::report::message::Message;
+use crate::core::report::names::DomuName;
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::words::advice::Advice;
-use crate::core::words::event::Event;
-use crate::core::words::exit::{Failure, failed};
-use crate::core::words::message::Message;
-use crate::core::words::names::DomuName;
 use crate::host::act::cap;
 use crate::host::context::Context;
 use crate::migration::progress::Progress;

@@ -6,11 +6,11 @@
 use crate::cli::migrate::MigrateFlags;
 use crate::core::config::migrate_options::{self, BadOption, CheckedOptions};
 use crate::core::pause::MaxPause;
+use crate::core::report::check::Check;
+use crate::core::report::names::DomuName;
+use crate::core::report::xen::Toolstack;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::wire::options::WireOptions;
-use crate::core::words::check::Check;
-use crate::core::words::names::DomuName;
-use crate::core::words::xen::Toolstack;
 use crate::host::context::Context;
 use crate::host::observe::inspect::HostState;
 use crate::msg;

@@ -10,10 +10,10 @@ use crate::core::fleet::Domu;
 use crate::core::lifecycle::events::{PlacementEvent, changes};
 use crate::core::migration::Migration;
 use crate::core::migration::outcome::Outcome;
+use crate::core::report::exit::CommandResult;
+use crate::core::report::names::{DomuName, HostName};
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::stored::status_file::{MigrationState, StateEntry};
-use crate::core::words::exit::CommandResult;
-use crate::core::words::names::{DomuName, HostName};
+use crate::core::stored::state_file::{MigrationState, StateEntry};
 use crate::host::context::Context;
 use crate::host::observe::placement::ask_files;
 use crate::host::placement::{

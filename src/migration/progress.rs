@@ -2,10 +2,10 @@
 //! transfer rate and duration.
 
 use crate::core::pause::millis;
+use crate::core::report::event::Event;
+use crate::core::report::message::Message;
+use crate::core::report::names::DomuName;
 use crate::core::stored::history::MemoryCopy;
-use crate::core::words::event::Event;
-use crate::core::words::message::Message;
-use crate::core::words::names::DomuName;
 use crate::host::context::Context;
 use crate::host::store::last_migration;
 use crate::migration::pause;

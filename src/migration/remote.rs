@@ -1,6 +1,6 @@
 //! Runs a command such as `recover` on another host, and prints its messages here.
 
-use crate::core::words::exit::{CommandResult, Exit};
+use crate::core::report::exit::{CommandResult, Exit};
 use crate::host::context::Context;
 use crate::peer::PeerError;
 use crate::system::console::RedirectedConsole;

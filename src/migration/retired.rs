@@ -3,8 +3,8 @@
 
 use crate::core::action::{Action, Step};
 use crate::core::fleet::DomuOnHost;
+use crate::core::report::exit::{CommandResult, failed};
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::words::exit::{CommandResult, failed};
 use crate::host::observe::inspect::HostState;
 use crate::migration::session::Session;
 use crate::msg;

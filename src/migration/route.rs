@@ -1,18 +1,18 @@
 //! Finds the [`Route`] of a domU of this host, which is where it may migrate to. If it has none, or
 //! the wanted target is not on it, this module words the objection and the advice.
 
+use crate::core::command_forwarding::WayThroughHome;
 use crate::core::config::migrate_options::CheckedOptions;
 use crate::core::config::migrate_tab;
 use crate::core::migration::precheck::Objection;
 use crate::core::migration::route::Route;
-use crate::core::right_host::WayThroughHome;
+use crate::core::report::advice::Advice;
+use crate::core::report::check::Check;
+use crate::core::report::command::OwnCommand;
+use crate::core::report::names::{DomuName, HostName, join};
+use crate::core::report::similar::did_you_mean;
 use crate::core::storage::all_resources_of;
-use crate::core::stored::status_file::MigrationState;
-use crate::core::words::advice::Advice;
-use crate::core::words::check::Check;
-use crate::core::words::command::OwnCommand;
-use crate::core::words::names::{DomuName, HostName, join};
-use crate::core::words::similar::did_you_mean;
+use crate::core::stored::state_file::MigrationState;
 use crate::fleet;
 use crate::host::context::Context;
 use crate::host::observe::inspect::HostState;
@@ -27,7 +27,7 @@ pub(crate) fn find<'a>(
     here: &'a HostState,
     domu: &DomuName,
 ) -> Option<Route<'a>> {
-    let state_entry = here.status_file.state_entry(domu);
+    let state_entry = here.state_file.state_entry(domu);
     let mut other_hosts = here.fallback_hosts(system, domu);
     other_hosts.extend(placement::hosts_of_entry_at_home(
         system,
@@ -129,7 +129,7 @@ fn advice_for_unlisted_target(
     }
     // The table entry of a visiting domU is at its home. So the domU has to return there first, and
     // can then migrate to another host.
-    if let Some(state_entry) = here.status_file.state_entry(domu)
+    if let Some(state_entry) = here.state_file.state_entry(domu)
         && state_entry.state == MigrationState::Visiting
         && here.table.entry(domu).is_none()
     {

@@ -3,10 +3,10 @@
 //! be asked, to which each answer may add more.
 
 use crate::core::fleet::{Trail, TrailSources};
+use crate::core::report::exit::{CommandResult, Exit, Failure};
+use crate::core::report::names::{DomuName, HostName};
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::stored::status_file::MigrationState;
-use crate::core::words::exit::{CommandResult, Exit, Failure};
-use crate::core::words::names::{DomuName, HostName};
+use crate::core::stored::state_file::MigrationState;
 use crate::host::context::Context;
 use crate::msg;
 use crate::peer::{PeerError, RemoteHost};

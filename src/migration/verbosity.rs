@@ -1,9 +1,9 @@
 //! Filters the messages of a command according to `-v` and `-q`.
 
 use crate::cli::common::Verbosity;
-use crate::core::words::exit::CommandResult;
-use crate::core::words::message::Message;
-use crate::core::words::names::DomuName;
+use crate::core::report::exit::CommandResult;
+use crate::core::report::message::Message;
+use crate::core::report::names::DomuName;
 use crate::host::context::Context;
 use crate::messages::Language;
 use crate::system::{Console, To};

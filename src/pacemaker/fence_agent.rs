@@ -5,13 +5,13 @@
 
 use crate::core::cluster::failed_fence::FailedFence;
 use crate::core::cluster::lead::Attempt;
-use crate::core::cluster::switch_check::WayCheck;
-use crate::core::power::{TrustedWays, Way, WayReading, has_power};
-use crate::core::stored::status_file::Moment;
-use crate::core::words::exit::{CommandResult, Exit, Failure, failed};
-use crate::core::words::message::Message;
-use crate::core::words::names::HostName;
-use crate::core::words::stored_note::StoredMessage;
+use crate::core::cluster::switch_check::LevelCheck;
+use crate::core::power::{FencingLevel, LevelReading, TrustedLevels, has_power};
+use crate::core::report::exit::{CommandResult, Exit, Failure, failed};
+use crate::core::report::message::Message;
+use crate::core::report::names::HostName;
+use crate::core::report::stored_note::StoredMessage;
+use crate::core::stored::state_file::Moment;
 use crate::host::context::Context;
 use crate::host::observe::{cluster_status, hostname};
 use crate::host::store::run_files::failed_fence;
@@ -133,7 +133,7 @@ fn switch_off(context: Context<'_>, host: &HostName) -> CommandResult<()> {
     // Both of a pair read the switches of both, so a silent one delays them alike.
     let mut to_read = ways.clone();
     let checks = SwitchChecks::read(system);
-    let was_silent = |way: &Way| checks.of(way).is_some_and(|it| !it.has_answered);
+    let was_silent = |way: &FencingLevel| checks.of(way).is_some_and(|it| !it.has_answered);
     if table.ways_of(&us).into_iter().all(was_silent) {
         // A BMC on a shared port is silent only for its own host.
         guard.skip_switches_of(&us);
@@ -150,8 +150,8 @@ fn switch_off(context: Context<'_>, host: &HostName) -> CommandResult<()> {
     }
 
     // A silent switch would only use up the lead, or keep the watchdog's turn waiting.
-    let mut reasons: Vec<Message> = readings.iter().flat_map(WayReading::complaints).collect();
-    readings.retain(WayReading::has_answered);
+    let mut reasons: Vec<Message> = readings.iter().flat_map(LevelReading::complaints).collect();
+    readings.retain(LevelReading::has_answered);
     if readings.is_empty() {
         return Err(unconfirmed(host, reasons));
     }
@@ -170,8 +170,8 @@ fn switch_off(context: Context<'_>, host: &HostName) -> CommandResult<()> {
     }
     wait_while_lost(system, host, answered_at + attempt.wait())?;
 
-    let answering: Vec<&Way> = readings.iter().map(|reading| reading.way).collect();
-    let trusted = TrustedWays::seen_on(&readings);
+    let answering: Vec<&FencingLevel> = readings.iter().map(|reading| reading.way).collect();
+    let trusted = TrustedLevels::seen_on(&readings);
     match power::switch_off(context, &answering, trusted, &mut guard)? {
         SwitchResult::Off => Ok(()),
         SwitchResult::Unconfirmed(more) => {
@@ -186,13 +186,13 @@ fn switch_off(context: Context<'_>, host: &HostName) -> CommandResult<()> {
 fn check_off_is_credible(
     system: &dyn System,
     host: &HostName,
-    readings: &[WayReading<'_>],
+    readings: &[LevelReading<'_>],
     is_up: bool,
 ) -> CommandResult<()> {
     let checks = SwitchChecks::read(system);
     let mut reasons = Vec::new();
-    for WayReading { way, .. } in readings.iter().filter(|it| it.is_off()) {
-        if !is_up && !checks.of(way).is_some_and(WayCheck::is_of_other_machine) {
+    for LevelReading { way, .. } in readings.iter().filter(|it| it.is_off()) {
+        if !is_up && !checks.of(way).is_some_and(LevelCheck::is_of_other_machine) {
             return Ok(());
         }
         reasons.push(msg!(

@@ -4,7 +4,7 @@
 //! meanwhile. After the fence it writes the notes for all. The others only wait for its result.
 
 use crate::core::fencing::{ClusterView, PeerInCluster, is_fence_expected};
-use crate::core::words::names::{HostName, ResourceName};
+use crate::core::report::names::{HostName, ResourceName};
 use crate::host::act::{cluster_notes, stalls};
 use crate::host::context::Context;
 use crate::host::observe::cluster_status;

@@ -3,7 +3,7 @@
 //! The fencer waits ten seconds for the CIB at its start. After a slower boot it runs without any
 //! device for good, and every fence fails. Pacemaker starts it again when it exits.
 
-use crate::core::words::message::Message;
+use crate::core::report::message::Message;
 use crate::host::act::services::{delete, exists, write};
 use crate::host::context::Context;
 use crate::host::observe::cluster_status;

@@ -14,8 +14,8 @@ use crate::core::fencing::{
     ClusterView, DataState, FenceExit, FenceStep, LostPeer, PeerInCluster, SilentTo,
     is_worth_asking, next_step,
 };
-use crate::core::words::exit::{CommandResult, failed};
-use crate::core::words::names::{HostName, ResourceName};
+use crate::core::report::exit::{CommandResult, failed};
+use crate::core::report::names::{HostName, ResourceName};
 use crate::host::act::{cluster_notes, stalls};
 use crate::host::context::{Context, Environment};
 use crate::host::observe::hostname;

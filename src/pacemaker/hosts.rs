@@ -11,9 +11,9 @@ use crate::core::cluster::attributes::{FAILED_OVER, UNPROTECTED, unprotected_val
 use crate::core::cluster::maintenance::END_IF_DUE;
 use crate::core::cluster::qdevice::HEURISTIC;
 use crate::core::cluster::status::ClusterStatus;
-use crate::core::stored::status_file::Moment;
-use crate::core::words::message::Message;
-use crate::core::words::names::HostName;
+use crate::core::report::message::Message;
+use crate::core::report::names::HostName;
+use crate::core::stored::state_file::Moment;
 use crate::host::act::{cluster_notes, stalls};
 use crate::host::context::Context;
 use crate::host::observe::inspect::DrbdState;

@@ -4,8 +4,8 @@
 use super::stalled_writes;
 use crate::core::cluster::config::HOSTS_AGENT;
 use crate::core::cluster::maintenance::{ClusterMaintenance, END_IF_DUE};
-use crate::core::stored::status_file::Moment;
-use crate::core::words::message::Message;
+use crate::core::report::message::Message;
+use crate::core::stored::state_file::Moment;
 use crate::host::act::services::{delete, exists, run, write_unit_file};
 use crate::host::context::Context;
 use crate::host::observe::{cluster_drbd, hostname};

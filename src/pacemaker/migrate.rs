@@ -7,16 +7,16 @@ use crate::cli::migrate::MigrateFlags;
 use crate::core::config::migrate_options;
 use crate::core::drbd::Replication;
 use crate::core::fencing::{ClusterView, PeerInCluster};
+use crate::core::report::exit::{CommandResult, Exit, Failure, failed};
+use crate::core::report::names::DomuName;
 use crate::core::storage::all_resources_of;
-use crate::core::stored::status_file::MigrationState;
-use crate::core::words::exit::{CommandResult, Exit, Failure, failed};
-use crate::core::words::names::DomuName;
+use crate::core::stored::state_file::MigrationState;
 use crate::host::act::connections::stuck;
 use crate::host::context::Context;
 use crate::host::observe::cluster_status;
 use crate::host::observe::inspect::HostState;
 use crate::host::remember::inspect_host;
-use crate::host::store::{domu_lock, status_file};
+use crate::host::store::{domu_lock, state_file};
 use crate::migration::{recover, send};
 use crate::msg;
 use crate::pacemaker::{AgentParameters, monitor, read_state_entry};
@@ -131,7 +131,7 @@ pub(super) fn migrate_from(
     // The cluster knows where the domU runs, so the entry of a finished migration is not needed.
     // If the source is lost, the entry is still unfinished, and stays for `recover_in_background`.
     if read_state_entry(context, domu)?.is_some_and(|entry| !entry.is_unfinished()) {
-        status_file::remove_entry(context.system, domu)?;
+        state_file::remove_entry(context.system, domu)?;
     }
     Ok(())
 }

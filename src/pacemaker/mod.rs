@@ -29,13 +29,13 @@ mod switches;
 pub(crate) mod units;
 
 use crate::cli::common::Verbosity;
-use crate::core::stored::status_file::StateEntry;
-use crate::core::words::exit::{CommandResult, Exit};
-use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, HostName};
+use crate::core::report::exit::{CommandResult, Exit};
+use crate::core::report::message::Message;
+use crate::core::report::names::{DomuName, HostName};
+use crate::core::stored::state_file::StateEntry;
 use crate::host::context::{Context, Environment};
 use crate::host::observe::hostname;
-use crate::host::store::status_file;
+use crate::host::store::state_file;
 use crate::migration::verbosity::VerbosityFilter;
 use crate::msg;
 use crate::system::To;
@@ -171,6 +171,6 @@ pub(crate) fn run(context: Context<'_>, action: &str) -> i32 {
 /// because the cluster knows where the domU runs.
 fn read_state_entry(context: Context<'_>, domu: &DomuName) -> CommandResult<Option<StateEntry>> {
     let us = hostname::host(context.system)?;
-    let file = status_file::read(context.system, &us)?;
+    let file = state_file::read(context.system, &us)?;
     Ok(file.state_entry(domu).cloned())
 }

@@ -4,10 +4,10 @@
 //! After "not running" Pacemaker may start the domU elsewhere, so that answer is given only if it
 //! is certain. A guest that reboots has no domain for a moment, and is checked several times.
 
+use crate::core::report::exit::{CommandResult, failed};
+use crate::core::report::names::DomuName;
+use crate::core::report::xen::{Domain, ShutdownReason, Toolstack};
 use crate::core::snapshot::{DomainNameKind, domain_name_kind};
-use crate::core::words::exit::{CommandResult, failed};
-use crate::core::words::names::DomuName;
-use crate::core::words::xen::{Domain, ShutdownReason, Toolstack};
 use crate::host::context::Context;
 use crate::host::store::domu_lock;
 use crate::pacemaker::AgentParameters;

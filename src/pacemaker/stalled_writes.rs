@@ -5,9 +5,9 @@
 
 use super::handler;
 use crate::core::fencing::{ClusterView, PeerInCluster};
-use crate::core::words::message::Message;
-use crate::core::words::names::HostName;
-use crate::core::words::names::unique;
+use crate::core::report::message::Message;
+use crate::core::report::names::HostName;
+use crate::core::report::names::unique;
 use crate::host::act::stalls;
 use crate::host::context::Context;
 use crate::host::observe::cluster_status;

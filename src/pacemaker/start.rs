@@ -8,16 +8,16 @@
 
 use crate::core::drbd::links::links;
 use crate::core::fencing::DataState;
+use crate::core::report::exit::{CommandResult, Exit, Failure, failed};
+use crate::core::report::names::{DomuName, HostName, ResourceName};
 use crate::core::start::StartCause;
 use crate::core::storage::all_resources_of;
-use crate::core::words::exit::{CommandResult, Exit, Failure, failed};
-use crate::core::words::names::{DomuName, HostName, ResourceName};
 use crate::failover;
 use crate::host::context::Context;
 use crate::host::observe::cluster_status;
 use crate::host::observe::inspect;
 use crate::host::observe::inspect::DrbdState;
-use crate::host::store::status_file;
+use crate::host::store::state_file;
 use crate::migration::recover;
 use crate::migration::replicas::{self, RepairScope};
 use crate::msg;
@@ -75,7 +75,7 @@ fn try_start(context: Context<'_>, domu: &DomuName) -> CommandResult<()> {
             }
         }
         // The domU was migrated away, and now the cluster has chosen this host again.
-        Some(_) => status_file::remove_entry(context.system, domu)?,
+        Some(_) => state_file::remove_entry(context.system, domu)?,
         None => {}
     }
     let Err(refused) = single::start(context, domu, StartCause::Cluster, AGENT_TRUSTS_QUORUM)

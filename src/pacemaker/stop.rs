@@ -5,17 +5,17 @@
 //! depends neither on the domU's config nor on a peer.
 
 use crate::core::drbd::Role;
+use crate::core::report::exit::{CommandResult, failed};
+use crate::core::report::names::{DomuName, ResourceName};
+use crate::core::report::xen::Domain;
 use crate::core::snapshot::{DomainNameKind, domain_name_kind};
-use crate::core::words::exit::{CommandResult, failed};
-use crate::core::words::names::{DomuName, ResourceName};
-use crate::core::words::xen::Domain;
 use crate::host::act::actions;
 use crate::host::context::Context;
 use crate::host::demotion;
 use crate::host::observe::inspect::SnapshotPurpose;
 use crate::host::observe::{hostname, inspect};
 use crate::host::store::domu_lock;
-use crate::host::store::{autostart_files, status_file};
+use crate::host::store::{autostart_files, state_file};
 use crate::msg;
 use crate::pacemaker::{AgentParameters, monitor};
 use crate::system::poll::with_retries;
@@ -50,7 +50,7 @@ pub(super) fn stop(context: Context<'_>, parameters: &AgentParameters) -> Comman
     }
     // No migration is under way any more and the domU is not here, so any state entry is removed.
     // The domU is stopped even if the state file cannot be written.
-    if let Err(why) = status_file::remove_entry(system, domu) {
+    if let Err(why) = state_file::remove_entry(system, domu) {
         system.log(&msg!("{}: {}", domu, why).english());
     }
     Ok(())

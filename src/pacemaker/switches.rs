@@ -1,7 +1,7 @@
 //! What the monitor of `ocf:xen-drbd:hosts` does for the fence agent.
 
 use crate::core::cluster::status::{ClusterStatus, NodeState};
-use crate::core::words::names::HostName;
+use crate::core::report::names::HostName;
 use crate::host::context::Context;
 use crate::host::store::run_files::failed_fence;
 use crate::power::checks;

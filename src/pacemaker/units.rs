@@ -1,7 +1,7 @@
 //! Our additions to the systemd units of the cluster, which carry it through upgrades of its packages.
 
 use crate::core::cluster::watchdog::{MODULES_FILE, START_DELAY_SECONDS};
-use crate::core::words::message::Message;
+use crate::core::report::message::Message;
 use crate::host::act::services::{read, run, write_unit_file};
 use crate::host::observe::cluster_daemons::{self, QdeviceDaemon};
 use crate::host::observe::cluster_status::{our_config, run_tool};

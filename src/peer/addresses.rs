@@ -1,7 +1,7 @@
 //! Finds the addresses from which this host connects to a peer. They matter because a peer may
 //! accept the migration key only from certain addresses.
 
-use crate::core::words::names::{HostName, unique};
+use crate::core::report::names::{HostName, unique};
 use crate::peer::ssh;
 use crate::system::{Call, System};
 use std::net::IpAddr;

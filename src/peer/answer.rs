@@ -8,12 +8,12 @@ use crate::core::cluster::unattended::FenceReport;
 use crate::core::fencing::DataState;
 use crate::core::fleet::WitnessedGuests;
 use crate::core::inventory::{Inventory, Reachability};
+use crate::core::report::message::Message;
+use crate::core::report::names::HostName;
+use crate::core::report::stored_note::StoredMessage;
 use crate::core::snapshot::{Details, DomuSnapshot, PROTOCOL};
 use crate::core::stored::absence::SurvivorView;
 use crate::core::stored::domu_list::{ListReceipt, ListTransfer};
-use crate::core::words::message::Message;
-use crate::core::words::names::HostName;
-use crate::core::words::stored_note::StoredMessage;
 use serde::{Deserialize, Serialize};
 
 /// The answer to a [`RequestKind`](crate::core::protocol::RequestKind), whose variants the comments

@@ -10,11 +10,11 @@ use crate::core::drbd::outdating::OutdateRequest;
 use crate::core::fencing::DataState;
 use crate::core::protocol::RequestKind;
 use crate::core::protocol::lifecycle::LifecycleRequest;
+use crate::core::report::message::Message;
+use crate::core::report::names::{DomuName, HostName, ResourceName};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::stored::absence::SurvivorView;
 use crate::core::stored::former_replica::MoveNews;
-use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, HostName, ResourceName};
 use crate::msg;
 use crate::system::Console;
 

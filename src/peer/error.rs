@@ -2,11 +2,11 @@
 //! request may have changed something there, and whether it is worth repeating.
 
 use crate::core::migration::precheck::Objection;
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::command::OwnCommand;
-use crate::core::words::exit::{Exit, Failure};
-use crate::core::words::message::{Message, ToMessage};
-use crate::core::words::names::HostName;
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::command::OwnCommand;
+use crate::core::report::exit::{Exit, Failure};
+use crate::core::report::message::{Message, ToMessage};
+use crate::core::report::names::HostName;
 use crate::msg;
 use crate::peer::ssh::SshFailure;
 

@@ -5,8 +5,8 @@
 use crate::core::login::sshd::SshdSettings;
 use crate::core::login::trace::{KeyVerdict, connected_address};
 use crate::core::login::{self, KnownPorts, LoginFacts, USUAL_PORT};
-use crate::core::words::advice::Note;
-use crate::core::words::names::HostName;
+use crate::core::report::advice::Note;
+use crate::core::report::names::HostName;
 use crate::peer::other_addresses::ROOT_CONFIGS;
 use crate::peer::ssh::{self, SshFailure};
 use crate::peer::{PeerError, PeerFault, RemoteHost, addresses};

@@ -12,7 +12,7 @@
 
 use super::{Answer, PeerError, RemoteHost, is_protocol_line, lines, reason, retry};
 use crate::core::protocol::{REFUSAL_PREFIX, RequestKind, without_source_location};
-use crate::core::words::message::Message;
+use crate::core::report::message::Message;
 use crate::peer::printable;
 use crate::system::{Console, Flow, ProgramEvent, To};
 

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use crate::core::words::names::join;
+use crate::core::report::names::join;
 use crate::system::{Call, System};
 
 /// The keys of this host's sshd.

@@ -5,7 +5,7 @@
 //! the text, with its figures after commas: `@progress,1024,4096 TEXT`. [`add_tags`] writes it on
 //! the peer, and [`split_tag`] reads it here.
 
-use crate::core::words::names::join;
+use crate::core::report::names::join;
 use crate::system::To;
 
 /// The text as it is sent to a peer that has asked for tags.

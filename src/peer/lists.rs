@@ -3,8 +3,8 @@
 
 use super::{Answer, PeerError, RemoteHost};
 use crate::core::protocol::RequestKind;
+use crate::core::report::names::DomuName;
 use crate::core::stored::domu_list::{ListReceipt, ListTransfer};
-use crate::core::words::names::DomuName;
 use crate::system::{Call, CallError, Input, Output};
 
 /// The time limit for sending a list.

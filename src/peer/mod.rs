@@ -37,7 +37,7 @@ mod text;
 pub(crate) mod version;
 
 use crate::core::protocol::{MAX_REQUEST_BYTES, Request, RequestKind};
-use crate::core::words::names::{DomuName, HostName, ResourceName};
+use crate::core::report::names::{DomuName, HostName, ResourceName};
 use crate::system::{Call, System};
 use answer::is_protocol_line;
 use std::path::Path;

@@ -4,7 +4,7 @@
 //! although it runs its domUs. So ssh also probes every other address that is known of it. It never
 //! logs in there: any response shows that the host is up.
 
-use crate::core::words::names::{HostName, unique};
+use crate::core::report::names::{HostName, unique};
 use crate::peer::ssh::{self, SshRoute};
 use crate::system::{Background, Call, CallError, ExitStatus, Output, System};
 use std::net::IpAddr;

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Answer, PeerError, RemoteHost, printable, retry};
 use crate::core::protocol::{PassedCommand, RequestKind};
-use crate::core::words::names::{DomuName, join};
+use crate::core::report::names::{DomuName, join};
 use crate::system::{
     Call, CallError, Console, Flow, Input, Output, ProgramEvent, To, progress_bar,
 };

@@ -7,8 +7,8 @@ use crate::core::fencing::{DataState, data_state};
 use crate::core::fleet::WitnessedGuests;
 use crate::core::inventory::{Inventory, InventoryScope, Reachability};
 use crate::core::protocol::{self, RequestKind};
+use crate::core::report::names::{DomuName, HostName, ResourceName};
 use crate::core::snapshot::{Details, DomuSnapshot, Inquiry};
-use crate::core::words::names::{DomuName, HostName, ResourceName};
 use crate::system::{Call, CallError, Output};
 
 impl RemoteHost<'_> {

@@ -4,9 +4,9 @@
 //! It is a line of the protocol on standard error, so it is neither taken for the answer nor shown.
 
 use super::text::make_printable;
+use crate::core::report::advice::Note;
+use crate::core::report::stored_note::{StoredMessage, StoredNote};
 use crate::core::snapshot::PROTOCOL;
-use crate::core::words::advice::Note;
-use crate::core::words::stored_note::{StoredMessage, StoredNote};
 use serde::Deserialize;
 use serde_json::{Value, json};
 

@@ -2,7 +2,7 @@
 //! use it.
 
 use crate::core::login::sshd::SshdSettings;
-use crate::core::words::names::HostName;
+use crate::core::report::names::HostName;
 use crate::peer::root_program::is_silence;
 use crate::peer::ssh::{self, SshFailure};
 use crate::peer::{host_keys, printable};

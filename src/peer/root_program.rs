@@ -2,9 +2,9 @@
 //! do is JSON on standard input, and so is the report on standard output.
 
 use crate::cli::xen_migrate;
-use crate::core::words::advice::Note;
-use crate::core::words::message::{Message, ToMessage};
-use crate::core::words::names::{HostName, unique};
+use crate::core::report::advice::Note;
+use crate::core::report::message::{Message, ToMessage};
+use crate::core::report::names::{HostName, unique};
 use crate::msg;
 use crate::peer::root_login::{RootLogin, STEP_TIME_LIMIT};
 use crate::peer::ssh::{SshFailure, changed_host_key_advice};

@@ -4,9 +4,9 @@
 //! wrong". So a host of an unsupported version counts as alive, and its records as unknown. Its answers
 //! to `ping` and `hear` still count: every protocol keeps those two, so that any host can be a witness.
 
+use crate::core::report::message::Message;
+use crate::core::report::names::HostName;
 use crate::core::snapshot::PROTOCOL;
-use crate::core::words::message::Message;
-use crate::core::words::names::HostName;
 use crate::msg;
 use serde_json::Value;
 

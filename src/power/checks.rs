@@ -1,11 +1,11 @@
 //! Asks the switches for the cluster, and keeps their answers for `status`.
 
 use crate::core::cluster::status::{ClusterStatus, NodeState};
-use crate::core::cluster::switch_check::WayCheck;
-use crate::core::power::{PowerTable, Way, WayReading};
-use crate::core::stored::status_file::Moment;
-use crate::core::words::message::{Message, ToMessage};
-use crate::core::words::names::{HostName, has_host};
+use crate::core::cluster::switch_check::LevelCheck;
+use crate::core::power::{FencingLevel, LevelReading, PowerTable};
+use crate::core::report::message::{Message, ToMessage};
+use crate::core::report::names::{HostName, has_host};
+use crate::core::stored::state_file::Moment;
 use crate::host::observe::{cluster_status, hostname};
 use crate::host::store::switch_checks::SwitchChecks;
 use crate::host::store::{json_file, power_tab};
@@ -45,13 +45,13 @@ fn due_ways<'a>(
     us: &HostName,
     status: &ClusterStatus,
     table: &'a PowerTable,
-) -> Vec<&'a Way> {
+) -> Vec<&'a FencingLevel> {
     let nodes = &status.nodes;
     let Some(position) = nodes.iter().position(|node| node.name.same_host(us)) else {
         return Vec::new();
     };
     let (checks, now) = (SwitchChecks::read(system), Moment::from(system.now()));
-    let is_due = |check: &WayCheck| check.is_due(now, position, nodes.len());
+    let is_due = |check: &LevelCheck| check.is_due(now, position, nodes.len());
     let online = nodes.iter().filter(|node| node.state == NodeState::Online);
     let ways = online.flat_map(|node| table.ways_of(&node.name));
     ways.filter(|way| checks.of(way).is_none_or(is_due))
@@ -63,7 +63,7 @@ pub(crate) fn record(
     system: &dyn System,
     us: &HostName,
     table: &PowerTable,
-    mut readings: Vec<WayReading<'_>>,
+    mut readings: Vec<LevelReading<'_>>,
 ) -> Result<(), Message> {
     // The switch of a host that has just died is rightly off, and must be believed at its fence.
     let is_still_up =
@@ -75,12 +75,12 @@ pub(crate) fn record(
 fn save(
     system: &dyn System,
     table: &PowerTable,
-    readings: &[WayReading<'_>],
+    readings: &[LevelReading<'_>],
 ) -> Result<(), Message> {
     let (mut checks, now) = (SwitchChecks::read(system), Moment::from(system.now()));
     for reading in readings {
         let earlier = checks.of(reading.way).cloned();
-        checks.set(reading.way, WayCheck::new(reading, earlier, now));
+        checks.set(reading.way, LevelCheck::new(reading, earlier, now));
     }
     checks.save(system, table)
 }

@@ -6,9 +6,9 @@ use super::SwitchResult;
 use super::guard::{self, Guard};
 use crate::cli::power::{PowerArgs, PowerOrder};
 use crate::core::power::agent::Order;
-use crate::core::power::{Power, PowerTable, TrustedWays, Way, WayReading, has_power};
-use crate::core::words::exit::{CommandResult, Exit, Failure, failed};
-use crate::core::words::names::HostName;
+use crate::core::power::{FencingLevel, LevelReading, Power, PowerTable, TrustedLevels, has_power};
+use crate::core::report::exit::{CommandResult, Exit, Failure, failed};
+use crate::core::report::names::HostName;
 use crate::host::context::Context;
 use crate::host::observe::hostname;
 use crate::msg;
@@ -24,7 +24,7 @@ pub(crate) fn run(context: Context<'_>, args: &PowerArgs) -> CommandResult {
     }
 }
 
-fn show(context: Context<'_>, host: &HostName, ways: &[&Way]) -> CommandResult {
+fn show(context: Context<'_>, host: &HostName, ways: &[&FencingLevel]) -> CommandResult {
     let readings = super::read(context.system, ways);
     print_switches(context, host, &readings);
     match has_power(&readings) {
@@ -38,8 +38,8 @@ fn show(context: Context<'_>, host: &HostName, ways: &[&Way]) -> CommandResult {
     Ok(Exit::Done)
 }
 
-fn print_switches(context: Context<'_>, host: &HostName, readings: &[WayReading<'_>]) {
-    for (switch, power) in readings.iter().flat_map(WayReading::switches) {
+fn print_switches(context: Context<'_>, host: &HostName, readings: &[LevelReading<'_>]) {
+    for (switch, power) in readings.iter().flat_map(LevelReading::switches) {
         if let Some(why) = switch.fault_of_line(host) {
             context.warn(msg!("Warning: {}: {}", switch.to_string(), why));
         }
@@ -53,7 +53,7 @@ fn print_switches(context: Context<'_>, host: &HostName, readings: &[WayReading<
 }
 
 /// Any way can keep the host off, so all are switched on.
-fn switch_on(context: Context<'_>, host: &HostName, ways: &[&Way]) -> CommandResult {
+fn switch_on(context: Context<'_>, host: &HostName, ways: &[&FencingLevel]) -> CommandResult {
     let system = context.system;
     system.log(&format!("switching {host} on"));
     // A BMC answers only when the outlets are on.
@@ -81,7 +81,7 @@ fn switch_off(
     context: Context<'_>,
     args: &PowerArgs,
     table: &PowerTable,
-    ways: &[&Way],
+    ways: &[&FencingLevel],
 ) -> CommandResult {
     let host = &args.host;
     if hostname::host(context.system)?.same_host(host) {
@@ -105,7 +105,8 @@ fn switch_off(
         ))?;
     }
     // The host has just answered, and is asked again afterwards.
-    if super::switch_off(context, ways, TrustedWays::all(ways), &mut guard)? != SwitchResult::Off {
+    if super::switch_off(context, ways, TrustedLevels::all(ways), &mut guard)? != SwitchResult::Off
+    {
         return Err(failed(msg!("No switch confirms that {} is off.", host)));
     }
     let after = guard::ask_about_emptied(context, host)

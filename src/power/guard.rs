@@ -8,10 +8,10 @@ use crate::core::cluster::lead::OwnData;
 use crate::core::cluster::status::{ClusterStatus, NodeState};
 use crate::core::fleet::{Fleet, NoAnswer};
 use crate::core::inventory::InventoryScope;
-use crate::core::power::{POWER_TAB, Power, PowerTable, Way, WayReading, has_power};
-use crate::core::words::advice::Note;
-use crate::core::words::exit::{CommandResult, Exit, Failure, failed};
-use crate::core::words::names::{HostName, has_host};
+use crate::core::power::{FencingLevel, LevelReading, POWER_TAB, Power, PowerTable, has_power};
+use crate::core::report::advice::Note;
+use crate::core::report::exit::{CommandResult, Exit, Failure, failed};
+use crate::core::report::names::{HostName, has_host};
 use crate::fleet::{self, FleetRequest, WithoutKey, own_inventory};
 use crate::host::context::Context;
 use crate::host::observe::{cluster_drbd, cluster_status, hostname};
@@ -49,7 +49,7 @@ pub(crate) struct Guard<'a> {
     living: Vec<HostName>,
     last_look: Duration,
     /// What each way has said when it was first asked.
-    readings: Vec<WayReading<'a>>,
+    readings: Vec<LevelReading<'a>>,
     has_allowed_an_order: bool,
 }
 
@@ -109,7 +109,7 @@ impl<'a> Guard<'a> {
     }
 
     /// What these ways say before any is switched. Each is asked only once.
-    pub(crate) fn read(&mut self, ways: &[&'a Way]) -> Vec<WayReading<'a>> {
+    pub(crate) fn read(&mut self, ways: &[&'a FencingLevel]) -> Vec<LevelReading<'a>> {
         let mut unread = ways.to_vec();
         unread.retain(|way| self.reading_of(way).is_none());
         self.readings
@@ -127,7 +127,7 @@ impl<'a> Guard<'a> {
         self.living.retain(|it| !it.same_host(host));
     }
 
-    fn reading_of(&self, way: &Way) -> Option<&WayReading<'a>> {
+    fn reading_of(&self, way: &FencingLevel) -> Option<&LevelReading<'a>> {
         self.readings.iter().find(|it| ptr::eq(it.way, way))
     }
 

@@ -9,13 +9,15 @@ pub(crate) mod guard;
 
 use crate::core::fleet::{Fleet, NoAnswer};
 use crate::core::power::agent::{self, Order};
-use crate::core::power::{POWER_TAB, Power, PowerTable, Switch, TrustedWays, Way, WayReading};
-use crate::core::words::advice::Advice;
-use crate::core::words::command::OwnCommand;
-use crate::core::words::exit::{CommandResult, Exit, Failure};
-use crate::core::words::message::Message;
-use crate::core::words::names::{HostName, has_host, join};
-use crate::core::words::similar::did_you_mean;
+use crate::core::power::{
+    FencingLevel, LevelReading, POWER_TAB, Power, PowerTable, Switch, TrustedLevels,
+};
+use crate::core::report::advice::Advice;
+use crate::core::report::command::OwnCommand;
+use crate::core::report::exit::{CommandResult, Exit, Failure};
+use crate::core::report::message::Message;
+use crate::core::report::names::{HostName, has_host, join};
+use crate::core::report::similar::did_you_mean;
 use crate::host::context::Context;
 use crate::host::store::power_tab;
 use crate::msg;
@@ -44,7 +46,10 @@ pub(crate) fn read_table(system: &dyn System) -> CommandResult<PowerTable> {
 }
 
 /// The ways of a host, of which it must have one.
-pub(crate) fn ways_of<'a>(table: &'a PowerTable, host: &HostName) -> CommandResult<Vec<&'a Way>> {
+pub(crate) fn ways_of<'a>(
+    table: &'a PowerTable,
+    host: &HostName,
+) -> CommandResult<Vec<&'a FencingLevel>> {
     let ways = table.ways_of(host);
     if !ways.is_empty() {
         return Ok(ways);
@@ -56,7 +61,7 @@ pub(crate) fn ways_of<'a>(table: &'a PowerTable, host: &HostName) -> CommandResu
 }
 
 /// Asks all switches of these ways, side by side.
-pub(crate) fn read<'a>(system: &dyn System, ways: &[&'a Way]) -> Vec<WayReading<'a>> {
+pub(crate) fn read<'a>(system: &dyn System, ways: &[&'a FencingLevel]) -> Vec<LevelReading<'a>> {
     let switches = ways.iter().flat_map(|way| &way.switches);
     let calls: Vec<Call> = switches.map(|switch| call(switch, Order::Status)).collect();
     let mut outputs = system.run_all(&calls, MAX_PARALLEL_AGENTS).into_iter();
@@ -69,7 +74,7 @@ pub(crate) fn read<'a>(system: &dyn System, ways: &[&'a Way]) -> Vec<WayReading<
                 Err(error) => Power::Unknown(why_not_run(&error)),
             });
         }
-        readings.push(WayReading { way, answers });
+        readings.push(LevelReading { way, answers });
     }
     readings
 }
@@ -78,8 +83,8 @@ pub(crate) fn read<'a>(system: &dyn System, ways: &[&'a Way]) -> Vec<WayReading<
 /// has failed.
 pub(crate) fn switch_off<'a>(
     context: Context<'_>,
-    ways: &[&'a Way],
-    mut trusted: TrustedWays<'a>,
+    ways: &[&'a FencingLevel],
+    mut trusted: TrustedLevels<'a>,
     guard: &mut Guard<'_>,
 ) -> CommandResult<SwitchResult> {
     let system = context.system;
@@ -177,7 +182,7 @@ pub(crate) fn wrong_switch(host: &HostName) -> Failure {
 }
 
 /// Gives the order to all switches of a way, and returns for each why it has failed, if it has.
-fn give_order(system: &dyn System, way: &Way, order: Order) -> Vec<Option<Message>> {
+fn give_order(system: &dyn System, way: &FencingLevel, order: Order) -> Vec<Option<Message>> {
     let switches = way.switches.iter();
     let calls: Vec<Call> = switches.clone().map(|switch| call(switch, order)).collect();
     let outputs = system.run_all(&calls, MAX_PARALLEL_AGENTS);

@@ -7,9 +7,9 @@
 //! a list arrives.
 
 use crate::core::protocol;
+use crate::core::report::message::Message;
+use crate::core::report::names::DomuName;
 use crate::core::stored::domu_list::DomuList;
-use crate::core::words::message::Message;
-use crate::core::words::names::DomuName;
 use crate::host::observe::inspect::HostState;
 use crate::host::store::{config_copies, domu_lists};
 use crate::system::System;

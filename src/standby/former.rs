@@ -3,8 +3,8 @@
 
 use crate::core::fencing::DataState;
 use crate::core::inventory::UnfinishedDisk;
+use crate::core::report::message::Message;
 use crate::core::stored::former_replica::{FormerReplica, MoveNews};
-use crate::core::words::message::Message;
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::drbd_state;
 use crate::host::store::disk_jobs;

@@ -8,14 +8,14 @@ use crate::core::domu_config::CONFIG_COPIES_FOLDER;
 use crate::core::inventory::{ConfigSummary, domu_of};
 use crate::core::placement::{Home, Placement, Whereabouts, is_own_entry};
 use crate::core::protocol::hex;
+use crate::core::report::message::Message;
+use crate::core::report::names::{DomuName, HostName};
 use crate::core::standby::describe::{
     FileLookup, FoundConfigFile, InOtherLists, ListFacts, Presence, derive_record,
 };
 use crate::core::storage::volumes::written_shared_volumes;
 use crate::core::storage::{DiskSnapshot, all_resources_of};
 use crate::core::stored::domu_list::{ConfigTexts, DomuList, ListedDomu, ListedEntry};
-use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, HostName};
 use crate::host::observe::domu_configs::ConfigText;
 use crate::host::observe::inspect::HostState;
 use crate::host::store::{autostart_files, domu_lists};

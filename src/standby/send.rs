@@ -11,21 +11,21 @@ use super::{copies, own_list};
 use crate::core::drbd::ResourceConfig;
 use crate::core::drbd::links::links;
 use crate::core::protocol::hex;
+use crate::core::report::command::OwnCommand;
+use crate::core::report::exit::{CommandResult, Exit, failed};
+use crate::core::report::message::Message;
+use crate::core::report::names::{DomuName, HostName, ResourceName, add_host, has_host};
+use crate::core::report::xen::Toolstack;
 use crate::core::standby::delivery::{Delivery, DeliveryResult, OwnList, SyncCause, is_due};
 use crate::core::stored::domu_list::{
     ConfigTexts, DomuList, ListReceipt, ListTransfer, ListedDomu,
 };
 use crate::core::stored::former_replica::FormerReplica;
 use crate::core::stored::remembered_fleet::RememberedFleet;
-use crate::core::stored::status_file::Moment;
-use crate::core::words::command::OwnCommand;
-use crate::core::words::exit::{CommandResult, Exit, failed};
-use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, HostName, ResourceName, add_host, has_host};
-use crate::core::words::xen::Toolstack;
+use crate::core::stored::state_file::Moment;
 use crate::drbd::get_gi::ReadAhead;
 use crate::fleet::memory;
-use crate::host::act::connections::resume::resume_dark_links;
+use crate::host::act::connections::resume::resume_given_up_links;
 use crate::host::act::connections::{joined_sides, stuck};
 use crate::host::act::routine_verify;
 use crate::host::context::Context;
@@ -110,7 +110,7 @@ pub(crate) fn sync(context: Context<'_>, cause: &SyncCause) -> Result<(), Messag
 fn derive_and_send(context: Context<'_>, cause: &SyncCause) -> Result<(), Message> {
     let system = context.system;
     if *cause == SyncCause::Timer {
-        system.log_error(resume_dark_links(system));
+        system.log_error(resume_given_up_links(system));
     }
     // Without a migration key, no standby can be reached.
     if !ssh::has_key(system, &hostname::host(system)?) {

@@ -7,10 +7,10 @@
 //!    enough: it may have been killed, or another process may have started the same domU.
 //! 3. [`check`] watches the new domain until its disks are connected.
 
+use crate::core::report::message::Message;
+use crate::core::report::names::DomuName;
+use crate::core::report::xen::{Domain, Toolstack};
 use crate::core::start::claim::{NewDomuState, new_domu_state};
-use crate::core::words::message::Message;
-use crate::core::words::names::DomuName;
-use crate::core::words::xen::{Domain, Toolstack};
 use crate::host::act::login_scope;
 use crate::host::store::autostart_files::{self, PlannedStart};
 use crate::host::store::caps;

@@ -5,9 +5,9 @@
 //! A declaration is saved with DRBD's bitmap UUIDs for that host. A connection replaces them, so
 //! the declaration counts only while the metadata still has the same ones.
 
+use crate::core::report::message::Message;
+use crate::core::report::names::ResourceName;
 use crate::core::stored::dead_host::DiskDeclaration;
-use crate::core::words::message::Message;
-use crate::core::words::names::ResourceName;
 use crate::host::observe::inspect::DrbdState;
 use crate::system::System;
 use crate::system::poll::Poll;

@@ -1,6 +1,6 @@
 //! The lock that lets one process at a time start domUs and write the boot state.
 
-use crate::core::words::exit::{Exit, Failure, failed};
+use crate::core::report::exit::{Exit, Failure, failed};
 use crate::host::context::Context;
 use crate::host::store::autostart_files;
 use crate::msg;

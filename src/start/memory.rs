@@ -1,6 +1,6 @@
 //! Lets a start wait for the memory of a domain that has ended.
 
-use crate::core::words::xen::{Domain, Toolstack};
+use crate::core::report::xen::{Domain, Toolstack};
 use crate::host::store::autostart_files::PlannedStart;
 use crate::host::store::json_file::{JsonFile, Rules};
 use crate::system::System;

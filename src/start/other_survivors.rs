@@ -24,9 +24,9 @@
 
 use crate::core::drbd::generation::DataGeneration;
 use crate::core::drbd::{Connection, Disk, Peer, Replica, ResourceConfig, Role};
+use crate::core::report::message::Message;
+use crate::core::report::names::ResourceName;
 use crate::core::stored::absence::AbsentPeer;
-use crate::core::words::message::Message;
-use crate::core::words::names::ResourceName;
 use crate::drbd::{PeerConnection, get_gi};
 use crate::fleet::survivors;
 use crate::host::act::connections;

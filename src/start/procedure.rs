@@ -13,13 +13,13 @@
 //! 4. `finish` creates the domU, or `give_up` demotes the disks again. Both save the boot state.
 
 use crate::core::autostart::boot_state::{BootState, StartOutcome};
+use crate::core::report::exit::Failure;
+use crate::core::report::message::{Message, ToMessage};
+use crate::core::report::names::ResourceName;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::{Decision, PeerAnswers, Permit};
 use crate::core::storage::start_needs_all_sharing_hosts;
-use crate::core::stored::status_file::Moment;
-use crate::core::words::exit::Failure;
-use crate::core::words::message::{Message, ToMessage};
-use crate::core::words::names::ResourceName;
+use crate::core::stored::state_file::Moment;
 use crate::host::context::Context;
 use crate::host::observe::inspect::{HostState, InspectError};
 use crate::host::peers::roles;
@@ -27,7 +27,7 @@ use crate::host::start_facts::WantedStart;
 use crate::host::store::{autostart_files, domu_lock};
 use crate::msg;
 use crate::start::claim::{Claim, CreationTurn, NoQueue};
-use crate::start::inquiry::StartInquiry;
+use crate::start::inquiry::PeerQuery;
 use crate::start::lock::lock_starts;
 use crate::system::{LockGuard, System};
 
@@ -57,7 +57,7 @@ pub(crate) fn check<'a>(
     before: &HostState,
     wanted: WantedStart<'a>,
     boot_state: &BootState,
-    inquiry: &mut StartInquiry,
+    inquiry: &mut PeerQuery,
 ) -> Result<StartCheck<'a>, InspectError> {
     let (planned, cause) = (wanted.planned, wanted.cause);
     // A failover asks the other hosts itself. The gate needs their answers only for a domU on
@@ -121,7 +121,7 @@ impl<'a> Starter<'a> {
         &self,
         before: &HostState,
         wanted: WantedStart<'p>,
-        inquiry: &mut StartInquiry,
+        inquiry: &mut PeerQuery,
     ) -> Result<StartCheck<'p>, InspectError> {
         check(
             self.context.system,

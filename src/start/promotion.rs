@@ -13,13 +13,13 @@
 //! connected and its disk is as new as B's, C is called the *other survivor*.
 
 use crate::core::drbd::{DrbdVersion, Peer, Replica, Role};
+use crate::core::report::message::Message;
+use crate::core::report::names::ResourceName;
 use crate::core::start::claim::check_no_peer_turned_away;
 use crate::core::start::claim::{
     Proof, check_after_promotion, check_no_peer_lost, has_runtime_options, option_changes,
 };
 use crate::core::stored::dead_host::DiskDeclaration;
-use crate::core::words::message::Message;
-use crate::core::words::names::ResourceName;
 use crate::drbd::{self, DrbdFailureKind, get_gi};
 use crate::host::observe::inspect::DrbdState;
 use crate::host::store::{heard_peers, last_probes};

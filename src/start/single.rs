@@ -10,18 +10,18 @@ use crate::core::drbd::links::DrbdLink;
 use crate::core::fleet::Domu;
 use crate::core::host_facts::asked::IfRequested;
 use crate::core::lifecycle::events::PlacementEvent;
+use crate::core::report::advice::Note;
+use crate::core::report::command::OwnCommand;
+use crate::core::report::exit::{CommandResult, Exit, Failure, failed};
+use crate::core::report::message::Message;
+use crate::core::report::names::{DomuName, HostName, add_host};
+use crate::core::report::xen::Toolstack;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::{Decision, StartCause};
 use crate::core::storage;
 use crate::core::storage::own_resources_of;
 use crate::core::stored::dead_host::DeadHost;
-use crate::core::stored::status_file::Moment;
-use crate::core::words::advice::Note;
-use crate::core::words::command::OwnCommand;
-use crate::core::words::exit::{CommandResult, Exit, Failure, failed};
-use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, HostName, add_host};
-use crate::core::words::xen::Toolstack;
+use crate::core::stored::state_file::Moment;
 use crate::fleet;
 use crate::host::context::Context;
 use crate::host::observe::inspect::{self, HostState};
@@ -31,7 +31,7 @@ use crate::host::store::autostart_files::{self, PlannedStart};
 use crate::msg;
 use crate::start::better_replica;
 use crate::start::claim::Claim;
-use crate::start::inquiry::StartInquiry;
+use crate::start::inquiry::PeerQuery;
 use crate::start::memory;
 use crate::start::procedure::{StartResult, Starter};
 use crate::system::{SleepEnd, System};
@@ -87,7 +87,7 @@ pub(crate) fn start_with_answered_hosts(
         starter = Starter::begin(context, purpose)?;
     }
 
-    let mut inquiry = StartInquiry::new(system, &host_state);
+    let mut inquiry = PeerQuery::new(system, &host_state);
     if let Some(in_fleet) = in_fleet {
         inquiry = inquiry.with_answered_hosts(in_fleet);
     }
@@ -204,7 +204,7 @@ fn claim_after_possible_reboot<'a>(
     host_state: &HostState,
     wanted: WantedStart<'a>,
     boot_state: &mut BootState,
-    inquiry: &mut StartInquiry,
+    inquiry: &mut PeerQuery,
 ) -> Result<ClaimResult<'a>, Failure> {
     let (system, planned) = (context.system, wanted.planned);
     let first_try = decide_and_claim(system, host_state, wanted, boot_state, inquiry);
@@ -240,7 +240,7 @@ pub(crate) fn decide_and_claim<'a>(
     host_state: &HostState,
     wanted: WantedStart<'a>,
     boot_state: &mut BootState,
-    inquiry: &mut StartInquiry,
+    inquiry: &mut PeerQuery,
 ) -> ClaimResult<'a> {
     let planned = wanted.planned;
     let decided = inquiry.first_decision(system, host_state, wanted, boot_state);

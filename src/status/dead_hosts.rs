@@ -2,10 +2,10 @@
 
 use crate::core::config::file_error::printable;
 use crate::core::inventory::Inventory;
+use crate::core::report::command::OwnCommand;
+use crate::core::report::message::Message;
+use crate::core::report::names::{DomuName, HostName, ResourceName, has_host, join};
 use crate::core::stored::dead_host::DeadHost;
-use crate::core::words::command::OwnCommand;
-use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, HostName, ResourceName, has_host, join};
 use crate::host::context::Context;
 use crate::msg;
 use crate::system::To;

@@ -3,9 +3,9 @@
 
 use super::report::ProblemReport;
 use crate::core::fleet::{AnswerStatus, DiskOnHost, Domu, DomuProblem, Fleet, Location, Verdict};
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::command::OwnCommand;
-use crate::core::words::names::{DomuName, HostName, join};
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::command::OwnCommand;
+use crate::core::report::names::{DomuName, HostName, join};
 use crate::fleet::{FleetRequest, LocalStatus, WithoutKey, ask_transitively, own_inventory};
 use crate::host::observe::generations;
 use crate::msg;

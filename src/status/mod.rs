@@ -16,10 +16,10 @@ mod table;
 pub(crate) mod where_is;
 
 use crate::cli::status::StatusArgs;
-use crate::core::words::advice::Note;
-use crate::core::words::exit::{CommandResult, Exit, Failure};
-use crate::core::words::finding::Subject;
-use crate::core::words::names::{BadName, DomuName, unique};
+use crate::core::report::advice::Note;
+use crate::core::report::exit::{CommandResult, Exit, Failure};
+use crate::core::report::finding::Subject;
+use crate::core::report::names::{BadName, DomuName, unique};
 use crate::host::context::Context;
 use crate::system::SleepEnd;
 use report::ProblemReport;

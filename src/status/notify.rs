@@ -11,9 +11,9 @@ use super::report::ReportedFleet;
 use crate::cli::status::StatusArgs;
 use crate::core::fleet::{DomuState, DrbdHealth};
 use crate::core::inventory::notifier::{Notifier, NotifyTurn};
-use crate::core::words::exit::{CommandResult, Exit};
-use crate::core::words::finding::{Finding, Severity};
-use crate::core::words::message::{Message, ToMessage};
+use crate::core::report::exit::{CommandResult, Exit};
+use crate::core::report::finding::{Finding, Severity};
+use crate::core::report::message::{Message, ToMessage};
 use crate::host::context::Context;
 use crate::host::store::notifier;
 use crate::msg;
@@ -266,9 +266,9 @@ fn is_figure(word: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::core::words::advice::Note;
-    use crate::core::words::finding::Subject;
-    use crate::core::words::message::Message;
+    use crate::core::report::advice::Note;
+    use crate::core::report::finding::Subject;
+    use crate::core::report::message::Message;
 
     fn key(what: &str) -> String {
         let mut report = ProblemReport::default();

@@ -6,8 +6,8 @@
 
 use super::report::ProblemReport;
 use crate::core::fleet::{Domu, Fleet, Rehearsal};
-use crate::core::words::advice::Note;
-use crate::core::words::names::{DomuName, HostName};
+use crate::core::report::advice::Note;
+use crate::core::report::names::{DomuName, HostName};
 use crate::host::observe::conflicts::ExternallyManagedDomus;
 use crate::system::System;
 use serde::Serialize;

@@ -12,12 +12,12 @@ use crate::core::fleet::{
 };
 use crate::core::inventory::notifier::Notifier;
 use crate::core::inventory::{HostProblem, ProblemKind};
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::exit::Exit;
-use crate::core::words::finding::{Finding, Severity, Subject};
-use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, HostName, ResourceName};
-use crate::core::words::table_cell::Color;
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::exit::Exit;
+use crate::core::report::finding::{Finding, Severity, Subject};
+use crate::core::report::message::Message;
+use crate::core::report::names::{DomuName, HostName, ResourceName};
+use crate::core::report::table_cell::Color;
 use crate::host::context::Context;
 use crate::msg;
 use crate::system::To;

@@ -5,9 +5,9 @@ use std::cmp::Reverse;
 
 use crate::cli::status::{StatusArgs, StatusFormat};
 use crate::core::fleet::Fleet;
-use crate::core::words::message::Message;
-use crate::core::words::names::unique;
-use crate::core::words::table_cell::Color;
+use crate::core::report::message::Message;
+use crate::core::report::names::unique;
+use crate::core::report::table_cell::Color;
 use crate::host::context::Context;
 use crate::msg;
 use crate::system::To;

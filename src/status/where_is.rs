@@ -3,9 +3,9 @@
 use super::missing_hosts::MissingHosts;
 use crate::cli::status::WhereArgs;
 use crate::core::fleet::{Domu, Fleet, Location};
-use crate::core::words::exit::{CommandResult, Exit};
-use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, join};
+use crate::core::report::exit::{CommandResult, Exit};
+use crate::core::report::message::Message;
+use crate::core::report::names::{DomuName, join};
 use crate::fleet::{ask_all, domu_not_found, other_host_of_domu};
 use crate::host::context::Context;
 use crate::host::remember::inspect_host;

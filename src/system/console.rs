@@ -1,10 +1,10 @@
 //! Standard output and standard error, for a person or a program.
 
-use crate::core::stored::status_file::Moment;
-use crate::core::words::advice::Advice;
-use crate::core::words::message::{Message, ToMessage};
-use crate::core::words::names::DomuName;
-use crate::core::words::table_cell::{Color, TableCell};
+use crate::core::report::advice::Advice;
+use crate::core::report::message::{Message, ToMessage};
+use crate::core::report::names::DomuName;
+use crate::core::report::table_cell::{Color, TableCell};
+use crate::core::stored::state_file::Moment;
 use crate::messages::{Language, layout};
 use anstyle::{AnsiColor, Style};
 use clap::ColorChoice;

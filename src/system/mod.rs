@@ -43,9 +43,9 @@ mod xenstore;
 
 pub use crate::core::host_facts::lock_holder::{LockHolder, LockHolderState};
 use crate::core::pause::{MemoryCopyEvent, StreamControl};
+use crate::core::report::message::Message;
 use crate::core::wire::frames::Packing;
 use crate::core::wire::options::WireOptions;
-use crate::core::words::message::Message;
 pub use call::{
     Call, CallError, ExitStatus, Input, Output, SilenceLimitAfterLine, silence_limit_in_force,
 };

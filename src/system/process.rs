@@ -10,7 +10,7 @@
 //! program that another thread starts at the same time would inherit it too, and hold the lock as
 //! long as it runs. So [`spawn`] lets only one thread of this process start a program at a time.
 
-use crate::core::words::names::add_missing;
+use crate::core::report::names::add_missing;
 use crate::system::files;
 use crate::system::real::{RealSystem, steady_now};
 use crate::system::running::{self, ChildProgram, MAX_OUTPUT_BYTES};

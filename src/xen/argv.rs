@@ -1,8 +1,8 @@
 //! The calls of `xl`, `xm` and `xenstore-watch` that callers run themselves, in parallel with
 //! others or while they watch the output.
 
-use crate::core::words::names::{DomuName, HostName};
-use crate::core::words::xen::Toolstack;
+use crate::core::report::names::{DomuName, HostName};
+use crate::core::report::xen::Toolstack;
 use crate::system::{Call, quoted};
 
 /// The call that prints the hypervisor's version and the host's memory.

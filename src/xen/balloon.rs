@@ -4,7 +4,7 @@
 //! on demand (`xl_vmcontrol.c`, `freemem`). Then `free_memory` of `xl info` is always close to
 //! nothing.
 
-use crate::core::words::xen::Toolstack;
+use crate::core::report::xen::Toolstack;
 use crate::system::System;
 use crate::xen::XenInfo;
 

@@ -3,8 +3,8 @@
 //! A device that is closed usually means that the guest has lost that disk. But the state is that
 //! of the guest's side, and a healthy guest may leave a CD drive closed.
 
-use crate::core::words::message::Message;
-use crate::core::words::xen::{BlockDevice, DomainDisk, Toolstack};
+use crate::core::report::message::Message;
+use crate::core::report::xen::{BlockDevice, DomainDisk, Toolstack};
 use crate::msg;
 use crate::system::System;
 use crate::xen::{XenError, block_devices, stored_config};

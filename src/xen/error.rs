@@ -5,7 +5,7 @@
 
 use crate::core::config::file_error::printable;
 use crate::core::config::plain_text;
-use crate::core::words::xen::Toolstack;
+use crate::core::report::xen::Toolstack;
 use crate::system::{Call, CallError, ExitStatus, Output, shortened};
 use crate::xen::migrate_log;
 use thiserror::Error;

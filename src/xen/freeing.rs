@@ -1,7 +1,7 @@
 //! The end of a domain. It has lost its name and its devices long before Xen has freed the memory
 //! of a large guest, and `xl create` does not wait for that.
 
-use crate::core::words::xen::{Domain, Toolstack};
+use crate::core::report::xen::{Domain, Toolstack};
 use crate::system::System;
 use std::time::Duration;
 

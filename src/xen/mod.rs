@@ -39,8 +39,8 @@ pub use crate::xen::parse::StoredDomainConfig;
 pub(crate) use crate::xen::parse::info::XenInfo;
 
 use crate::core::domu_config::DomuConfig;
-use crate::core::words::names::DomuName;
-use crate::core::words::xen::{BlockDevice, Domain, Toolstack};
+use crate::core::report::names::DomuName;
+use crate::core::report::xen::{BlockDevice, Domain, Toolstack};
 use crate::system::{Call, CallError, Output, System};
 use crate::xen::parse::UnparsedOutput;
 use crate::xen::parse::list::DomainListing;

@@ -12,8 +12,8 @@
 //! Action for shutdown reason code 1 is restart
 //! ```
 
+use crate::core::report::xen::Domain;
 use crate::core::snapshot::Crash;
-use crate::core::words::xen::Domain;
 use crate::system::System;
 
 /// Whether the monitor of a domU has ended. False if there is no log, and so no pid.

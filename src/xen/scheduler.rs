@@ -2,7 +2,7 @@
 
 use super::{XenError, run_checked};
 use crate::core::pause::cap::Scheduler;
-use crate::core::words::xen::Toolstack;
+use crate::core::report::xen::Toolstack;
 use crate::system::{Call, System};
 
 /// The message of `xl` for a pool with another scheduler (`xl_sched.c`, `sched_domain_get`).

@@ -1,8 +1,8 @@
 //! Reads and writes the block backends in xenstore, through Xen's `xenstore-*` programs. Where a
 //! paused guest waits for the result, xenstored's socket is tried first, which is faster.
 
+use crate::core::report::message::Message;
 use crate::core::start::hotplug::{DRBD_MAJOR, DiskAccessMode};
-use crate::core::words::message::Message;
 use crate::system::{Call, Output, System};
 use std::collections::BTreeMap;
 

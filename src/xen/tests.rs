@@ -1,7 +1,7 @@
 //! Which commands are run, in which order, and what becomes of their output.
 
 use super::*;
-use crate::core::words::xen::Toolstack::{Xl, Xm};
+use crate::core::report::xen::Toolstack::{Xl, Xm};
 use crate::system::fake::FakeSystem;
 use crate::xen::testing::recorded;
 use std::ops::Deref;

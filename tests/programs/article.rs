@@ -4,7 +4,7 @@
 
 use sim::{Lab, Ran};
 use xen_drbd::core::drbd::DrbdVersion;
-use xen_drbd::core::words::xen::Toolstack;
+use xen_drbd::core::report::xen::Toolstack;
 
 const HOME: &str = "my-dom0";
 const PEERS: [&str; 2] = ["dom0-alpha", "dom0-beta"];

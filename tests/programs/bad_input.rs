@@ -11,7 +11,7 @@ use xen_drbd::applets;
 use xen_drbd::core::config::migrate_tab::MAX_ENTRIES;
 use xen_drbd::core::drbd::DrbdVersion;
 use xen_drbd::core::protocol;
-use xen_drbd::core::words::xen::Toolstack;
+use xen_drbd::core::report::xen::Toolstack;
 use xen_drbd::host::context::Environment;
 
 const A: &str = "dom0-alpha";

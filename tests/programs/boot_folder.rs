@@ -3,7 +3,7 @@
 
 use sim::{DiskForm, Lab};
 use xen_drbd::core::drbd::DrbdVersion;
-use xen_drbd::core::words::xen::Toolstack;
+use xen_drbd::core::report::xen::Toolstack;
 
 const A: &str = "dom0-alpha";
 const FOLDER: &str = "/etc/xen/drbd-auto";

@@ -15,7 +15,7 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use tempfile::TempDir;
 use xen_drbd::core::drbd::DrbdVersion;
-use xen_drbd::core::words::xen::Toolstack;
+use xen_drbd::core::report::xen::Toolstack;
 
 /// web runs on dom0-alpha, which has the BMC.
 struct PairWithBmc {

@@ -2,7 +2,7 @@
 
 use sim::{Action, Lab};
 use xen_drbd::core::drbd::DrbdVersion;
-use xen_drbd::core::words::xen::Toolstack;
+use xen_drbd::core::report::xen::Toolstack;
 
 const A: &str = "dom0-alpha";
 const B: &str = "dom0-beta";

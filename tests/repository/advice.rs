@@ -18,7 +18,7 @@ fn our_commands_are_spelled_in_one_place() {
     assert!(is_spelled(
         r#"Advice::Fix(format!("xen-migrate start {domu}"))"#
     ));
-    let is_home = |file: &str| file == "src/core/words/command.rs" || file.starts_with("src/cli/");
+    let is_home = |file: &str| file == "src/core/report/command.rs" || file.starts_with("src/cli/");
     assert_no_line(is_home, is_spelled, "use OwnCommand");
 }
 
@@ -29,7 +29,7 @@ fn a_line_of_advice_is_spelled_in_one_place() {
         words.iter().any(|word| line.contains(word))
     };
     let is_home =
-        |file: &str| ["src/core/words/advice.rs", "src/messages/older_release.rs"].contains(&file);
+        |file: &str| ["src/core/report/advice.rs", "src/messages/older_release.rs"].contains(&file);
     assert_no_line(is_home, is_spelled, "use Advice");
 }
 

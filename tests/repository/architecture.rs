@@ -169,7 +169,7 @@ fn these_folders_have_no_circle_of_imports() {
     let folders = [
         "batch",
         "autostart",
-        "core/words",
+        "core/report",
         "core/host_facts",
         "core/config",
         "core/stored",
@@ -256,10 +256,9 @@ fn core_touches_nothing() {
 }
 
 /// The calls that change a file, take a lock, or start a daemon.
-const CHANGING_CALLS: [&str; 12] = [
+const CHANGING_CALLS: [&str; 11] = [
     "system.replace(",
     "system.overwrite(",
-    "system.append(",
     "system.remove(",
     "system.lock(",
     "spawn_daemon",

@@ -3,7 +3,7 @@
 use clap::{Command, CommandFactory};
 use std::fs;
 use std::path::{Path, PathBuf};
-use xen_drbd::core::words::exit::Exit;
+use xen_drbd::core::report::exit::Exit;
 
 #[test]
 fn the_manual_can_be_read_in_an_evening() {

@@ -17,7 +17,7 @@ use std::path::{Path, PathBuf};
 use xen_drbd::cli::xen_drbd_auto::XenDrbdAutoCli;
 use xen_drbd::cli::xen_migrate::XenMigrateCli;
 use xen_drbd::core::drbd::DrbdVersion;
-use xen_drbd::core::words::xen::Toolstack;
+use xen_drbd::core::report::xen::Toolstack;
 
 fn main() {
     let root = root();

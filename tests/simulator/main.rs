@@ -15,7 +15,7 @@ mod three_replicas;
 
 use sim::{DiskForm, Lab, Ran};
 use xen_drbd::core::drbd::DrbdVersion;
-use xen_drbd::core::words::xen::Toolstack;
+use xen_drbd::core::report::xen::Toolstack;
 
 /// Two hosts named as in the recordings, with the resource `r0` (minor 0). No domU runs, and the
 /// config file allows two Primaries.

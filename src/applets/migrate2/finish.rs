@@ -7,14 +7,14 @@ use super::snapshots::full_snapshot;
 use super::steps::{add_arrival_to_history, log_action};
 use crate::core::action::Action;
 use crate::core::migration::{arrival, authorize::permit};
+use crate::core::report::message::Message;
+use crate::core::report::names::{DomuName, HostName, ResourceName};
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, HostName, ResourceName};
 use crate::host::act::actions::{self, ActionContext};
 use crate::host::context::Context;
 use crate::host::observe::inspect::{self, SnapshotPurpose};
 use crate::host::store::domu_lock::receive_lock_name;
-use crate::host::store::status_file;
+use crate::host::store::state_file;
 use crate::system::System;
 use crate::system::poll::Poll;
 use std::time::Duration;
@@ -59,7 +59,7 @@ pub(super) fn finish_arrival(
         if let Action::RestoreOptions(name) = &action {
             note_restored_options(&mut snapshot, name);
         }
-        snapshot.state_entry = status_file::read(system, &snapshot.host)?
+        snapshot.state_entry = state_file::read(system, &snapshot.host)?
             .state_entry(domu)
             .cloned();
     }

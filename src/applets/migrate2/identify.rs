@@ -4,10 +4,10 @@
 //! Without that option, the name in the request counts if the request comes from its address.
 
 use crate::cli::xen_migrate::Migrate2Args;
+use crate::core::report::advice::Note;
+use crate::core::report::message::Message;
+use crate::core::report::names::HostName;
 use crate::core::stored::rename::HostRename;
-use crate::core::words::advice::Note;
-use crate::core::words::message::Message;
-use crate::core::words::names::HostName;
 use crate::host::context::Context;
 use crate::msg;
 use crate::system::Call;

@@ -29,12 +29,12 @@ use crate::cli::xen_migrate::Migrate2Args;
 use crate::core::fencing::DataState;
 use crate::core::inventory::Inventory;
 use crate::core::protocol::{self, BadRequest, REFUSAL_PREFIX, RequestKind};
+use crate::core::report::advice::Note;
+use crate::core::report::command::OwnCommand;
+use crate::core::report::exit::{CommandResult, Exit};
+use crate::core::report::message::Message;
+use crate::core::report::names::{DomuName, HostName};
 use crate::core::snapshot::may_fetch_by_files;
-use crate::core::words::advice::Note;
-use crate::core::words::command::OwnCommand;
-use crate::core::words::exit::{CommandResult, Exit};
-use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, HostName};
 use crate::fleet;
 use crate::host::act::connections::joined_sides;
 use crate::host::act::outdate;
@@ -43,7 +43,7 @@ use crate::host::cut_links;
 use crate::host::observe::{details, hostname, inspect};
 use crate::host::old_copies;
 use crate::host::peers::{self, signs_of_life};
-use crate::host::store::{dead_hosts, migrate_tab, status_file};
+use crate::host::store::{dead_hosts, migrate_tab, state_file};
 use crate::lifecycle;
 use crate::migration::{receive, recover, reverse, send};
 use crate::msg;
@@ -313,8 +313,8 @@ fn send_to_peer(
 ) -> Result<Answer, Message> {
     let us = hostname::host(context.system)?;
     let table = migrate_tab::read(context.system)?;
-    let status_file = status_file::read(context.system, &us)?;
-    let state_entry = status_file.state_entry(domu);
+    let state_file = state_file::read(context.system, &us)?;
+    let state_entry = state_file.state_entry(domu);
     if let Some(state_entry) =
         state_entry.filter(|r| r.state.is_in_flight() && r.host.same_host(peer))
     {
@@ -350,8 +350,8 @@ fn recover_with_peer(
     domu: &DomuName,
 ) -> Result<Answer, Message> {
     let us = hostname::host(context.system)?;
-    let status_file = status_file::read(context.system, &us)?;
-    match status_file.state_entry(domu) {
+    let state_file = state_file::read(context.system, &us)?;
+    match state_file.state_entry(domu) {
         Some(entry) if entry.host.same_host(peer) => Ok(exit_code_answer(
             context,
             recover::recover_domu(context, domu),

@@ -1,8 +1,8 @@
 //! Answers the requests for snapshots: of one domU, of one before a `reverse`, and of several.
 
+use crate::core::report::message::Message;
+use crate::core::report::names::{DomuName, HostName, ResourceName};
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, HostName, ResourceName};
 use crate::host::context::Context;
 use crate::host::observe::generations;
 use crate::host::observe::inspect::{self, SnapshotPurpose};

@@ -7,18 +7,18 @@
 
 use crate::core::action::Action;
 use crate::core::migration::authorize::permit;
+use crate::core::report::exit::Exit;
+use crate::core::report::message::Message;
+use crate::core::report::names::{DomuName, HostName, ResourceName};
 use crate::core::stored::history::Operation;
-use crate::core::stored::status_file::StateEntry;
-use crate::core::words::exit::Exit;
-use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, HostName, ResourceName};
+use crate::core::stored::state_file::StateEntry;
 use crate::host::act::actions::{self, ActionContext};
 use crate::host::context::Context;
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::{self, HostState, SnapshotPurpose};
 use crate::host::store::domu_lock::lock_name;
 use crate::host::store::history::HistoryRecorder;
-use crate::host::store::{maintenance, status_file};
+use crate::host::store::{maintenance, state_file};
 use crate::msg;
 use crate::peer::Answer;
 use crate::system::System;
@@ -90,8 +90,8 @@ fn only_records_arrival(
         return Ok(false);
     }
     let us = hostname::host(system)?;
-    let status_file = status_file::read(system, &us)?;
-    Ok(status_file
+    let state_file = state_file::read(system, &us)?;
+    Ok(state_file
         .state_entry(domu)
         .is_none_or(|entry| entry.resources_to_restore.is_empty()))
 }
@@ -111,7 +111,7 @@ fn host_state_if_permitted(
         None => inspect::host_state(system, context.toolstack)?,
     };
     let resources = resources_of_action(action);
-    let entry = host_state.status_file.state_entry(domu);
+    let entry = host_state.state_file.state_entry(domu);
     let snapshot = if minimal_snapshot_suffices(action, &resources, entry) {
         host_state.minimal_snapshot(system, domu, &resources)
     } else {
@@ -192,7 +192,7 @@ fn perform_for_peer(
     };
     actions::perform_action(context.system, &action_context, action)?;
     if *action == Action::RecordArrival {
-        let entry_before = host_state.status_file.state_entry(domu);
+        let entry_before = host_state.state_file.state_entry(domu);
         add_arrival_to_history(context, &host_state.host, entry_before);
     }
     Ok(())

@@ -10,9 +10,9 @@ use super::way_back::{authorized_keys_path, plain_key};
 use crate::core::login::key_lines::{
     KeyRights, has_key, key_line, with_fleet_key, with_new_addresses,
 };
-use crate::core::words::command::OwnCommand;
-use crate::core::words::message::Message;
-use crate::core::words::names::{HostName, join, unique};
+use crate::core::report::command::OwnCommand;
+use crate::core::report::message::Message;
+use crate::core::report::names::{HostName, join, unique};
 use crate::host::act::add_lines::add_lines;
 use crate::host::act::services::{file_error, read, write};
 use crate::msg;

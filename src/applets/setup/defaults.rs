@@ -5,8 +5,8 @@ use super::drbd_files;
 use crate::core::config::plain_text::FileText;
 use crate::core::config::settings::shell_value;
 use crate::core::inventory::xendomains::SAVE_SETTING;
-use crate::core::words::message::Message;
-use crate::core::words::names::HostName;
+use crate::core::report::message::Message;
+use crate::core::report::names::HostName;
 use crate::host::act::services::{exists, keep_copy, read, run, write};
 use crate::host::observe::health::DISABLE_SENDPAGE_PARAMETER;
 use crate::host::observe::inventory::BLOCK_DRBD;
@@ -91,7 +91,7 @@ impl DefaultChange {
             }
             DefaultChange::CommonOptions(options) => msg!(
                 "set {} in {}",
-                crate::core::words::names::join(options, ", "),
+                crate::core::report::names::join(options, ", "),
                 drbd_files::COMMON_FILE
             ),
         }

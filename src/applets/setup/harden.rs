@@ -6,8 +6,8 @@ use super::defaults;
 use super::drbd_files;
 use super::steps::{SetupStep, StepReport};
 use crate::applets::setup::drbd_files::OwnDisk;
-use crate::core::words::message::Message;
-use crate::core::words::names::{HostName, ResourceName, join, unique};
+use crate::core::report::message::Message;
+use crate::core::report::names::{HostName, ResourceName, join, unique};
 use crate::system::System;
 use crate::{drbd, msg};
 

@@ -2,9 +2,9 @@
 //! replaced.
 
 use crate::applets::rename;
-use crate::core::words::advice::Advice;
-use crate::core::words::exit::{Exit, Failure, failed};
-use crate::core::words::names::HostName;
+use crate::core::report::advice::Advice;
+use crate::core::report::exit::{Exit, Failure, failed};
+use crate::core::report::names::HostName;
 use crate::host::context::Context;
 use crate::msg;
 use crate::peer::ssh;

@@ -24,13 +24,13 @@ use crate::applets::{ping, rename};
 use crate::cli::xen_migrate::{HostArgument, SetupArgs};
 use crate::core::login::key_lines::{KeyRights, key_line};
 use crate::core::login::{self, LoginObstacle};
+use crate::core::report::command::OwnCommand;
+use crate::core::report::exit::{CommandResult, Exit, Failure, failed};
+use crate::core::report::message::{Message, ToMessage};
+use crate::core::report::names::{HostName, join};
 use crate::core::stored::rename::HostRename;
-use crate::core::words::command::OwnCommand;
-use crate::core::words::exit::{CommandResult, Exit, Failure, failed};
-use crate::core::words::message::{Message, ToMessage};
-use crate::core::words::names::{HostName, join};
 use crate::host::context::Context;
-use crate::host::store::status_file;
+use crate::host::store::state_file;
 use crate::msg;
 use crate::peer::addresses::{self, SourceAddressError};
 use crate::peer::root_login::RootLogin;
@@ -105,7 +105,7 @@ fn set_up_peer(context: Context<'_>, args: &PeerSetup) -> CommandResult {
     let us = ping::own_name_distinct_from(system, peer)?;
     // The duplicate of the state file names this host. With it, a state file that is later copied
     // here from another host is recognised.
-    status_file::ensure_duplicate(system).map_err(failed)?;
+    state_file::ensure_duplicate(system).map_err(failed)?;
     let public_key = key::ensure_public_key(context, &us, &args.key_type)?;
     let answer = RemoteHost::new(system, &us, peer).ping();
     // With --from or --program the operator wants a specific line, so the one on the peer is

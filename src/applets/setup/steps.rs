@@ -20,17 +20,17 @@ use crate::core::cluster::qdevice::Guest;
 use crate::core::cluster::readiness::Readiness;
 use crate::core::inventory::InventoryScope;
 use crate::core::login::{self, LoginObstacle};
-use crate::core::words::advice::Note;
-use crate::core::words::command::OwnCommand;
-use crate::core::words::exit::{CommandResult, Exit, failed};
-use crate::core::words::message::{Message, ToMessage};
-use crate::core::words::names::{HostName, ResourceName, has_host, unique};
-use crate::core::words::stored_note::StoredNote;
+use crate::core::report::advice::Note;
+use crate::core::report::command::OwnCommand;
+use crate::core::report::exit::{CommandResult, Exit, failed};
+use crate::core::report::message::{Message, ToMessage};
+use crate::core::report::names::{HostName, ResourceName, has_host, unique};
+use crate::core::report::stored_note::StoredNote;
 use crate::fleet;
 use crate::fleet::{FleetRequest, WithoutKey};
 use crate::host::context::Context;
 use crate::host::observe::{hostname, inspect};
-use crate::host::store::{migrate_tab, remembered_fleet, status_file};
+use crate::host::store::{migrate_tab, remembered_fleet, state_file};
 use crate::migration::verbosity::VerbosityFilter;
 use crate::msg;
 use crate::peer::root_program::RootStep;
@@ -208,7 +208,7 @@ fn prepare(
     report: &mut StepReport,
 ) -> Result<(), Message> {
     let system = context.system;
-    status_file::ensure_duplicate(system)?;
+    state_file::ensure_duplicate(system)?;
     let public_key = key::ensure_public_key(context, us, key_type);
     report.public_key = public_key.map_err(|failure| failure.text())?;
     report.host_keys = host_keys::own(system);

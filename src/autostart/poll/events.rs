@@ -5,7 +5,7 @@
 //! the wait is noticed too.
 
 use crate::core::drbd::Replica;
-use crate::core::words::names::ResourceName;
+use crate::core::report::names::ResourceName;
 use crate::drbd::{self, Events2State};
 use crate::system::{Flow, System};
 use std::time::Duration;

@@ -7,8 +7,8 @@
 //! The blocks that are marked on the disks of a waiting domU are resynced at the same occasion.
 
 use crate::core::autostart::boot_state::BootState;
-use crate::core::stored::status_file::{MigrationState, StateEntry};
-use crate::core::words::names::{DomuName, HostName};
+use crate::core::report::names::{DomuName, HostName};
+use crate::core::stored::state_file::{MigrationState, StateEntry};
 use crate::host::context::Context;
 use crate::host::observe::inspect::HostState;
 use crate::migration::recover;
@@ -43,7 +43,7 @@ impl PlannedRecoveries {
     ) -> RecoveryTiming {
         let mut in_flight: Vec<&StateEntry> = Vec::new();
         if let Some(state) = host_state {
-            let entries = state.status_file.state_entries.iter();
+            let entries = state.state_file.state_entries.iter();
             in_flight.extend(entries.filter(|entry| entry.state.is_in_flight()));
             in_flight.retain(|entry| !is_left_to_home(entry, state, boot_state));
         }

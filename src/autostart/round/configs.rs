@@ -7,13 +7,13 @@
 use super::{Round, RoundScope};
 use crate::autostart::pause::StartPause;
 use crate::core::autostart::boot_state::StartOutcome;
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::exit::Exit;
+use crate::core::report::message::ToMessage;
+use crate::core::report::names::DomuName;
 use crate::core::start::{Decision, PeerAnswers, StartCause};
 use crate::core::storage::all_resources_of;
-use crate::core::stored::status_file::Moment;
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::exit::Exit;
-use crate::core::words::message::ToMessage;
-use crate::core::words::names::DomuName;
+use crate::core::stored::state_file::Moment;
 use crate::host::act::connections::stuck;
 use crate::host::context::Context;
 use crate::host::observe::conflicts;
@@ -24,7 +24,7 @@ use crate::host::store::domu_lock;
 use crate::host::store::history::HistoryRecorder;
 use crate::msg;
 use crate::start::claim::{self, Claim};
-use crate::start::inquiry::StartInquiry;
+use crate::start::inquiry::PeerQuery;
 use crate::start::single::decide_and_claim;
 use crate::system::To;
 use crate::xen::ConfigError;
@@ -46,7 +46,7 @@ pub(super) fn check_and_start(
             RoundScope::AllDomus => StartCause::Boot,
             RoundScope::WaitingDomus => StartCause::DaemonRetry,
         },
-        inquiry: StartInquiry::new(system, host_state),
+        inquiry: PeerQuery::new(system, host_state),
         pause: StartPause::read(context),
         claims: Vec::new(),
         with_takeover_elsewhere: Vec::new(),
@@ -92,7 +92,7 @@ struct ConfigChecker<'a> {
     host_state: &'a HostState,
     cause: StartCause,
     /// Asks the other hosts, and remembers which of them do not answer.
-    inquiry: StartInquiry,
+    inquiry: PeerQuery,
     /// The pause between two starts.
     pause: StartPause,
     /// The claims whose domUs are still to be created.

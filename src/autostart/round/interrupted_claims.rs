@@ -5,8 +5,8 @@
 //! still there at the end of a round is left over, unless another command is working on the domU.
 
 use crate::core::autostart::boot_state::BootState;
-use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, ResourceName};
+use crate::core::report::message::Message;
+use crate::core::report::names::{DomuName, ResourceName};
 use crate::host::act::actions;
 use crate::host::context::Context;
 use crate::host::observe::inspect::{self, HostState};
@@ -56,7 +56,7 @@ fn is_controlled_by_migration(
     let is_being_received = system
         .lock_holder(&domu_lock::receive_lock_name(domu))
         .is_some();
-    let mut entries = host_state.status_file.state_entries.iter();
+    let mut entries = host_state.state_file.state_entries.iter();
     let has_unfinished_entry = entries.any(|entry| {
         entry.resources_to_restore.contains(resource)
             || (entry.state.is_in_flight() && entry.domu == *domu)

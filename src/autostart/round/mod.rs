@@ -18,9 +18,9 @@ mod unreadable;
 
 use crate::cli::xen_drbd_auto::StartOptions;
 use crate::core::autostart::boot_state::{BootState, DecisionEntry};
-use crate::core::words::exit::{Exit, Failure, failed};
-use crate::core::words::message::Message;
-use crate::core::words::names::ResourceName;
+use crate::core::report::exit::{Exit, Failure, failed};
+use crate::core::report::message::Message;
+use crate::core::report::names::ResourceName;
 use crate::fleet::survivors;
 use crate::host::context::Context;
 use crate::host::observe::inspect::{self, HostState, HostStateCache, InspectError};

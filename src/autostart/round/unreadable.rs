@@ -3,11 +3,11 @@
 
 use super::{RoundScope, RoundTrigger};
 use crate::core::autostart::boot_state::{BootState, StartOutcome};
+use crate::core::report::advice::Note;
+use crate::core::report::command::OwnCommand;
+use crate::core::report::message::Message;
 use crate::core::start::Decision;
-use crate::core::stored::status_file::Moment;
-use crate::core::words::advice::Note;
-use crate::core::words::command::OwnCommand;
-use crate::core::words::message::Message;
+use crate::core::stored::state_file::Moment;
 use crate::host::context::Context;
 use crate::host::store::autostart_files::{self, NamedConfig};
 use crate::msg;

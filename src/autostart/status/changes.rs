@@ -13,12 +13,12 @@
 use super::input::StatusInput;
 use crate::core::autostart::boot_state::{DecisionEntry, StartOutcome};
 use crate::core::fleet::DomuState;
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::message::Message;
+use crate::core::report::names::DomuName;
+use crate::core::report::table_cell::TableCell;
 use crate::core::start::{Decision, PeerAnswers, StartCause};
 use crate::core::storage::{DiskSnapshot, is_shared_only};
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::message::Message;
-use crate::core::words::names::DomuName;
-use crate::core::words::table_cell::TableCell;
 use crate::fleet::LocalStatus;
 use crate::host::context::Context;
 use crate::host::observe::inspect::HostState;
@@ -26,7 +26,7 @@ use crate::host::remember::inspect_host;
 use crate::host::start_facts::WantedStart;
 use crate::host::store::autostart_files::{self, PlannedStart};
 use crate::msg;
-use crate::start::inquiry::StartInquiry;
+use crate::start::inquiry::PeerQuery;
 use std::collections::BTreeMap;
 
 /// A domU that nobody checks any more, and that was migrated, shut down or started since its last
@@ -63,7 +63,7 @@ pub(super) fn find_changes(
     }
     let is_somebody_checking = input.daemon.is_some() || input.round_holder.is_some();
     let host_state = inspect_host(context).ok()?;
-    let mut inquiry = StartInquiry::new(system, &host_state);
+    let mut inquiry = PeerQuery::new(system, &host_state);
     let mut differing = Vec::new();
     for (file, parsed) in autostart_files::configs(system, &host_state).ok()? {
         // A comparison needs a saved decision, and a valid config from which to decide again.

@@ -6,10 +6,10 @@
 use super::changes::{ChangedDomu, ChangesByFile};
 use super::input::{StatusInput, has_run_since_boot};
 use crate::core::autostart::boot_state::{BootState, DomuDecisions};
+use crate::core::report::command::OwnCommand;
+use crate::core::report::message::Message;
+use crate::core::report::names::join;
 use crate::core::start::Decision;
-use crate::core::words::command::OwnCommand;
-use crate::core::words::message::Message;
-use crate::core::words::names::join;
 use crate::host::context::Context;
 use crate::host::store::autostart_files::{self, FOLDER};
 use crate::msg;

@@ -1,7 +1,7 @@
 //! Reads what `status` and `explain` start from: the boot state, and who works on it.
 
 use crate::core::autostart::boot_state::BootState;
-use crate::core::stored::status_file::Moment;
+use crate::core::stored::state_file::Moment;
 use crate::host::store::autostart_files;
 use crate::system::{LockHolder, LockHolderState, System};
 

@@ -17,11 +17,11 @@ mod input;
 pub(crate) use explain::explain;
 
 use crate::core::autostart::boot_state::{BootState, DecisionEntry, DomuDecisions, StartOutcome};
-use crate::core::stored::status_file::Moment;
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::exit::CommandResult;
-use crate::core::words::message::{Message, ToMessage};
-use crate::core::words::table_cell::TableCell;
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::exit::CommandResult;
+use crate::core::report::message::{Message, ToMessage};
+use crate::core::report::table_cell::TableCell;
+use crate::core::stored::state_file::Moment;
 use crate::host::context::Context;
 use crate::host::observe::conflicts::ConflictingServices;
 use crate::host::observe::inspect;

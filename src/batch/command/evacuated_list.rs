@@ -4,12 +4,12 @@
 use crate::batch::request::BatchRequest;
 use crate::batch::run::BatchRun;
 use crate::core::batch::BatchPlan;
-use crate::core::stored::status_file::PATH as STATE_FILE;
-use crate::core::words::command::OwnCommand;
-use crate::core::words::exit::CommandResult;
+use crate::core::report::command::OwnCommand;
+use crate::core::report::exit::CommandResult;
+use crate::core::stored::state_file::PATH as STATE_FILE;
 use crate::host::context::Context;
 use crate::host::store::shutdown_list::{self, EvacuatedDomus};
-use crate::host::store::status_file;
+use crate::host::store::state_file;
 use crate::msg;
 
 /// Reads the list of evacuated domUs. Only `reverse --evacuated` fails if it is unreadable, because
@@ -28,7 +28,7 @@ pub(super) fn read(
 impl BatchRun<'_> {
     /// Names the domUs that are away, but not because of the shutdown.
     pub(super) fn warn_of_domus_not_brought_back(&self) {
-        for entry in &self.here.status_file.state_entries {
+        for entry in &self.here.state_file.state_entries {
             if let Some(why) = self.evacuated.why_not_brought_back(entry) {
                 self.context.warn(msg!("Warning: {}", why));
             }
@@ -42,7 +42,7 @@ impl BatchRun<'_> {
         // Errors are ignored here, because the domUs can migrate without the list.
         // `finish_evacuated_list` writes it again, and warns if that fails.
         if self.request.is_shutdown() {
-            let entries = &self.here.status_file.state_entries;
+            let entries = &self.here.state_file.state_entries;
             let _ = self.evacuated.begin(system, entries, domus);
         } else if self.request.is_reverse_evacuated() {
             let _ = self.evacuated.begin_return(system, domus);
@@ -51,7 +51,7 @@ impl BatchRun<'_> {
 
     /// Updates the list of evacuated domUs, and warns if they will not come back at boot.
     pub(super) fn finish_evacuated_list(&mut self) {
-        let (context, file) = (self.context, &self.here.status_file);
+        let (context, file) = (self.context, &self.here.state_file);
         // A domU without a state entry is at home again, and leaves the list.
         if self.request.is_reverse_evacuated()
             && let Err(failure) =
@@ -66,7 +66,7 @@ impl BatchRun<'_> {
         // The boot loses a state file that is only in memory, and this host then no longer knows
         // which domUs are away. Only `rebalance`, which asks all hosts, can find them. If just the
         // list is lost, `reverse ALL` still works.
-        let (why, command) = if status_file::is_only_in_memory(context.system) {
+        let (why, command) = if state_file::is_only_in_memory(context.system) {
             (msg!("cannot write {}", STATE_FILE), OwnCommand::Rebalance)
         } else if let Err(failure) = written {
             (failure.text(), OwnCommand::ReverseAll)

@@ -12,8 +12,8 @@ use crate::batch::remaining;
 use crate::batch::result::BatchEnd;
 use crate::batch::run::{BatchRun, inspection_failure, retry_inspection};
 use crate::core::batch::{BatchPlan, BlockedDomu};
-use crate::core::words::exit::{CommandResult, Exit, Failure};
-use crate::core::words::names::DomuName;
+use crate::core::report::exit::{CommandResult, Exit, Failure};
+use crate::core::report::names::DomuName;
 use crate::host::observe::inspect::{HostState, InspectError};
 use crate::host::remember::inspect_host;
 use crate::host::store::shutdown_mark;
@@ -148,7 +148,7 @@ impl BatchRun<'_> {
 
     /// Whether a domU is neither here nor on its way from or to this host.
     fn is_elsewhere(&self, domu: &DomuName) -> bool {
-        let entry = self.here.status_file.state_entry(domu);
+        let entry = self.here.state_file.state_entry(domu);
         let except = &[];
         let remaining = remaining::remaining_domains(self.context.system, &self.here, except);
         !entry.is_some_and(|entry| entry.state.is_in_flight())

@@ -9,10 +9,10 @@ use crate::batch::recover_first::Recovery;
 use crate::batch::run::BatchRun;
 use crate::core::batch::BlockedDomu;
 use crate::core::migration::precheck::Objection;
-use crate::core::words::check::Check;
-use crate::core::words::command::OwnCommand;
-use crate::core::words::exit::CommandResult;
-use crate::core::words::names::DomuName;
+use crate::core::report::check::Check;
+use crate::core::report::command::OwnCommand;
+use crate::core::report::exit::CommandResult;
+use crate::core::report::names::DomuName;
 use crate::host::observe::conflicts::ExternallyManagedDomus;
 use crate::msg;
 
@@ -56,7 +56,7 @@ impl BatchRun<'_> {
             let is_evacuated = |entry| self.evacuated.is_away_by_shutdown(entry);
             domus.retain(|domu| {
                 self.here
-                    .status_file
+                    .state_file
                     .state_entry(domu)
                     .is_some_and(is_evacuated)
             });

@@ -21,7 +21,7 @@ use crate::batch::result::BatchEnd;
 use crate::batch::run::{BatchRun, inspection_failure, retry_inspection};
 use crate::batch::setbacks::RetryHistory;
 use crate::core::batch::BatchPlan;
-use crate::core::words::exit::{CommandResult, Exit, Failure};
+use crate::core::report::exit::{CommandResult, Exit, Failure};
 use crate::host::context::Context;
 use crate::host::observe::inspect::HostState;
 use crate::host::remember::inspect_host;

@@ -10,10 +10,10 @@
 use crate::batch::forecast::Visitor;
 use crate::cli::xen_migrate::RebalanceArgs;
 use crate::core::fleet::{AnswerStatus, Domu, Fleet, Location, Problem, Trait};
-use crate::core::words::advice::Note;
-use crate::core::words::command::OwnCommand;
-use crate::core::words::exit::Exit;
-use crate::core::words::names::{DomuName, HostName};
+use crate::core::report::advice::Note;
+use crate::core::report::command::OwnCommand;
+use crate::core::report::exit::Exit;
+use crate::core::report::names::{DomuName, HostName};
 use crate::host::context::Context;
 use crate::host::observe::conflicts::ExternallyManagedDomus;
 use crate::migration::session;

@@ -9,11 +9,11 @@ use crate::batch::candidates::{Candidates, domu_blocked_by};
 use crate::batch::run::BatchRun;
 use crate::core::fleet::DomuOnHost;
 use crate::core::migration::precheck::Objection;
+use crate::core::report::advice::Advice;
+use crate::core::report::check::Check;
+use crate::core::report::command::OwnCommand;
+use crate::core::report::names::{DomuName, HostName};
 use crate::core::snapshot::{DomuSnapshot, domain_name_kind};
-use crate::core::words::advice::Advice;
-use crate::core::words::check::Check;
-use crate::core::words::command::OwnCommand;
-use crate::core::words::names::{DomuName, HostName};
 use crate::fleet;
 use crate::host::observe::inspect::{InspectError, SnapshotPurpose};
 use crate::host::peers::Peers;
@@ -43,7 +43,7 @@ impl BatchRun<'_> {
             // An entry that names this host as a target was copied from the domU's real home, so
             // the domU does not belong here.
             let is_copied = entry.hosts.iter().any(|host| host.same_host(us));
-            let has_state_entry = here.status_file.state_entry(domu).is_some();
+            let has_state_entry = here.state_file.state_entry(domu).is_some();
             if is_here || is_copied || has_state_entry || except.contains(domu) {
                 continue;
             }

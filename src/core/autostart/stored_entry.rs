@@ -5,8 +5,8 @@
 //! split into its parts, from which it can be translated.
 
 use super::boot_state::{DecisionEntry, StartOutcome};
-use crate::core::stored::status_file::Moment;
-use crate::core::words::stored_note::StoredNote;
+use crate::core::report::stored_note::StoredNote;
+use crate::core::stored::state_file::Moment;
 use serde::{Deserialize, Serialize};
 
 /// A [`DecisionEntry`] as it is stored. The first four fields are the same as there.
@@ -56,9 +56,9 @@ impl From<StoredEntry> for DecisionEntry {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::core::report::advice::{Advice, Note};
+    use crate::core::report::message::MessagePart;
     use crate::core::start::Decision;
-    use crate::core::words::advice::{Advice, Note};
-    use crate::core::words::message::MessagePart;
     use crate::msg;
 
     #[test]

@@ -23,10 +23,10 @@ use crate::core::action::Step;
 use crate::core::batch::queue::Queues;
 use crate::core::migration::precheck::Objection;
 use crate::core::packing::{self, MemoryDemand, MemoryOnHost, UNLIMITED_MIB};
-use crate::core::words::advice::Advice;
-use crate::core::words::check::Check;
-use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, HostName};
+use crate::core::report::advice::Advice;
+use crate::core::report::check::Check;
+use crate::core::report::message::Message;
+use crate::core::report::names::{DomuName, HostName};
 use crate::msg;
 
 /// A domU that is to migrate.

@@ -3,9 +3,9 @@
 
 use crate::core::fleet::is_resyncing;
 use crate::core::migration::precheck::Objection;
+use crate::core::report::check::Check;
+use crate::core::report::xen::ShutdownReason;
 use crate::core::snapshot::{DomainNameKind, DomuSnapshot};
-use crate::core::words::check::Check;
-use crate::core::words::xen::ShutdownReason;
 
 /// Whether this objection to a migration from `source` to `target` may go away by itself.
 pub(crate) fn is_temporary(

@@ -10,9 +10,9 @@ use super::deadline::MigrationSpeeds;
 use super::{BatchPlan, BlockedDomu, Drawbacks, PlacementRequest, Target, TargetOption};
 use crate::core::migration::precheck::{self, Objection};
 use crate::core::migration::{Migration, Transfer, plan};
+use crate::core::report::check::Check;
+use crate::core::report::names::{DomuName, HostName};
 use crate::core::snapshot::{DomuSnapshot, ignored_checks};
-use crate::core::words::check::Check;
-use crate::core::words::names::{DomuName, HostName};
 use std::collections::BTreeSet;
 use std::time::Duration;
 

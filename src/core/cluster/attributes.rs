@@ -1,9 +1,9 @@
 //! What the hosts have noted in the cluster's configuration, as attributes of its nodes. These
 //! outlive the host that they are about, and the one that has written them.
 
-use crate::core::stored::status_file::Moment;
-use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, HostName, ResourceName, join};
+use crate::core::report::message::Message;
+use crate::core::report::names::{DomuName, HostName, ResourceName, join};
+use crate::core::stored::state_file::Moment;
 use crate::msg;
 
 /// The host has old data of the resource whose name follows. DRBD records that only on the Primary

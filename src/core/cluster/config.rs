@@ -2,7 +2,7 @@
 
 use crate::core::cluster::qdevice::{HEURISTIC, Qdevice, SHORT_SYNC_SECONDS, SYNC_SECONDS};
 use crate::core::cluster::watchdog::{SHORT_WATCHDOG_SECONDS, WATCHDOG_SECONDS};
-use crate::core::words::names::{HostName, has_host};
+use crate::core::report::names::{HostName, has_host};
 use std::net::IpAddr;
 
 pub(crate) const COROSYNC_CONF: &str = "/etc/corosync/corosync.conf";

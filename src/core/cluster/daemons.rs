@@ -1,7 +1,7 @@
 //! What the running daemons of one host show: Corosync's votes and links, and sbd's watchdog.
 
 use super::config::ClusterConfig;
-use crate::core::words::names::HostName;
+use crate::core::report::names::HostName;
 use serde::{Deserialize, Serialize};
 
 /// Corosync saves its ring id there at each change of the members, and exits if it cannot.

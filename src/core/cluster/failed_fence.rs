@@ -1,8 +1,8 @@
 //! What the fence agent remembers of an attempt that has failed. Pacemaker keeps only the fact.
 
-use crate::core::stored::status_file::Moment;
-use crate::core::words::names::HostName;
-use crate::core::words::stored_note::StoredMessage;
+use crate::core::report::names::HostName;
+use crate::core::report::stored_note::StoredMessage;
+use crate::core::stored::state_file::Moment;
 use serde::{Deserialize, Serialize};
 
 /// Pacemaker tries again after a minute, and an attempt can take several.

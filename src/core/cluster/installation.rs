@@ -1,8 +1,8 @@
 //! Whether a member has what `setup ALL --cluster` would install today, and whether that works.
 
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::command::OwnCommand;
-use crate::core::words::names::HostName;
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::command::OwnCommand;
+use crate::core::report::names::HostName;
 use crate::msg;
 use serde::{Deserialize, Serialize};
 

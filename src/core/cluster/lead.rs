@@ -13,8 +13,8 @@
 
 use crate::core::cluster::attributes::NodeAttributes;
 use crate::core::drbd::{Replica, ResourceConfig, Role};
-use crate::core::words::exit::{Exit, Failure};
-use crate::core::words::names::HostName;
+use crate::core::report::exit::{Exit, Failure};
+use crate::core::report::names::HostName;
 use crate::msg;
 use std::time::Duration;
 

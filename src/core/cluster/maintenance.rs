@@ -4,8 +4,8 @@
 //! network too: a Pacemaker that starts fences no host that it has not seen, and sbd does not miss a
 //! quorum that it has not had.
 
-use crate::core::stored::status_file::Moment;
-use crate::core::words::message::Message;
+use crate::core::report::message::Message;
+use crate::core::stored::state_file::Moment;
 use crate::msg;
 use serde::{Deserialize, Serialize};
 

@@ -28,7 +28,7 @@ pub mod switch_check;
 pub mod unattended;
 pub(crate) mod watchdog;
 
-use crate::core::words::names::{HostName, ResourceName};
+use crate::core::report::names::{HostName, ResourceName};
 use readiness::Readiness;
 use serde::{Deserialize, Serialize};
 use status::ClusterStatus;

@@ -3,7 +3,7 @@
 
 use crate::core::cluster::lead::OwnData;
 use crate::core::drbd::{Replica, Role};
-use crate::core::words::names::HostName;
+use crate::core::report::names::HostName;
 use serde::{Deserialize, Serialize};
 use std::net::IpAddr;
 

@@ -5,10 +5,10 @@ use super::failed_fence::FailedFence;
 use super::switch_check::SwitchFault;
 use crate::core::config::settings::{ACCEPT_BMC_ONLY, ACCEPT_ONE_NETWORK, advice_to_accept};
 use crate::core::power::POWER_TAB;
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::message::Message;
-use crate::core::words::names::{HostName, join};
-use crate::core::words::stored_note::StoredNote;
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::message::Message;
+use crate::core::report::names::{HostName, join};
+use crate::core::report::stored_note::StoredNote;
 use crate::msg;
 use serde::{Deserialize, Serialize};
 

@@ -1,7 +1,7 @@
 //! Reads the state of the cluster from the XML of `crm_mon`.
 
 use crate::core::fencing::{ClusterView, PeerInCluster};
-use crate::core::words::names::HostName;
+use crate::core::report::names::HostName;
 use roxmltree::{Document, Node};
 use serde::{Deserialize, Serialize};
 

@@ -3,11 +3,11 @@
 //! A BMC has few sessions, and locks an account after a few wrong passwords. So the hosts ask at
 //! different minutes of the hour, and ever more rarely after a failure.
 
-use crate::core::power::{Power, WayReading};
-use crate::core::stored::status_file::Moment;
-use crate::core::words::message::Message;
-use crate::core::words::names::HostName;
-use crate::core::words::stored_note::StoredMessage;
+use crate::core::power::{LevelReading, Power};
+use crate::core::report::message::Message;
+use crate::core::report::names::HostName;
+use crate::core::report::stored_note::StoredMessage;
+use crate::core::stored::state_file::Moment;
 use crate::msg;
 use serde::{Deserialize, Serialize};
 
@@ -16,7 +16,7 @@ const MAX_HOURS: u64 = 8;
 
 /// The last answer of one way. Its host was up then.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(crate) struct WayCheck {
+pub(crate) struct LevelCheck {
     pub asked_at: Moment,
     /// The hours until it is asked again.
     hours: u64,
@@ -33,13 +33,13 @@ pub struct SwitchFault {
     pub is_of_other_machine: bool,
 }
 
-impl WayCheck {
+impl LevelCheck {
     pub(crate) fn new(
-        reading: &WayReading<'_>,
-        earlier: Option<WayCheck>,
+        reading: &LevelReading<'_>,
+        earlier: Option<LevelCheck>,
         now: Moment,
-    ) -> WayCheck {
-        let mut check = WayCheck {
+    ) -> LevelCheck {
+        let mut check = LevelCheck {
             asked_at: now,
             hours: 1,
             has_answered: reading.has_answered(),
@@ -74,7 +74,7 @@ impl WayCheck {
 }
 
 impl SwitchFault {
-    fn of(reading: &WayReading<'_>) -> Option<SwitchFault> {
+    fn of(reading: &LevelReading<'_>) -> Option<SwitchFault> {
         let mut reasons = Vec::from_iter(reading.fault_if_host_is_up());
         reasons.extend(reading.complaints());
         for switch in &reading.way.switches {
@@ -107,17 +107,17 @@ mod tests {
     /// The minutes of a day at which one of four hosts asks.
     fn minutes(answer: Power, position: usize) -> Vec<u64> {
         let table = table::parse("alpha fence_ipmilan ip=a").unwrap();
-        let reading = WayReading {
+        let reading = LevelReading {
             way: &table.ways[0],
             answers: vec![answer],
         };
         let at = |minute| Moment(24 * HOUR + 60 * minute);
-        let mut check = WayCheck::new(&reading, None, at(0));
+        let mut check = LevelCheck::new(&reading, None, at(0));
         let mut minutes = Vec::new();
         for minute in 0..24 * 60 {
             assert!(!check.is_overdue(at(minute)));
             if check.is_due(at(minute), position, 4) {
-                check = WayCheck::new(&reading, Some(check), at(minute));
+                check = LevelCheck::new(&reading, Some(check), at(minute));
                 minutes.push(minute);
             }
         }

@@ -4,11 +4,11 @@ use crate::core::cluster::attributes::NodeAttributes;
 use crate::core::cluster::status::ClusterStatus;
 use crate::core::drbd::links::{DrbdLink, links};
 use crate::core::drbd::{Fencing, Replica, ResourceConfig, Suspension};
+use crate::core::report::message::{Message, ToMessage};
+use crate::core::report::names::{HostName, ResourceName};
+use crate::core::report::stored_note::as_paragraphs;
 use crate::core::stored::failover_result::FailoverResult;
-use crate::core::stored::status_file::Moment;
-use crate::core::words::message::{Message, ToMessage};
-use crate::core::words::names::{HostName, ResourceName};
-use crate::core::words::stored_note::as_paragraphs;
+use crate::core::stored::state_file::Moment;
 use crate::msg;
 use serde::{Deserialize, Serialize};
 

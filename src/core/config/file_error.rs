@@ -3,7 +3,7 @@
 //! The table, the state file and others use this type, so that an error looks the same everywhere:
 //! `file:line:column: what is wrong, expected what`, the line itself, and `^~~~` under the place.
 
-use crate::core::words::message::{Message, ToMessage};
+use crate::core::report::message::{Message, ToMessage};
 use crate::msg;
 use serde::{Deserialize, Serialize};
 use std::fmt;

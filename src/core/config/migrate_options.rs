@@ -8,9 +8,9 @@
 //! Two options are our own, and are not passed on: `--ignore CHECK` and `--max-pause TIME`.
 
 use crate::core::pause::MaxPause;
-use crate::core::words::check::Check;
-use crate::core::words::message::Message;
-use crate::core::words::xen::Toolstack;
+use crate::core::report::check::Check;
+use crate::core::report::message::Message;
+use crate::core::report::xen::Toolstack;
 use crate::msg;
 use thiserror::Error;
 

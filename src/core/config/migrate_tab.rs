@@ -15,10 +15,10 @@
 use crate::core::config::file_error::{self, Fault};
 use crate::core::config::plain_text;
 use crate::core::login;
-use crate::core::words::advice::Advice;
-use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, HostName};
-use crate::core::words::similar::did_you_mean;
+use crate::core::report::advice::Advice;
+use crate::core::report::message::Message;
+use crate::core::report::names::{DomuName, HostName};
+use crate::core::report::similar::did_you_mean;
 use crate::msg;
 use std::collections::BTreeMap;
 

@@ -11,9 +11,9 @@
 use crate::core::config::file_error::{Fault, quoted};
 use crate::core::config::plain_text;
 use crate::core::pause::MaxPause;
+use crate::core::report::advice::Advice;
+use crate::core::report::message::Message;
 use crate::core::wire::options::WireOptions;
-use crate::core::words::advice::Advice;
-use crate::core::words::message::Message;
 use crate::msg;
 use std::time::Duration;
 

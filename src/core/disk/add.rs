@@ -12,9 +12,9 @@ use crate::core::drbd::conf_text::head_of_our_resource;
 use crate::core::drbd::layout::Site;
 use crate::core::drbd::terms::{HMAC_ALGORITHM, HMAC_OPTION, SECRET_OPTION};
 use crate::core::drbd::{ConfiguredVolume, DrbdVersion, Fencing};
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::names::{HostName, ResourceName, join, unique};
 use crate::core::storage::lvm::VolumeName;
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::names::{HostName, ResourceName, join, unique};
 use crate::msg;
 use std::net::SocketAddr;
 

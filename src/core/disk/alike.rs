@@ -3,10 +3,10 @@
 use super::job::DiskJob;
 use super::survey::{HostDisks, Survey};
 use crate::core::drbd::layout::Site;
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::message::Message;
+use crate::core::report::names::HostName;
 use crate::core::storage::lvm::{LvmVolume, VolumeName};
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::message::Message;
-use crate::core::words::names::HostName;
 use crate::msg;
 
 /// Checks the volume groups that are to get a replica.

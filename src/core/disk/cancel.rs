@@ -11,11 +11,11 @@ use super::removal::{Removal, check_is_unused};
 use super::survey::{HostDisks, Survey, volume_names};
 use crate::core::drbd::Role;
 use crate::core::drbd::layout::Site;
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::command::OwnCommand;
+use crate::core::report::names::HostName;
+use crate::core::report::size::Size;
 use crate::core::storage::lvm::VolumeName;
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::command::OwnCommand;
-use crate::core::words::names::HostName;
-use crate::core::words::size::Size;
 use crate::msg;
 
 /// One plan for each saved job on a disk that `is_meant`.

@@ -10,10 +10,10 @@ use super::relocate::permit;
 use super::removal::Removal;
 use super::survey::{Survey, volume_names};
 use crate::core::drbd::layout::Site;
-use crate::core::stored::notes;
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::command::OwnCommand;
-use crate::core::words::names::{DomuName, HostName};
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::command::OwnCommand;
+use crate::core::report::names::{DomuName, HostName};
+use crate::core::stored::domu_record;
 use crate::msg;
 
 pub(super) fn take_back_move(
@@ -185,6 +185,6 @@ fn is_wanted(domu: &DomuName, survey: &Survey) -> bool {
         .hosts
         .iter()
         .filter_map(|it| Some(it.domu(domu)?.records));
-    let mark = notes::newest(records.clone().filter_map(|it| it.mark.as_ref()));
+    let mark = domu_record::newest(records.clone().filter_map(|it| it.mark.as_ref()));
     !mark.is_some_and(|it| it.off) && records.any(|it| it.config.is_some())
 }

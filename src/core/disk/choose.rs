@@ -3,10 +3,10 @@
 
 use super::job::DiskJob;
 use super::survey::{HostDisks, Survey, UsedByDrbd, volume_names};
+use crate::core::report::advice::Note;
+use crate::core::report::message::Message;
+use crate::core::report::names::{HostName, join, unique};
 use crate::core::storage::lvm::VolumeName;
-use crate::core::words::advice::Note;
-use crate::core::words::message::Message;
-use crate::core::words::names::{HostName, join, unique};
 use crate::msg;
 use std::net::IpAddr;
 

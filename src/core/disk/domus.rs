@@ -6,9 +6,9 @@ use super::permit::has_given_up;
 use super::survey::{HostDisks, Survey, busy_domu};
 use crate::core::config::migrate_tab;
 use crate::core::lifecycle::events::replica_move::{DomuHost, MoveWrite, MoveWrites, ReplicaMove};
-use crate::core::words::advice::Note;
-use crate::core::words::command::OwnCommand;
-use crate::core::words::names::{DomuName, HostName, ResourceName};
+use crate::core::report::advice::Note;
+use crate::core::report::command::OwnCommand;
+use crate::core::report::names::{DomuName, HostName, ResourceName};
 use crate::msg;
 
 /// The move as one of its domUs sees it. Without the hosts that have another guest of that name,

@@ -15,11 +15,11 @@ use super::survey::{HostDisks, Survey, not_on_lvm, volume_below};
 use crate::core::drbd::layout::{ResourceLayout, Site};
 use crate::core::drbd::{DrbdVersion, Replica};
 use crate::core::drbd::{Peer, Replication};
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::command::OwnCommand;
+use crate::core::report::size::{MIB, Size};
 use crate::core::snapshot::verify_is_owed;
 use crate::core::storage::lvm::LvmVolume;
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::command::OwnCommand;
-use crate::core::words::size::{MIB, Size};
 use crate::msg;
 
 /// A host looks at DRBD before each of these, so they are short.

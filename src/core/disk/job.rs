@@ -3,10 +3,10 @@
 use super::edit::FileChange;
 use crate::core::drbd::layout::{ResourceLayout, Site};
 use crate::core::lifecycle::events::replica_move::MoveWrite;
+use crate::core::report::names::{DomuName, HostName, ResourceName};
+use crate::core::report::size::Size;
 use crate::core::storage::lvm::VolumeName;
 use crate::core::stored::former_replica::FormerReplica;
-use crate::core::words::names::{DomuName, HostName, ResourceName};
-use crate::core::words::size::Size;
 use serde::{Deserialize, Serialize};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -4,10 +4,10 @@
 use super::permit::{DiskCopy, may_give_up};
 use super::survey::{HostDisks, Survey, volume_names};
 use crate::core::drbd::layout::{ResourceLayout, Site};
+use crate::core::report::command::OwnCommand;
+use crate::core::report::names::{HostName, ResourceName};
+use crate::core::report::size::Size;
 use crate::core::storage::lvm::{LvmVolume, VolumeName};
-use crate::core::words::command::OwnCommand;
-use crate::core::words::names::{HostName, ResourceName};
-use crate::core::words::size::Size;
 use serde::Serialize;
 
 #[derive(Debug, Serialize)]

@@ -8,10 +8,10 @@ use super::resync::Pace;
 use super::survey::Survey;
 use crate::core::drbd::Disk;
 use crate::core::drbd::layout::{ResourceLayout, Site};
-use crate::core::words::command::OwnCommand;
-use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, HostName, ResourceName, unique};
-use crate::core::words::size::Size;
+use crate::core::report::command::OwnCommand;
+use crate::core::report::message::Message;
+use crate::core::report::names::{DomuName, HostName, ResourceName, unique};
+use crate::core::report::size::Size;
 use serde::Serialize;
 use std::collections::BTreeMap;
 

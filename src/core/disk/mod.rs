@@ -35,8 +35,8 @@ mod target;
 #[cfg(test)]
 mod tests;
 
-use crate::core::words::advice::Note;
-use crate::core::words::names::HostName;
+use crate::core::report::advice::Note;
+use crate::core::report::names::HostName;
 use edit::FileChange;
 use job::{DiskJob, DiskWork, NextStep};
 use survey::Survey;

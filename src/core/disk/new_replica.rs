@@ -9,9 +9,9 @@ use crate::core::drbd::layout::Site;
 use crate::core::drbd::links::DrbdLink;
 use crate::core::drbd::{Replica, Replication};
 use crate::core::replication::connect::may_adjust;
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::size::{MIB, Size};
 use crate::core::storage::lvm::VolumeName;
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::size::{MIB, Size};
 use crate::msg;
 use std::ops::Range;
 

@@ -18,9 +18,9 @@ use crate::core::config::plain_text::FileText;
 use crate::core::drbd::Replica;
 use crate::core::drbd::layout::Site;
 use crate::core::drbd::links::DrbdLink;
-use crate::core::words::advice::Note;
-use crate::core::words::command::OwnCommand;
-use crate::core::words::names::HostName;
+use crate::core::report::advice::Note;
+use crate::core::report::command::OwnCommand;
+use crate::core::report::names::HostName;
 use crate::msg;
 
 pub(crate) struct Overlap<'a> {

@@ -6,9 +6,9 @@ use super::job::{DiskJob, DiskStep};
 use super::survey::{HostDisks, Survey};
 use crate::core::drbd::links::DrbdLink;
 use crate::core::drbd::{Disk, Replica, Role};
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::names::{DomuName, HostName, ResourceName, has_host};
 use crate::core::stored::former_replica::last_move_number;
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::names::{DomuName, HostName, ResourceName, has_host};
 use crate::msg;
 
 /// Another host has a whole copy, and nothing that the operator wants is only in this one.

@@ -13,12 +13,12 @@ use super::survey::Survey;
 use super::{add, cancel, conf_changes, domus, grow, rebuild, relocate, target};
 use crate::core::drbd::DrbdVersion;
 use crate::core::drbd::layout::{ResourceLayout, Site};
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::command::OwnCommand;
-use crate::core::words::exit::{CommandResult, Exit, Failure};
-use crate::core::words::names::{HostName, ResourceName, add_host, has_host, join};
-use crate::core::words::similar::did_you_mean;
-use crate::core::words::size::Size;
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::command::OwnCommand;
+use crate::core::report::exit::{CommandResult, Exit, Failure};
+use crate::core::report::names::{HostName, ResourceName, add_host, has_host, join};
+use crate::core::report::similar::did_you_mean;
+use crate::core::report::size::Size;
 use crate::msg;
 
 #[derive(Debug, Default)]

@@ -9,10 +9,10 @@ use super::new_replica::{
 };
 use super::survey::{HostDisks, Survey, volume_below};
 use crate::core::drbd::Replica;
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::command::OwnCommand;
+use crate::core::report::names::{HostName, has_host};
 use crate::core::stored::former_replica::last_move_number;
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::command::OwnCommand;
-use crate::core::words::names::{HostName, has_host};
 use crate::msg;
 
 /// Refuses to replace what may be good data.

@@ -17,9 +17,9 @@ use super::survey::{HostDisks, Survey, volume_below};
 use crate::core::config::plain_text::FileText;
 use crate::core::drbd::layout::{ResourceLayout, Site};
 use crate::core::drbd::{Replica, Role};
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::command::OwnCommand;
-use crate::core::words::names::{HostName, ResourceName};
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::command::OwnCommand;
+use crate::core::report::names::{HostName, ResourceName};
 use crate::msg;
 
 /// A job, and how far the hosts show it to be.

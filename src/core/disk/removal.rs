@@ -7,13 +7,13 @@ use super::job::{AddedDisk, DiskJob, DiskStep, DiskTask, DiskWork};
 use super::plan::unreachable;
 use super::survey::{HostDisks, Survey, volume_names};
 use crate::core::drbd::layout::{ResourceLayout, Site};
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::command::OwnCommand;
+use crate::core::report::exit::{CommandResult, Exit, Failure};
+use crate::core::report::message::Message;
+use crate::core::report::names::{HostName, ResourceName};
+use crate::core::report::size::Size;
 use crate::core::storage::lvm::VolumeName;
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::command::OwnCommand;
-use crate::core::words::exit::{CommandResult, Exit, Failure};
-use crate::core::words::message::Message;
-use crate::core::words::names::{HostName, ResourceName};
-use crate::core::words::size::Size;
 use crate::msg;
 
 #[derive(Debug)]

@@ -2,8 +2,8 @@
 
 use super::choose::Choices;
 use super::job::{AddedDisk, DiskJob, DiskWork};
-use crate::core::words::names::{HostName, ResourceName};
-use crate::core::words::size::Size;
+use crate::core::report::names::{HostName, ResourceName};
+use crate::core::report::size::Size;
 
 #[derive(Debug, Clone)]
 pub(crate) struct DiskRequest {

@@ -1,8 +1,8 @@
 //! How fast a resync is allowed to be, and how fast it is.
 
 use crate::core::drbd::DrbdVersion;
-use crate::core::words::message::{Message, ToMessage};
-use crate::core::words::size::Size;
+use crate::core::report::message::{Message, ToMessage};
+use crate::core::report::size::Size;
 use crate::msg;
 use serde::Serialize;
 use std::time::Duration;

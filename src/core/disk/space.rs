@@ -3,10 +3,10 @@
 
 use super::job::{DiskStep, DiskTask};
 use super::survey::{HostDisks, Survey};
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::names::HostName;
+use crate::core::report::size::Size;
 use crate::core::storage::lvm::{LvmVolume, VolumeName};
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::names::HostName;
-use crate::core::words::size::Size;
 use crate::msg;
 use std::collections::BTreeMap;
 

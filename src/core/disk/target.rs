@@ -4,10 +4,10 @@ use super::choose::{Choices, free_minor, free_port, prefer};
 use super::job::DiskJob;
 use super::survey::{HostDisks, Survey, volume_below};
 use crate::core::drbd::layout::{ResourceLayout, Site};
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::message::Message;
+use crate::core::report::names::HostName;
 use crate::core::storage::lvm::VolumeName;
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::message::Message;
-use crate::core::words::names::HostName;
 use crate::msg;
 
 /// The host for a move without `--to`. It gets all disks of a domU, and otherwise it is the one

@@ -14,10 +14,10 @@ use crate::core::config::plain_text::FileText;
 use crate::core::drbd::layout::ResourceLayout;
 use crate::core::drbd::testing::healthy;
 use crate::core::drbd::{Connection, Disk, DrbdVersion, Replication, Role};
+use crate::core::report::size::Size;
 use crate::core::storage::lvm::{LvmVolume, VolumeName};
 use crate::core::storage::superblock::Superblock;
-use crate::core::stored::status_file::{MigrationState, Moment, StateEntry};
-use crate::core::words::size::Size;
+use crate::core::stored::state_file::{MigrationState, Moment, StateEntry};
 use serde_json::json;
 
 const FILE: &str = "/etc/drbd.d/web.res";

@@ -11,9 +11,9 @@
 
 use crate::core::config::file_error::quoted;
 use crate::core::drbd::{ConfiguredVolume, DrbdVersion, ResourceConfig, UnusableResource};
-use crate::core::words::command::OwnCommand;
-use crate::core::words::names::ResourceName;
-use crate::core::words::xen::DomainDisk;
+use crate::core::report::command::OwnCommand;
+use crate::core::report::names::ResourceName;
+use crate::core::report::xen::DomainDisk;
 
 /// How a disk uses DRBD, by its name alone.
 #[derive(Debug, Clone, PartialEq, Eq)]

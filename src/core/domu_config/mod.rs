@@ -15,7 +15,7 @@ pub(crate) use crate::core::domu_config::disks::{
 
 use crate::core::domu_config::settings::Settings;
 use crate::core::host_facts::needs::Needs;
-use crate::core::words::xen::DomainDisk;
+use crate::core::report::xen::DomainDisk;
 use serde::{Deserialize, Serialize};
 
 /// The configs of the domUs that are started at boot.

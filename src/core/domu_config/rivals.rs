@@ -6,10 +6,10 @@
 //!
 //! A file in a later folder of the search is a rival only of files that lack those disks.
 
+use crate::core::report::message::Message;
+use crate::core::report::names::{DomuName, ResourceName, join};
 use crate::core::storage::volumes::{SharedVolume, first_not_in, written_shared_volumes};
 use crate::core::storage::{DiskSnapshot, all_resources_of};
-use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, ResourceName, join};
 use crate::msg;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;

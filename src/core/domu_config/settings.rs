@@ -6,9 +6,9 @@
 //! Settings are sent to peers and printed. So only the values of a few keys are kept; of all
 //! others, which may be passwords, there is only a checksum.
 
-use crate::core::words::message::Message;
-use crate::core::words::names::HostName;
-use crate::core::words::xen::{DEFAULT_BRIDGE, open_vswitch_bridge};
+use crate::core::report::message::Message;
+use crate::core::report::names::HostName;
+use crate::core::report::xen::{DEFAULT_BRIDGE, open_vswitch_bridge};
 use crate::msg;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};

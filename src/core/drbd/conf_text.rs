@@ -1,7 +1,7 @@
 //! Finds the statements in a file of drbd.conf, with their places, so that single words can be
 //! replaced. What the file means is left to `drbdadm`. `drbdsetup show` has the same syntax.
 
-use crate::core::words::names::{HostName, ResourceName};
+use crate::core::report::names::{HostName, ResourceName};
 use std::ops::Range;
 
 /// drbd.conf itself needs five levels.

@@ -2,7 +2,7 @@
 //! volumes of one host.
 
 use crate::core::drbd::{ConfiguredVolume, NO_DISK};
-use crate::core::words::names::{HostName, ResourceName};
+use crate::core::report::names::{HostName, ResourceName};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

@@ -8,7 +8,7 @@
 //! resource as drbd.conf defines it.
 
 use crate::core::drbd::{ConfiguredPeer, Connection, Disk, Peer, Replica, ResourceConfig, Role};
-use crate::core::words::names::{HostName, ResourceName, sole};
+use crate::core::report::names::{HostName, ResourceName, sole};
 use std::collections::HashMap;
 
 /// Another host of a resource, as one host sees it.

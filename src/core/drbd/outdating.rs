@@ -12,9 +12,9 @@
 use super::generation::DataGeneration;
 use super::links::links;
 use super::{Disk, Replica, ResourceConfig, Role};
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, HostName, ResourceName, join};
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::message::Message;
+use crate::core::report::names::{DomuName, HostName, ResourceName, join};
 use crate::msg;
 use std::collections::{BTreeMap, BTreeSet};
 

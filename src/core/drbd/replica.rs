@@ -3,8 +3,8 @@
 
 use crate::core::drbd::generation::DataGeneration;
 use crate::core::drbd::{Connection, Disk, Replication, ResourceConfig, Role, Suspension};
-use crate::core::words::message::Message;
-use crate::core::words::names::{HostName, ResourceName};
+use crate::core::report::message::Message;
+use crate::core::report::names::{HostName, ResourceName};
 use crate::msg;
 use serde::{Deserialize, Serialize};
 use std::fmt;

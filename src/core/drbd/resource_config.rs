@@ -3,7 +3,7 @@
 
 use crate::core::drbd::policies::SplitBrainPolicies;
 use crate::core::drbd::{Fencing, Options, Peer, Protocol, Replica};
-use crate::core::words::names::{HostName, ResourceName, join};
+use crate::core::report::names::{HostName, ResourceName, join};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::net::IpAddr;

@@ -1,8 +1,8 @@
 //! What drbd.conf must say alike at both ends of a connection. DRBD compares that only when it
 //! connects, so an edit on one host shows at its next boot, while its guests are away.
 
-use crate::core::words::message::Message;
-use crate::core::words::names::{HostName, ResourceName};
+use crate::core::report::message::Message;
+use crate::core::report::names::{HostName, ResourceName};
 use crate::msg;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};

@@ -5,9 +5,9 @@ use super::disks::{is_connected_to_all, is_newest};
 use super::{FailoverFacts, LocalFacts};
 use crate::core::fleet::{AskedFor, DiskOnHost, DomuOnHost};
 use crate::core::replication::absent_host::NewerData;
+use crate::core::report::message::Message;
+use crate::core::report::names::{HostName, ResourceName};
 use crate::core::start::{DiskDoubt, Permit};
-use crate::core::words::message::Message;
-use crate::core::words::names::{HostName, ResourceName};
 use crate::msg;
 
 /// Why the start needs consent. Empty if it needs none.

@@ -20,8 +20,8 @@ use crate::core::drbd::links::DrbdLink;
 use crate::core::fleet::{AskedFor, DiskOnHost, Fleet, NoAnswerKind};
 use crate::core::inventory::Reachability;
 use crate::core::replication::absent_host::{NewerData, RunsGuest};
-use crate::core::words::message::Message;
-use crate::core::words::names::{HostName, ResourceName, add_host, has_host, join};
+use crate::core::report::message::Message;
+use crate::core::report::names::{HostName, ResourceName, add_host, has_host, join};
 use crate::msg;
 
 /// The hosts that must be dead for the failover of one domU.

@@ -16,8 +16,8 @@ use crate::core::drbd::links::DrbdLink;
 use crate::core::fleet::{DiskOnHost, Domu, DomuOnHost, Fleet, Orphans};
 use crate::core::lifecycle::events::{PlacementChange, PlacementEvent, changes};
 use crate::core::placement::is_home_dead;
+use crate::core::report::names::{DomuName, HostName, ResourceName, add_host, has_host};
 use crate::core::stored::dead_host::DeadHost;
-use crate::core::words::names::{DomuName, HostName, ResourceName, add_host, has_host};
 
 /// What a failover records and reports when it declares hosts dead.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

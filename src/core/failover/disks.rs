@@ -10,9 +10,9 @@ use super::FailoverRefusal;
 use crate::core::drbd::Protocol;
 use crate::core::drbd::links::DrbdLink;
 use crate::core::fleet::{DiskOnHost, Domu, DomuOnHost, Fleet};
+use crate::core::report::message::{Message, ToMessage};
+use crate::core::report::names::ResourceName;
 use crate::core::start::{Decision, DiskDoubt, Permit};
-use crate::core::words::message::{Message, ToMessage};
-use crate::core::words::names::ResourceName;
 use crate::msg;
 
 /// What this host knows about a domU that is to be failed over, without asking others.

@@ -4,7 +4,7 @@
 //! domUs one after the other, and the host may come back meanwhile. So their starts share a
 //! [`LastProbe`], and a start needs a recent one.
 
-use crate::core::words::names::{HostName, ResourceName};
+use crate::core::report::names::{HostName, ResourceName};
 use serde::{Deserialize, Serialize};
 use std::time::{Duration, SystemTime};
 

@@ -2,9 +2,9 @@
 
 use super::FailoverRefusal;
 use crate::core::fleet::{DomuOnHost, is_useless_migration_domain};
+use crate::core::report::advice::Advice;
+use crate::core::report::names::HostName;
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::words::advice::Advice;
-use crate::core::words::names::HostName;
 
 /// Which domains of the domU this host has before a failover.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -39,11 +39,11 @@ pub(crate) use refusal::FailoverRefusal;
 
 use crate::core::drbd::Replica;
 use crate::core::fleet::{DiskOnHost, Domu, DomuOnHost, Fleet};
+use crate::core::report::message::Message;
+use crate::core::report::names::{HostName, ResourceName, has_host};
 use crate::core::start::claim::Proof;
 use crate::core::start::{Permit, StartCause};
-use crate::core::stored::status_file::MigrationState;
-use crate::core::words::message::Message;
-use crate::core::words::names::{HostName, ResourceName, has_host};
+use crate::core::stored::state_file::MigrationState;
 use crate::msg;
 use dead_hosts::DeadHosts;
 

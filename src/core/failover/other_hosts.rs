@@ -7,12 +7,12 @@ use super::LocalFacts;
 use super::{FailoverFacts, FailoverRefusal};
 use crate::core::drbd::links::DrbdLink;
 use crate::core::fleet::{Activity, DiskOnHost, DomuOnHost};
+use crate::core::report::advice::Note;
+use crate::core::report::command::OwnCommand;
+use crate::core::report::names::ResourceName;
 use crate::core::snapshot::DomainNameKind;
 use crate::core::start::{DiskDoubt, Permit};
-use crate::core::stored::status_file::StateEntry;
-use crate::core::words::advice::Note;
-use crate::core::words::command::OwnCommand;
-use crate::core::words::names::ResourceName;
+use crate::core::stored::state_file::StateEntry;
 use crate::msg;
 
 /// Refuses if another host has a domain of the domU, uses its disks, has an unfinished migration of

@@ -5,9 +5,9 @@
 
 use super::Declaration;
 use crate::core::fleet::{Consent, Domu, Fleet, Orphans, PlanLimits, RoomPlan};
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::names::{DomuName, HostName};
 use crate::core::standby::selection::SkipReason;
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::names::{DomuName, HostName};
 use crate::msg;
 
 /// What the operator or the cluster asks for.

@@ -6,13 +6,13 @@
 //! another host that was asked what it sees of the dead one.
 
 use crate::core::fleet::NoAnswer;
-use crate::core::stored::status_file::StateEntry;
-use crate::core::words::advice::{self, Advice, Note};
-use crate::core::words::command::OwnCommand;
-use crate::core::words::exit::{Exit, Failure};
-use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, HostName, ResourceName, add_host, join};
-use crate::core::words::xen::Domain;
+use crate::core::report::advice::{self, Advice, Note};
+use crate::core::report::command::OwnCommand;
+use crate::core::report::exit::{Exit, Failure};
+use crate::core::report::message::Message;
+use crate::core::report::names::{DomuName, HostName, ResourceName, add_host, join};
+use crate::core::report::xen::Domain;
+use crate::core::stored::state_file::StateEntry;
 use crate::msg;
 
 /// Why a failover is refused.

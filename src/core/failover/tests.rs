@@ -8,7 +8,7 @@ use crate::core::migration::testing::{copy, pair, state_entry};
 use crate::core::placement::Placement;
 use crate::core::snapshot::DomainNameKind;
 use crate::core::start::{PeerAnswers, StartCause, StartFacts, may_start};
-use crate::core::stored::status_file::MigrationState;
+use crate::core::stored::state_file::MigrationState;
 use FailoverRefusal as Refusal;
 
 /// What the host that decides makes of its own DRBD.

@@ -6,10 +6,10 @@ use crate::core::cluster::status::ClusterStatus;
 use crate::core::cluster::unattended::{FenceRecord, is_stalled_by_fencing};
 use crate::core::fleet::Fleet;
 use crate::core::inventory::Inventory;
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::command::OwnCommand;
+use crate::core::report::names::{DomuName, HostName, ResourceName, has_host, join, unique};
 use crate::core::stored::failover_result::DomuOutcome;
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::command::OwnCommand;
-use crate::core::words::names::{DomuName, HostName, ResourceName, has_host, join, unique};
 use crate::msg;
 use std::collections::BTreeMap;
 

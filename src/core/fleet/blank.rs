@@ -14,9 +14,9 @@ use super::location::Location;
 use super::verdict::Verdict;
 use crate::core::inventory::Inventory;
 use crate::core::placement::Keeper;
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::command::OwnCommand;
-use crate::core::words::names::{DomuName, HostName, ResourceName, join, unique};
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::command::OwnCommand;
+use crate::core::report::names::{DomuName, HostName, ResourceName, join, unique};
 use crate::msg;
 use std::collections::BTreeSet;
 

@@ -2,10 +2,10 @@
 
 use super::disk_diagnosis::ChoiceOfSide;
 use super::problem::{DomuProblem, PeerName};
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::command::OwnCommand;
-use crate::core::words::finding::{Finding, Severity, Subject};
-use crate::core::words::names::{DomuName, HostName, ResourceName, join, unique};
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::command::OwnCommand;
+use crate::core::report::finding::{Finding, Severity, Subject};
+use crate::core::report::names::{DomuName, HostName, ResourceName, join, unique};
 use crate::msg;
 
 /// What several domUs can suffer from, although their problems read differently.

@@ -5,11 +5,11 @@ use crate::core::cluster::status::{ClusterNode, ClusterStatus, NodeState};
 use crate::core::drbd::Connection;
 use crate::core::fleet::Fleet;
 use crate::core::inventory::Inventory;
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::command::OwnCommand;
-use crate::core::words::finding::{Finding, Subject};
-use crate::core::words::message::Message;
-use crate::core::words::names::{HostName, ResourceName, has_host, join};
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::command::OwnCommand;
+use crate::core::report::finding::{Finding, Subject};
+use crate::core::report::message::Message;
+use crate::core::report::names::{HostName, ResourceName, has_host, join};
 use crate::msg;
 
 /// What the cluster does about a host that does not answer.

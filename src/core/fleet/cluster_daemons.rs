@@ -3,9 +3,9 @@
 use super::Fleet;
 use crate::core::cluster::ClusterReport;
 use crate::core::cluster::daemons::{FIRST_PORT, STATE_FOLDER};
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::finding::Subject;
-use crate::core::words::names::{HostName, join};
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::finding::Subject;
+use crate::core::report::names::{HostName, join};
 use crate::msg;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};

@@ -10,7 +10,7 @@ use super::on_host::{DiskOnHost, DomuOnHost};
 use super::problem::{DomuProblem, PeerName, Problem};
 use crate::core::drbd::links::DrbdLink;
 use crate::core::drbd::{Disk, Replication};
-use crate::core::words::names::HostName;
+use crate::core::report::names::HostName;
 
 /// The problems of a disk in use whose writes do not reach every replica. A resync is no problem.
 pub(super) fn replication_problems(disk: &DiskOnHost<'_>) -> Vec<Problem> {

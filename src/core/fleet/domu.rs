@@ -10,10 +10,10 @@ use super::namesakes::Namesake;
 use super::on_host::{Activity, DiskOnHost, DomuOnHost};
 use crate::core::drbd::links::DrbdLink;
 use crate::core::placement::{DesiredState, HostRecords, Placement};
+use crate::core::report::names::{DomuName, HostName, has_host};
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::stored::notes::StopMark;
-use crate::core::stored::status_file::{MigrationState, StateEntry};
-use crate::core::words::names::{DomuName, HostName, has_host};
+use crate::core::stored::domu_record::StopMark;
+use crate::core::stored::state_file::{MigrationState, StateEntry};
 use crate::msg;
 
 /// One domU on all hosts that have answered.

@@ -7,7 +7,7 @@ use super::on_host::{DiskOnHost, DomuOnHost};
 use super::resync::is_resyncing;
 use crate::core::drbd::{Disk, Role};
 use crate::core::replication::write_reach::WriteReach;
-use crate::core::words::table_cell::{Color, TableCell};
+use crate::core::report::table_cell::{Color, TableCell};
 use crate::msg;
 
 /// The state of a domU's DRBD disks, ordered from best to worst. A domU is as healthy as its worst

@@ -4,7 +4,7 @@
 use super::on_host::DiskOnHost;
 use crate::core::drbd::{Replica, ResourceConfig};
 use crate::core::inventory::{HostProblem, ProblemKind};
-use crate::core::words::advice::Advice;
+use crate::core::report::advice::Advice;
 use crate::msg;
 
 /// The problem if the replica has lost its disk. `configured` is its resource in drbd.conf.

@@ -8,12 +8,12 @@
 use crate::core::config::settings::{ACCEPT_LOW_MEMORY, advice_to_accept};
 use crate::core::fleet::{Cause, RoomPlan};
 use crate::core::host_facts::network::LostUplink;
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::command::OwnCommand;
+use crate::core::report::message::Message;
+use crate::core::report::names::{DomuName, HostName, ResourceName, has_host, join};
 use crate::core::standby::selection::SkipReason;
 use crate::core::storage::DiskSnapshot;
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::command::OwnCommand;
-use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, HostName, ResourceName, has_host, join};
 use crate::msg;
 
 /// A domU that would hang after the death of a host, or that a failover would not bring back.

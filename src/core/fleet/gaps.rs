@@ -4,9 +4,9 @@
 use super::Fleet;
 use crate::core::drbd::Replica;
 use crate::core::drbd::links::links;
-use crate::core::words::advice::Note;
-use crate::core::words::command::OwnCommand;
-use crate::core::words::names::{HostName, ResourceName, join, unique};
+use crate::core::report::advice::Note;
+use crate::core::report::command::OwnCommand;
+use crate::core::report::names::{HostName, ResourceName, join, unique};
 use crate::msg;
 use std::collections::BTreeMap;
 

@@ -15,10 +15,10 @@
 use super::WitnessedGuests;
 use crate::core::drbd::Replica;
 use crate::core::inventory::{Inventory, Reachability};
-use crate::core::words::advice::Advice;
-use crate::core::words::message::{Message, ToMessage};
-use crate::core::words::names::{DomuName, HostName, join};
-use crate::core::words::similar::did_you_mean;
+use crate::core::report::advice::Advice;
+use crate::core::report::message::{Message, ToMessage};
+use crate::core::report::names::{DomuName, HostName, join};
+use crate::core::report::similar::did_you_mean;
 use crate::msg;
 use std::collections::HashSet;
 use std::fmt;

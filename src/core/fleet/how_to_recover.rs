@@ -3,8 +3,8 @@
 use super::hosts::{AnswerStatus, NoAnswerKind};
 use super::problem::Problem;
 use super::{DiskOnHost, Domu, DomuOnHost};
-use crate::core::words::advice::Advice;
-use crate::core::words::names::{DomuName, HostName};
+use crate::core::report::advice::Advice;
+use crate::core::report::names::{DomuName, HostName};
 
 impl DomuOnHost<'_> {
     pub(super) fn can_ask_others(&self) -> bool {

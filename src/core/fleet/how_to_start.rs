@@ -5,10 +5,10 @@
 
 use crate::core::drbd::links::DrbdLink;
 use crate::core::fleet::{DiskOnHost, DomuOnHost};
+use crate::core::report::advice::{Advice, Note, indented_lines};
+use crate::core::report::command::OwnCommand;
+use crate::core::report::names::{DomuName, HostName};
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::words::advice::{Advice, Note, indented_lines};
-use crate::core::words::command::OwnCommand;
-use crate::core::words::names::{DomuName, HostName};
 use crate::msg;
 
 impl DomuOnHost<'_> {

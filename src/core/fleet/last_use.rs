@@ -9,12 +9,12 @@ use super::hosts::{AnswerStatus, Fleet};
 use crate::core::drbd::{Replica, ResourceConfig, Role};
 use crate::core::inventory::Inventory;
 use crate::core::replication::connect;
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::command::OwnCommand;
+use crate::core::report::finding::{Finding, Severity, Subject};
+use crate::core::report::names::{DomuName, HostName, ResourceName, has_host, join};
 use crate::core::stored::domu_list::DomuList;
 use crate::core::stored::last_primary::LastPrimary;
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::command::OwnCommand;
-use crate::core::words::finding::{Finding, Severity, Subject};
-use crate::core::words::names::{DomuName, HostName, ResourceName, has_host, join};
 use crate::msg;
 use std::collections::BTreeSet;
 

@@ -19,9 +19,9 @@ use super::hosts::AnswerStatus;
 use super::on_host::{DiskOnHost, DomuOnHost};
 use crate::core::drbd::Role;
 use crate::core::drbd::links::DrbdLink;
-use crate::core::stored::status_file::MigrationState;
-use crate::core::words::names::{HostName, sole};
-use crate::core::words::xen::Domain;
+use crate::core::report::names::{HostName, sole};
+use crate::core::report::xen::Domain;
+use crate::core::stored::state_file::MigrationState;
 
 /// Where a domU is, as far as the answers show.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -25,12 +25,12 @@
 
 use super::hosts::Fleet;
 use crate::core::inventory::{ConfigSummary, HostProblem, Inventory};
+use crate::core::report::advice::Note;
+use crate::core::report::command::OwnCommand;
+use crate::core::report::names::{DomuName, HostName, join};
 use crate::core::standby::delivery::problem_of_lost_starts_at_boot;
 use crate::core::stored::domu_list::DomuList;
-use crate::core::stored::status_file::MigrationState;
-use crate::core::words::advice::Note;
-use crate::core::words::command::OwnCommand;
-use crate::core::words::names::{DomuName, HostName, join};
+use crate::core::stored::state_file::MigrationState;
 use crate::msg;
 use std::collections::BTreeSet;
 

@@ -14,8 +14,8 @@ use crate::core::drbd::links::DrbdLink;
 use crate::core::drbd::{Peer, ResourceConfig};
 use crate::core::replication::mismatch::{self, HostReplica, ReplicaMismatch};
 use crate::core::replication::verify;
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::names::{HostName, ResourceName, unique};
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::names::{HostName, ResourceName, unique};
 use crate::msg;
 
 impl<'a> Domu<'a> {

@@ -6,14 +6,14 @@
 
 use super::{DiskOnHost, Domu, DomuOnHost, Fleet};
 use crate::core::placement::{Placement, runner_passes_for_home};
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::message::Message;
+use crate::core::report::names::{HostName, ResourceName, join};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::storage::all_resources_of;
 use crate::core::storage::volumes::{first_not_in, written_shared_volumes};
 use crate::core::stored::domu_list::ListedDomu;
 use crate::core::stored::remembered_fleet::OwnGuest;
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::message::Message;
-use crate::core::words::names::{HostName, ResourceName, join};
 use crate::msg;
 
 /// Another guest with a domU's name, on one host.

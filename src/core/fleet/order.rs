@@ -7,7 +7,7 @@
 use super::problem::{DomuProblem, Problem};
 use super::{Domu, DomuOnHost, Location};
 use crate::core::drbd::Role;
-use crate::core::words::advice::Advice;
+use crate::core::report::advice::Advice;
 use std::mem::discriminant;
 
 /// What comes before a problem, and has the command in its place.

@@ -6,11 +6,11 @@ use std::collections::BTreeMap;
 
 use super::{DependencyFacts, Fleet, HostAnswer};
 use crate::core::inventory::{ANSWERS_PING, Inventory, Reachability};
-use crate::core::words::advice::Advice;
-use crate::core::words::command::OwnCommand;
-use crate::core::words::exit::{Exit, Failure};
-use crate::core::words::message::Message;
-use crate::core::words::names::{HostName, ResourceName, has_host, join, unique};
+use crate::core::report::advice::Advice;
+use crate::core::report::command::OwnCommand;
+use crate::core::report::exit::{Exit, Failure};
+use crate::core::report::message::Message;
+use crate::core::report::names::{HostName, ResourceName, has_host, join, unique};
 use crate::msg;
 
 impl Fleet {

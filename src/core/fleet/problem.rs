@@ -15,12 +15,12 @@ use crate::core::host_facts::lock_holder::LockHolder;
 use crate::core::host_facts::network::LostUplink;
 use crate::core::replication::connect::ConnectRefusal;
 use crate::core::replication::shared::SharedSplitBrain;
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::finding::Severity::{self, Critical, Unknown, Warning};
+use crate::core::report::names::{DomuName, HostName, ResourceName};
+use crate::core::report::xen::{Domain, Toolstack};
 use crate::core::stored::left_behind::OldGeneration;
-use crate::core::stored::status_file::{Moment, StateEntry};
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::finding::Severity::{self, Critical, Unknown, Warning};
-use crate::core::words::names::{DomuName, HostName, ResourceName};
-use crate::core::words::xen::{Domain, Toolstack};
+use crate::core::stored::state_file::{Moment, StateEntry};
 use std::net::IpAddr;
 use strum::{IntoStaticStr, VariantNames};
 

@@ -9,16 +9,17 @@
 //! Without it, that is the host on which the problem is seen, `self.host`.
 
 use super::Namesake;
+use super::order::Precedent;
 use super::problem::{
     DomuProblem, Interruption, LinkEffect, LinkFix, PeerName, PrimaryFix, Problem, Trait,
 };
 use crate::core::drbd::Suspension;
 use crate::core::fleet::DomuOnHost;
 use crate::core::replication::connect;
-use crate::core::words::advice::{Advice, Note, advice_to_pause_all};
-use crate::core::words::command::OwnCommand;
-use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, HostName, ResourceName, join};
+use crate::core::report::advice::{Advice, Note, advice_to_pause_all};
+use crate::core::report::command::OwnCommand;
+use crate::core::report::message::Message;
+use crate::core::report::names::{DomuName, HostName, ResourceName, join};
 use crate::msg;
 
 impl DomuProblem {

@@ -1,7 +1,7 @@
 //! Foresees whether a host keeps DRBD's `quorum majority` when it loses others.
 
 use super::on_host::DiskOnHost;
-use crate::core::words::names::HostName;
+use crate::core::report::names::HostName;
 
 /// Counts the hosts of a resource, and those of them that stay. Only disks vote, and a majority of
 /// the tiebreakers decides a tie (`drbd_state.c`, `calc_quorum`).

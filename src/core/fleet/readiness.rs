@@ -5,10 +5,10 @@ use crate::core::cluster::ClusterReport;
 use crate::core::cluster::readiness::{Layout, LayoutLimit, Readiness, swapped_lines};
 use crate::core::cluster::status::{ClusterNode, NodeState};
 use crate::core::power::POWER_TAB;
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::command::OwnCommand;
-use crate::core::words::finding::Subject;
-use crate::core::words::names::{HostName, has_host, join, unique};
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::command::OwnCommand;
+use crate::core::report::finding::Subject;
+use crate::core::report::names::{HostName, has_host, join, unique};
 use crate::msg;
 
 impl Fleet {

@@ -7,8 +7,8 @@
 use super::location::{Domu, Location};
 use super::on_host::DomuOnHost;
 use crate::core::drbd::links::DrbdLink;
-use crate::core::stored::status_file::{MigrationState, StateEntry};
-use crate::core::words::names::{HostName, sole};
+use crate::core::report::names::{HostName, sole};
+use crate::core::stored::state_file::{MigrationState, StateEntry};
 
 /// What has to change when a domU was started on another host than the one to which it was
 /// migrated.

@@ -7,9 +7,9 @@ use super::location::Domu;
 use super::problem::{DomuProblem, Problem};
 use super::{DomuOnHost, Fleet};
 use crate::core::placement::is_own_entry;
-use crate::core::stored::status_file::MigrationState;
-use crate::core::words::names::DomuName;
-use crate::core::words::names::HostName;
+use crate::core::report::names::DomuName;
+use crate::core::report::names::HostName;
+use crate::core::stored::state_file::MigrationState;
 
 impl<'a> Domu<'a> {
     /// Reports the first host that has to end the visit.

@@ -8,8 +8,8 @@
 use super::stuck_resync::LONGEST_DISPUTE;
 use crate::core::drbd::{Peer, PeerVolume, Replica, Replication};
 use crate::core::inventory::StillResyncs;
-use crate::core::stored::status_file::Moment;
-use crate::core::words::names::ResourceName;
+use crate::core::report::names::ResourceName;
+use crate::core::stored::state_file::Moment;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 

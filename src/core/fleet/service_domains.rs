@@ -2,7 +2,7 @@
 //! domains. They belong to their host, or to the guest that they serve.
 
 use crate::core::inventory::Inventory;
-use crate::core::words::xen::Domain;
+use crate::core::report::xen::Domain;
 
 /// The name that `init-xenstore-domain` gives the domain in which xenstored may run.
 const XENSTORE: &str = "Xenstore";

@@ -5,11 +5,11 @@ use super::location::Domu;
 use super::problem::{DomuProblem, Problem};
 use super::state_column::DomuState;
 use super::verdict::Verdict;
-use crate::core::words::advice::Note;
-use crate::core::words::command::OwnCommand;
-use crate::core::words::finding::{Finding, Severity, Subject};
-use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, HostName};
+use crate::core::report::advice::Note;
+use crate::core::report::command::OwnCommand;
+use crate::core::report::finding::{Finding, Severity, Subject};
+use crate::core::report::message::Message;
+use crate::core::report::names::{DomuName, HostName};
 use crate::msg;
 
 impl DomuProblem {

@@ -6,7 +6,7 @@
 
 use super::on_host::DiskSharing;
 use crate::core::fleet::{DiskOnHost, Domu, DomuOnHost};
-use crate::core::words::names::{HostName, ResourceName};
+use crate::core::report::names::{HostName, ResourceName};
 
 impl<'a> Domu<'a> {
     /// A disconnected standby that `recover` would bring up to date, with its resource.

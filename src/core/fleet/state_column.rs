@@ -15,9 +15,9 @@
 
 use super::hosts::AnswerStatus;
 use super::location::{Domu, Location};
-use crate::core::words::names::{HostName, has_host};
-use crate::core::words::table_cell::{Color, TableCell};
-use crate::core::words::xen::DomainState;
+use crate::core::report::names::{HostName, has_host};
+use crate::core::report::table_cell::{Color, TableCell};
+use crate::core::report::xen::DomainState;
 use crate::msg;
 
 /// The state of a domU in one word.

@@ -13,10 +13,10 @@ use crate::core::drbd::links::DrbdLink;
 use crate::core::drbd::{Disk, Peer, PeerVolume, Replica, Replication, Role};
 use crate::core::replication::forgotten_writes::{Behind, behind_after_reconnect};
 use crate::core::replication::mismatch::HostReplica;
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::command::OwnCommand;
-use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, HostName, ResourceName};
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::command::OwnCommand;
+use crate::core::report::message::Message;
+use crate::core::report::names::{DomuName, HostName, ResourceName};
 use crate::msg;
 use std::time::Duration;
 

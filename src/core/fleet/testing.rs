@@ -5,9 +5,9 @@ use super::{Fleet, HostAnswer, NoAnswer, NoAnswerKind};
 use crate::core::drbd::{Connection, Disk, Peer, Replica, Role, UNNAMED_PEER};
 use crate::core::inventory::{Inventory, InventoryTableEntry};
 use crate::core::migration::testing::copy;
+use crate::core::report::names::{DomuName, HostName};
 use crate::core::snapshot::DomainNameKind;
-use crate::core::stored::status_file::{MigrationState, Moment, StateEntry};
-use crate::core::words::names::{DomuName, HostName};
+use crate::core::stored::state_file::{MigrationState, Moment, StateEntry};
 use serde_json::{Value, json};
 
 #[derive(Debug, Clone)]

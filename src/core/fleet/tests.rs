@@ -5,15 +5,15 @@ use crate::core::host_facts::lock_holder::LockHolder;
 use crate::core::host_facts::lock_holder::LockHolderState::{Running, Suspended};
 use crate::core::inventory::{ConfigSummary, Reachability};
 use crate::core::migration::testing::{end, pair};
+use crate::core::report::advice::Advice;
 use crate::core::snapshot::DomainNameKind;
-use crate::core::stored::status_file::MigrationState::{Arriving, Away, Leaving, Passed, Visiting};
-use crate::core::words::advice::Advice;
+use crate::core::stored::state_file::MigrationState::{Arriving, Away, Leaving, Passed, Visiting};
 use crate::msg;
 
 /// STATE, HOST and DRBD of web.
 fn line(fleet: &Fleet) -> String {
     let domu = fleet.domu(&web());
-    let hosts = crate::core::words::names::join(domu.host_column(), ",");
+    let hosts = crate::core::report::names::join(domu.host_column(), ",");
     let (state, drbd) = (domu.state().label(), domu.drbd_health().label());
     format!("{state} [{hosts}] {drbd}")
 }

@@ -9,8 +9,8 @@
 //! If neither of two hosts has the domU, [`third_primary`] tells where DRBD shows it instead.
 
 use crate::core::drbd::links::DrbdLink;
+use crate::core::report::names::{HostName, add_host};
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
-use crate::core::words::names::{HostName, add_host};
 
 /// How many hosts the answers may add to a trail. Without a limit they could name any number.
 const MAX_FOLLOWED_HOSTS: usize = 16;

@@ -10,7 +10,7 @@ use super::hosts::{AnswerStatus, Fleet, NoAnswer};
 use super::location::Location;
 use super::on_host::{DiskOnHost, DomuOnHost};
 use crate::core::drbd::links::DrbdLink;
-use crate::core::words::names::{HostName, add_host, has_host};
+use crate::core::report::names::{HostName, add_host, has_host};
 
 // The possible hosts.
 impl<'a> Domu<'a> {

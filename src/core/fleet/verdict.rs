@@ -10,8 +10,8 @@ use super::location::Location;
 use super::state_column::DomuState;
 use crate::core::drbd::links::DrbdLink;
 use crate::core::host_facts::lock_holder::LockHolderState;
+use crate::core::report::names::{DomuName, HostName};
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::words::names::{DomuName, HostName};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 

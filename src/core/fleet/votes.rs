@@ -5,11 +5,11 @@ use super::Fleet;
 use crate::core::cluster::ClusterReport;
 use crate::core::cluster::installation::{Installation, QdeviceReport};
 use crate::core::cluster::status::{ClusterNode, NodeState};
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::command::OwnCommand;
-use crate::core::words::finding::Subject;
-use crate::core::words::message::Message;
-use crate::core::words::names::{HostName, has_host, join};
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::command::OwnCommand;
+use crate::core::report::finding::Subject;
+use crate::core::report::message::Message;
+use crate::core::report::names::{HostName, has_host, join};
 use crate::msg;
 
 /// What the reboot of this host would do to others.

@@ -5,9 +5,9 @@ use crate::core::batch::BatchPlan;
 use crate::core::batch::planner::{PlanRules, Planner};
 use crate::core::health::HostFacts;
 use crate::core::migration::{Migration, Transfer};
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::finding::{Finding, Subject};
-use crate::core::words::names::join;
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::finding::{Finding, Subject};
+use crate::core::report::names::join;
 use crate::msg;
 
 /// Warns if the domUs will not all have left by the deadline of the evacuation.

@@ -9,9 +9,9 @@ use std::collections::HashSet;
 use crate::core::fleet::{Dependent, Fleet};
 use crate::core::health::{HostFacts, Level};
 use crate::core::inventory::HostProblem;
-use crate::core::words::advice::Note;
-use crate::core::words::finding::{Finding, Subject};
-use crate::core::words::names::{DomuName, HostName};
+use crate::core::report::advice::Note;
+use crate::core::report::finding::{Finding, Subject};
+use crate::core::report::names::{DomuName, HostName};
 use crate::msg;
 
 /// Reports the domUs that hang, and removes the findings that call them ready to migrate. A domU

@@ -12,13 +12,13 @@ use crate::core::inventory::xendomains::{
     NoShutdownReason, SAVE_SETTING, XendomainsSnapshot, clear_setting,
 };
 use crate::core::inventory::{ConfigSummary, Health, Inventory};
+use crate::core::report::advice::Note;
+use crate::core::report::command::OwnCommand;
+use crate::core::report::finding::Finding;
+use crate::core::report::message::Message;
+use crate::core::report::names::{HostName, ResourceName, join};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::storage::Promoter;
-use crate::core::words::advice::Note;
-use crate::core::words::command::OwnCommand;
-use crate::core::words::finding::Finding;
-use crate::core::words::message::Message;
-use crate::core::words::names::{HostName, ResourceName, join};
 use crate::msg;
 
 /// Checks `block-drbd` on a host on which a domU has a `drbd:` disk.

@@ -1,13 +1,15 @@
 //! Whether `failover --power-off` would work now.
 
-use crate::core::cluster::switch_check::WayCheck;
+use crate::core::cluster::switch_check::LevelCheck;
 use crate::core::config::settings::{ACCEPT_BMC_ONLY, advice_to_accept};
 use crate::core::fleet::Fleet;
-use crate::core::power::{POWER_TAB, Power, PowerTable, Way, WayReading, has_separate_outlets};
-use crate::core::words::advice::Note;
-use crate::core::words::finding::{Finding, Subject};
-use crate::core::words::names::{HostName, has_host, unique};
-use crate::core::words::similar::did_you_mean;
+use crate::core::power::{
+    FencingLevel, LevelReading, POWER_TAB, Power, PowerTable, has_separate_outlets,
+};
+use crate::core::report::advice::Note;
+use crate::core::report::finding::{Finding, Subject};
+use crate::core::report::names::{HostName, has_host, unique};
+use crate::core::report::similar::did_you_mean;
 use crate::msg;
 use std::collections::BTreeMap;
 
@@ -16,9 +18,9 @@ const CHECK: &str = "power";
 pub(crate) struct PowerFacts<'a> {
     pub table: &'a PowerTable,
     /// One for each way of the table, if they were asked.
-    pub readings: Vec<WayReading<'a>>,
+    pub readings: Vec<LevelReading<'a>>,
     /// Otherwise each way with its last answer.
-    pub stored_checks: Vec<(&'a Way, Option<WayCheck>)>,
+    pub stored_checks: Vec<(&'a FencingLevel, Option<LevelCheck>)>,
     /// The options of each agent that has listed them.
     pub known_options: BTreeMap<&'a str, Vec<String>>,
     pub accepts_bmc_only: bool,
@@ -139,7 +141,7 @@ impl PowerFacts<'_> {
     }
 }
 
-fn stored_finding(host: &HostName, way: &Way, check: Option<&WayCheck>) -> Finding {
+fn stored_finding(host: &HostName, way: &FencingLevel, check: Option<&LevelCheck>) -> Finding {
     let Some(check) = check else {
         let what = msg!(
             "{}: not asked yet; a check that is typed on this host asks it",

@@ -1,7 +1,7 @@
 //! The finding of `check` for a wrong setting in a file of `/etc/default`.
 
-use crate::core::words::finding::{Finding, Subject};
-use crate::core::words::message::Message;
+use crate::core::report::finding::{Finding, Subject};
+use crate::core::report::message::Message;
 
 /// The finding for a wrong setting. `what` describes it, and begins with the name of the file.
 ///

@@ -7,9 +7,9 @@ use crate::core::host_facts::lock_holder::LockHolder;
 use crate::core::inventory::xendomains::AutoFolderFix;
 use crate::core::inventory::{AfterSplitBrain, ConfigSummary, Health};
 use crate::core::migration::testing;
+use crate::core::report::xen::Toolstack;
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::stored::status_file::{MigrationState, Moment};
-use crate::core::words::xen::Toolstack;
+use crate::core::stored::state_file::{MigrationState, Moment};
 use crate::msg;
 
 fn health_of(end: DomuSnapshot) -> Health {

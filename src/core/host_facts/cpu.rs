@@ -9,8 +9,8 @@
 //! `SPECULATION_CONTROLS` cannot run the domU ([`Cpuid::mismatch`]). One that lacks `MITIGATIONS`
 //! runs it less safely ([`Cpuid::missing_mitigations`]).
 
-use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, HostName};
+use crate::core::report::message::Message;
+use crate::core::report::names::{DomuName, HostName};
 use crate::msg;
 use serde::{Deserialize, Serialize};
 

@@ -1,7 +1,7 @@
 //! What a domU needs on a host, apart from its DRBD resources.
 
 use crate::core::host_facts::cpu::Cpuid;
-use crate::core::words::xen::is_older_xen;
+use crate::core::report::xen::is_older_xen;
 use serde::{Deserialize, Serialize};
 
 /// The least memory that is counted for Xen's own use beside that of a domU, in MiB. A PVH domU of

@@ -3,9 +3,9 @@
 //!
 //! Only Linux bridges are known. With Open vSwitch these checks find nothing.
 
-use crate::core::words::advice::Advice;
-use crate::core::words::message::Message;
-use crate::core::words::names::HostName;
+use crate::core::report::advice::Advice;
+use crate::core::report::message::Message;
+use crate::core::report::names::HostName;
 use crate::msg;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;

@@ -2,10 +2,10 @@
 //! that boots. It is used to predict whether a failover would succeed.
 
 use crate::core::host_facts::needs::ConsolePort;
+use crate::core::report::message::Message;
+use crate::core::report::names::DomuName;
+use crate::core::report::stored_note::StoredNote;
 use crate::core::storage::volumes::SharedVolume;
-use crate::core::words::message::Message;
-use crate::core::words::names::DomuName;
-use crate::core::words::stored_note::StoredNote;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 

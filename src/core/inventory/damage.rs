@@ -4,11 +4,11 @@
 //! how to mend it.
 
 use crate::core::inventory::{HostProblem, ProblemKind};
-use crate::core::stored::status_file;
-use crate::core::words::advice::Advice;
-use crate::core::words::command::OwnCommand;
-use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, HostName};
+use crate::core::report::advice::Advice;
+use crate::core::report::command::OwnCommand;
+use crate::core::report::message::Message;
+use crate::core::report::names::{DomuName, HostName};
+use crate::core::stored::state_file;
 use crate::msg;
 use serde::{Deserialize, Serialize};
 
@@ -53,7 +53,7 @@ impl OwnFile {
             OwnFile::ClusterMaintenance => {
                 OwnCommand::EndClusterMaintenance.as_fix_if(msg!("the work is done"))
             }
-            OwnFile::StateFileCopy => Advice::Fix(format!("cp {} {path}", status_file::PATH)),
+            OwnFile::StateFileCopy => Advice::Fix(format!("cp {} {path}", state_file::PATH)),
             _ => Advice::Fix(format!("mv {path} {path}.damaged")),
         }
     }

@@ -5,9 +5,9 @@ use super::problem::replace_kind;
 use super::{HostProblem, Inventory, ProblemKind};
 use crate::core::drbd::Replica;
 use crate::core::drbd::layout::Site;
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::names::{DomuName, HostName, ResourceName, join, unique};
 use crate::core::stored::former_replica::FormerReplica;
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::names::{DomuName, HostName, ResourceName, join, unique};
 use crate::msg;
 use serde::{Deserialize, Serialize};
 

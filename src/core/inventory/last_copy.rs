@@ -2,12 +2,12 @@
 
 use super::{Inventory, UnfinishedDisk};
 use crate::core::drbd::{Replica, ResourceConfig, Role};
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::command::OwnCommand;
+use crate::core::report::message::Message;
+use crate::core::report::names::{DomuName, HostName, ResourceName, join};
 use crate::core::storage::lvm::VolumeName;
-use crate::core::stored::status_file::Moment;
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::command::OwnCommand;
-use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, HostName, ResourceName, join};
+use crate::core::stored::state_file::Moment;
 use crate::msg;
 use std::time::Duration;
 

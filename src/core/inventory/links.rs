@@ -2,7 +2,7 @@
 
 use super::Inventory;
 use crate::core::drbd::links::{DrbdLink, all_links, hosts_of_section, resource_connected_to};
-use crate::core::words::names::{HostName, ResourceName, add_host, has_host};
+use crate::core::report::names::{HostName, ResourceName, add_host, has_host};
 
 impl Inventory {
     /// The links of all resources of this host.

@@ -2,7 +2,7 @@
 //! fit into one request.
 
 use super::{Health, Inventory};
-use crate::core::words::names::add_missing;
+use crate::core::report::names::add_missing;
 
 impl Inventory {
     /// Adds another answer of the same host, about other domUs.

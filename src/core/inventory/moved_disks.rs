@@ -4,11 +4,11 @@
 use super::{ConfigSummary, HostProblem, Inventory, ProblemKind, UnfinishedDisk, domu_of};
 use crate::core::drbd::links::links;
 use crate::core::drbd::{Disk, Replica, ResourceConfig, Role};
+use crate::core::report::advice::Advice;
+use crate::core::report::command::OwnCommand;
+use crate::core::report::message::Message;
+use crate::core::report::names::{DomuName, HostName, ResourceName, has_host, join};
 use crate::core::stored::former_replica::{FormerReplica, MoveNews, was_replaced};
-use crate::core::words::advice::Advice;
-use crate::core::words::command::OwnCommand;
-use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, HostName, ResourceName, has_host, join};
 use crate::msg;
 
 impl Inventory {

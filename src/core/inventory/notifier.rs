@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use crate::core::words::names::HostName;
+use crate::core::report::names::HostName;
 
 /// For how many runs a problem is left to other hosts that wait with it too. Their cron job may
 /// have been removed.

@@ -1,13 +1,13 @@
 //! The problems of a host that belong to none of its domUs. Code tells them apart by their
 //! [`ProblemKind`], so their words are free to change.
 
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::command::OwnCommand;
+use crate::core::report::finding::{Finding, Severity};
+use crate::core::report::message::Message;
+use crate::core::report::names::{DomuName, HostName, ResourceName, has_host};
 use crate::core::stored::former_replica::FormerReplica;
 use crate::core::stored::left_behind::OldGeneration;
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::command::OwnCommand;
-use crate::core::words::finding::{Finding, Severity};
-use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, HostName, ResourceName, has_host};
 use crate::msg;
 use serde::{Deserialize, Serialize};
 use strum::{IntoStaticStr, VariantNames};

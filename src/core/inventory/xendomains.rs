@@ -4,9 +4,9 @@
 //! starts some at boot, or it does not shut them down with the host. It knows nothing of DRBD, so
 //! it would start or restore a domU that another host is running.
 
-use crate::core::words::advice::Advice;
-use crate::core::words::message::Message;
-use crate::core::words::names::DomuName;
+use crate::core::report::advice::Advice;
+use crate::core::report::message::Message;
+use crate::core::report::names::DomuName;
 use crate::msg;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;

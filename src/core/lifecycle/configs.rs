@@ -8,13 +8,13 @@
 use crate::core::domu_config::settings::describe_differences;
 use crate::core::fleet::Namesake;
 use crate::core::placement::HostRecords;
+use crate::core::report::advice::Advice;
+use crate::core::report::command::OwnCommand;
+use crate::core::report::message::Message;
+use crate::core::report::names::{ResourceName, join};
+use crate::core::report::xen::Toolstack;
 use crate::core::snapshot::{ConfigSnapshot, DomuSnapshot, config_disks, has_other_disks_in_copy};
 use crate::core::storage::{DiskKind, DiskSnapshot, writable_disks_only_in};
-use crate::core::words::advice::Advice;
-use crate::core::words::command::OwnCommand;
-use crate::core::words::message::Message;
-use crate::core::words::names::{ResourceName, join};
-use crate::core::words::xen::Toolstack;
 use crate::msg;
 
 /// By how many MiB a domain may differ from its config. `xl list` shows a few MiB more than the
@@ -297,8 +297,8 @@ mod tests {
     use crate::core::domu_config::settings::settings_of;
     use crate::core::host_facts::asked::IfRequested;
     use crate::core::migration::testing::{disk, pair};
-    use crate::core::stored::notes::{DomuNotes, ReceivedConfig};
-    use crate::core::stored::status_file::Moment;
+    use crate::core::stored::domu_record::{DomuRecord, ReceivedConfig};
+    use crate::core::stored::state_file::Moment;
 
     fn config(folder: &str, digest: &str, memory: &str) -> Option<ConfigSnapshot> {
         Some(ConfigSnapshot {
@@ -354,9 +354,9 @@ mod tests {
             since: Moment(1),
             digest: "a".to_string(),
         };
-        there.notes = DomuNotes {
+        there.notes = DomuRecord {
             config: Some(received),
-            ..DomuNotes::default()
+            ..DomuRecord::default()
         };
         assert_eq!(needed_update(&here, &there), None);
         assert_eq!(

@@ -10,11 +10,11 @@
 
 use crate::core::placement::HostRecords;
 use crate::core::protocol::lifecycle::LifecycleRequest;
+use crate::core::report::message::Message;
+use crate::core::report::names::HostName;
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
-use crate::core::stored::notes::StopMark;
-use crate::core::stored::status_file::MigrationState;
-use crate::core::words::message::Message;
-use crate::core::words::names::HostName;
+use crate::core::stored::domu_record::StopMark;
+use crate::core::stored::state_file::MigrationState;
 use crate::msg;
 
 /// Checks that the peer may make this request, by what this host shows of the domU.
@@ -217,8 +217,8 @@ mod tests {
     use crate::core::migration::testing::{self, copy, pair};
     use crate::core::protocol::lifecycle::DEFAULT_TIMEOUT;
     use crate::core::snapshot::DomainNameKind;
-    use crate::core::stored::notes::{DomuNotes, StopMark};
-    use crate::core::stored::status_file::{Moment, StateEntry};
+    use crate::core::stored::domu_record::{DomuRecord, StopMark};
+    use crate::core::stored::state_file::{Moment, StateEntry};
 
     fn state_entry(state: MigrationState) -> StateEntry {
         StateEntry {
@@ -280,9 +280,9 @@ mod tests {
     }
 
     fn kept_off(mut here: DomuSnapshot) -> DomuSnapshot {
-        here.notes = DomuNotes {
+        here.notes = DomuRecord {
             mark: Some(stop_mark()),
-            ..DomuNotes::default()
+            ..DomuRecord::default()
         };
         here
     }

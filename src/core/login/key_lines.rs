@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use crate::core::words::names::{HostName, unique};
+use crate::core::report::names::{HostName, unique};
 
 /// The option of `migrate2` with which a key may pass commands.
 pub(crate) const FLEET_OPTION: &str = "--fleet";

@@ -10,8 +10,8 @@ pub(crate) mod key_lines;
 pub(crate) mod sshd;
 pub(crate) mod trace;
 
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::names::{HostName, add_host};
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::names::{HostName, add_host};
 use crate::msg;
 use sshd::SshdSettings;
 use std::net::IpAddr;

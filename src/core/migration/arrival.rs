@@ -9,12 +9,12 @@
 use crate::core::action::Action;
 use crate::core::drbd::Role;
 use crate::core::migration::cleanup;
+use crate::core::report::message::Message;
+use crate::core::report::names::{HostName, ResourceName};
+use crate::core::report::xen::{BlockDevice, ShutdownReason};
 use crate::core::snapshot::{DomainNameKind, DomuSnapshot};
 use crate::core::storage::own_resources_of;
-use crate::core::stored::status_file::{MigrationState, StateEntry};
-use crate::core::words::message::Message;
-use crate::core::words::names::{HostName, ResourceName};
-use crate::core::words::xen::{BlockDevice, ShutdownReason};
+use crate::core::stored::state_file::{MigrationState, StateEntry};
 use crate::msg;
 
 /// The steps on this host after the domU has come from `peer`. Empty: the source decides.
@@ -126,7 +126,7 @@ mod tests {
     use super::*;
     use crate::core::drbd::Connection;
     use crate::core::migration::testing::*;
-    use crate::core::stored::status_file::StateEntry;
+    use crate::core::stored::state_file::StateEntry;
 
     fn arrived() -> DomuSnapshot {
         let (_, mut there) = pair();

@@ -11,10 +11,10 @@ use crate::core::drbd::Role;
 use crate::core::drbd::links::DrbdLink;
 use crate::core::migration::receive_checks::may_promote;
 use crate::core::migration::reconnect;
+use crate::core::report::message::Message;
+use crate::core::report::names::{HostName, ResourceName};
 use crate::core::snapshot::{DomainNameKind, DomuSnapshot, ResourceSnapshot};
-use crate::core::stored::status_file::{MigrationState, StateEntry};
-use crate::core::words::message::Message;
-use crate::core::words::names::{HostName, ResourceName};
+use crate::core::stored::state_file::{MigrationState, StateEntry};
 use crate::msg;
 
 /// Checks that the peer may ask for this action. The error says what is here instead.

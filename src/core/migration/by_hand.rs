@@ -6,10 +6,10 @@
 
 use crate::core::migration::split_brain;
 use crate::core::replication::connect::{ConnectIntent, LinkEnd, may_connect};
+use crate::core::report::advice::Advice;
+use crate::core::report::command::OwnCommand;
+use crate::core::report::names::{DomuName, ResourceName, join};
 use crate::core::snapshot::{DomainNameKind, DomainSnapshot, DomuSnapshot, ResourceSnapshot};
-use crate::core::words::advice::Advice;
-use crate::core::words::command::OwnCommand;
-use crate::core::words::names::{DomuName, ResourceName, join};
 use crate::msg;
 
 /// The advice to run `recover` afterwards, on either host.

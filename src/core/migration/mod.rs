@@ -29,12 +29,12 @@ pub(crate) mod split_brain;
 #[cfg(test)]
 pub(crate) mod testing;
 
+use crate::core::report::message::Message;
+use crate::core::report::names::{DomuName, HostName, ResourceName};
+use crate::core::report::xen::{Toolstack, is_older_xen};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::storage::Promoter;
-use crate::core::stored::status_file::{MigrationState, Moment, StateEntry};
-use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, HostName, ResourceName};
-use crate::core::words::xen::{Toolstack, is_older_xen};
+use crate::core::stored::state_file::{MigrationState, Moment, StateEntry};
 use crate::msg;
 
 /// How the domU gets to the target.

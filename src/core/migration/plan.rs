@@ -16,11 +16,11 @@
 use crate::core::action::{Action, ReceiveChecks, Step};
 use crate::core::drbd::{DrbdVersion, Options};
 use crate::core::migration::Migration;
+use crate::core::report::names::ResourceName;
+use crate::core::report::xen::Toolstack;
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::core::storage::{DiskSnapshot, Promoter, own_resources_of};
-use crate::core::stored::status_file::{MigrationState, StateEntry};
-use crate::core::words::names::ResourceName;
-use crate::core::words::xen::Toolstack;
+use crate::core::stored::state_file::{MigrationState, StateEntry};
 
 /// Plans the steps. Without a migration key `there` is `None`, and only this host is prepared.
 ///

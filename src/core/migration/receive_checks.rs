@@ -5,8 +5,8 @@
 //! tell the source that it is ready. If a check fails, the source can still resume the domU.
 
 use crate::core::drbd::{Connection, DrbdVersion, Peer, Replica, Role};
+use crate::core::report::message::Message;
 use crate::core::snapshot::ResourceSnapshot;
-use crate::core::words::message::Message;
 use crate::msg;
 
 /// Whether the resource may be promoted here. It must be connected to a Primary, and fencing must

@@ -9,8 +9,8 @@
 use crate::core::drbd::Disk;
 use crate::core::migration::split_brain::{are_unrelated, is_either_standalone};
 use crate::core::replication::connect::{ConnectIntent, LinkEnd, may_connect};
+use crate::core::report::names::{HostName, ResourceName};
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
-use crate::core::words::names::{HostName, ResourceName};
 
 /// A split brain that can be ended without a person.
 #[derive(Debug, Clone, PartialEq, Eq)]

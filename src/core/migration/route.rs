@@ -9,11 +9,11 @@ use crate::core::config::migrate_options::{self, BadOption, CheckedOptions};
 use crate::core::config::migrate_tab::TableEntry;
 use crate::core::migration::{Migration, Transfer, plan};
 use crate::core::placement::{HostRecords, home_in_migration, is_own_entry};
+use crate::core::report::names::{HostName, add_host};
+use crate::core::report::xen::Toolstack;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::storage::own_resources_of;
-use crate::core::stored::status_file::{MigrationState, Moment, StateEntry};
-use crate::core::words::names::{HostName, add_host};
-use crate::core::words::xen::Toolstack;
+use crate::core::stored::state_file::{MigrationState, Moment, StateEntry};
 
 /// The hosts to which a domU may migrate.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -167,7 +167,7 @@ impl Migration {
 mod tests {
     use super::*;
     use crate::core::migration::testing::state_entry;
-    use crate::core::words::names::join;
+    use crate::core::report::names::join;
 
     fn host(name: &str) -> HostName {
         name.parse().unwrap()

@@ -7,12 +7,12 @@ use crate::core::drbd::testing::{configured, healthy};
 use crate::core::drbd::*;
 use crate::core::host_facts::asked::IfRequested;
 use crate::core::migration::Migration;
+use crate::core::report::names::join;
+use crate::core::report::xen::*;
 use crate::core::snapshot::*;
 use crate::core::storage::{DiskSnapshot, Promoter};
-use crate::core::stored::status_file::{MigrationState, Moment, StateEntry};
+use crate::core::stored::state_file::{MigrationState, Moment, StateEntry};
 use crate::core::wire::WireAbilities;
-use crate::core::words::names::join;
-use crate::core::words::xen::*;
 
 pub(crate) use crate::core::drbd::testing::volume;
 

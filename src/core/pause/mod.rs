@@ -21,7 +21,7 @@ mod rounds;
 #[cfg(test)]
 mod tests;
 
-use crate::core::words::message::Message;
+use crate::core::report::message::Message;
 use crate::msg;
 use serde::{Deserialize, Serialize};
 use std::fmt;

@@ -1,7 +1,7 @@
 //! What stands in for the home of a domU if no file names one. A guess never permits a start.
 
 use crate::core::domu_config::CONFIG_COPIES_FOLDER;
-use crate::core::words::names::{HostName, has_host, sole};
+use crate::core::report::names::{HostName, has_host, sole};
 
 use super::HostRecords;
 

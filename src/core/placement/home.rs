@@ -16,8 +16,8 @@
 //! the home and none of its files.
 
 use super::HostRecords;
-use crate::core::stored::status_file::{MigrationState, StateEntry};
-use crate::core::words::names::{HostName, has_host, unique};
+use crate::core::report::names::{HostName, has_host, unique};
+use crate::core::stored::state_file::{MigrationState, StateEntry};
 
 /// Which host is a domU's home.
 #[derive(Debug, Clone, PartialEq, Eq)]

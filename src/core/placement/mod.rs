@@ -22,11 +22,11 @@ pub(crate) use home::{home_in_migration, is_own_entry};
 pub(crate) use records::HostRecords;
 pub(crate) use takeover::needed_takeover;
 
+use crate::core::report::message::Message;
+use crate::core::report::names::HostName;
 use crate::core::stored::domu_list::ListedDomu;
-use crate::core::stored::notes::{self, StopMark};
-use crate::core::stored::status_file::MigrationState;
-use crate::core::words::message::Message;
-use crate::core::words::names::HostName;
+use crate::core::stored::domu_record::{self, StopMark};
+use crate::core::stored::state_file::MigrationState;
 
 /// What the files of the hosts that were asked say about a domU. "Here" is the host that has asked.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -132,7 +132,7 @@ impl Placement {
         let Some(here) = hosts.first() else {
             return Placement::UNKNOWN;
         };
-        let mark = notes::newest(hosts.iter().filter_map(|records| records.stop_mark));
+        let mark = domu_record::newest(hosts.iter().filter_map(|records| records.stop_mark));
         let whereabouts = whereabouts_of(here);
         let boot = boot::settings(here, whereabouts);
         let mut in_other_lists = here.in_received_lists.iter();

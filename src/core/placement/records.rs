@@ -3,11 +3,11 @@
 
 use crate::core::config::migrate_tab::Table;
 use crate::core::domu_config::{BOOT_FOLDER, CONFIG_COPIES_FOLDER};
+use crate::core::report::names::{DomuName, HostName};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::stored::domu_list::ListedDomu;
-use crate::core::stored::notes::{StopMark, Takeover};
-use crate::core::stored::status_file::{StateEntry, StateFile};
-use crate::core::words::names::{DomuName, HostName};
+use crate::core::stored::domu_record::{StopMark, Takeover};
+use crate::core::stored::state_file::{StateEntry, StateFile};
 
 /// What the files of one host say about one domU.
 #[derive(Debug, Clone)]

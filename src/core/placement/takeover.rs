@@ -14,9 +14,9 @@
 use super::HostRecords;
 use super::guess::sole_silent_host;
 use super::home::{homes_by_table, homes_named_by_takeovers};
-use crate::core::stored::notes::Takeover;
-use crate::core::stored::status_file::MigrationState;
-use crate::core::words::names::{HostName, has_host};
+use crate::core::report::names::{HostName, has_host};
+use crate::core::stored::domu_record::Takeover;
+use crate::core::stored::state_file::MigrationState;
 
 /// The takeover that `runner`, one of `hosts`, should have; `None` if it needs none. `home` is the
 /// home by all their records. `silent` are the hosts with all its disks that have not answered.

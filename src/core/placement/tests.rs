@@ -2,8 +2,8 @@ use super::*;
 use crate::core::fleet::Fleet;
 use crate::core::fleet::testing::{TestHosts, host, web};
 use crate::core::lifecycle::events::{OperatorCommand, PlacementEvent, PlacementWrite, changes};
-use crate::core::stored::notes::Takeover;
-use crate::core::stored::status_file::Moment;
+use crate::core::stored::domu_record::Takeover;
+use crate::core::stored::state_file::Moment;
 
 fn trio() -> TestHosts {
     let mut hosts = TestHosts::trio();

@@ -5,7 +5,7 @@
 
 use super::{AgentOption, Power, Switch};
 use crate::core::config::file_error::printable;
-use crate::core::words::message::Message;
+use crate::core::report::message::Message;
 use crate::msg;
 
 /// The options whose values may be shown. All others count as secret, since a misspelt `password`

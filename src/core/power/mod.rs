@@ -10,8 +10,8 @@
 pub(crate) mod agent;
 pub(crate) mod table;
 
-use crate::core::words::message::Message;
-use crate::core::words::names::{HostName, join, unique};
+use crate::core::report::message::Message;
+use crate::core::report::names::{HostName, join, unique};
 use crate::msg;
 use std::{fmt, ptr};
 
@@ -38,12 +38,12 @@ const BMC_AGENTS: [&str; 10] = [
 #[derive(Debug, Default)]
 pub(crate) struct PowerTable {
     /// In the order of the file, in which they are tried.
-    pub ways: Vec<Way>,
+    pub ways: Vec<FencingLevel>,
 }
 
 /// Switches that take a host's power when all of them are off.
 #[derive(Debug)]
-pub(crate) struct Way {
+pub(crate) struct FencingLevel {
     pub host: HostName,
     pub switches: Vec<Switch>,
 }
@@ -80,17 +80,17 @@ pub(crate) enum Power {
 
 /// A way, and the answer of each of its switches.
 #[derive(Clone)]
-pub(crate) struct WayReading<'a> {
-    pub way: &'a Way,
+pub(crate) struct LevelReading<'a> {
+    pub way: &'a FencingLevel,
     pub answers: Vec<Power>,
 }
 
 /// The ways whose "off" is believed. An unused outlet is off too, so a way must have been seen on,
 /// unless something else will show that the host is off.
-pub(crate) struct TrustedWays<'a>(Vec<&'a Way>);
+pub(crate) struct TrustedLevels<'a>(Vec<&'a FencingLevel>);
 
 impl PowerTable {
-    pub(crate) fn ways_of(&self, host: &HostName) -> Vec<&Way> {
+    pub(crate) fn ways_of(&self, host: &HostName) -> Vec<&FencingLevel> {
         let ways = self.ways.iter();
         ways.filter(|way| way.host.same_host(host)).collect()
     }
@@ -106,7 +106,7 @@ impl PowerTable {
     }
 }
 
-impl Way {
+impl FencingLevel {
     /// Whether the way ends with the host's power supply, as a BMC does.
     pub(crate) fn needs_power_of_host(&self) -> bool {
         self.switches.iter().any(Switch::is_bmc)
@@ -114,7 +114,7 @@ impl Way {
 }
 
 /// Whether the ways have different outlets, each of which is said to be enough.
-pub(crate) fn has_separate_outlets(ways: &[&Way]) -> bool {
+pub(crate) fn has_separate_outlets(ways: &[&FencingLevel]) -> bool {
     let outlets = ways.iter().filter(|way| !way.needs_power_of_host());
     let single = outlets.filter(|way| way.switches.len() == 1);
     unique(single.map(|way| (way.switches[0].device(), way.switches[0].plug()))).len() > 1
@@ -220,7 +220,7 @@ impl AgentOption {
     }
 }
 
-impl WayReading<'_> {
+impl LevelReading<'_> {
     /// For a host that answers: why this cannot be its way. `None` if it can.
     pub(crate) fn fault_if_host_is_up(&self) -> Option<Message> {
         let text = msg!(
@@ -254,18 +254,18 @@ impl WayReading<'_> {
     }
 }
 
-impl<'a> TrustedWays<'a> {
-    pub(crate) fn all(ways: &[&'a Way]) -> TrustedWays<'a> {
-        TrustedWays(ways.to_vec())
+impl<'a> TrustedLevels<'a> {
+    pub(crate) fn all(ways: &[&'a FencingLevel]) -> TrustedLevels<'a> {
+        TrustedLevels(ways.to_vec())
     }
 
-    pub(crate) fn seen_on(readings: &[WayReading<'a>]) -> TrustedWays<'a> {
-        let mut trusted = TrustedWays(Vec::new());
+    pub(crate) fn seen_on(readings: &[LevelReading<'a>]) -> TrustedLevels<'a> {
+        let mut trusted = TrustedLevels(Vec::new());
         trusted.add_seen_on(readings);
         trusted
     }
 
-    pub(crate) fn add_seen_on(&mut self, readings: &[WayReading<'a>]) {
+    pub(crate) fn add_seen_on(&mut self, readings: &[LevelReading<'a>]) {
         for reading in readings {
             if reading.answers.contains(&Power::On) {
                 self.0.push(reading.way);
@@ -274,8 +274,8 @@ impl<'a> TrustedWays<'a> {
     }
 
     /// Whether these readings of all ways prove that their host is off.
-    pub(crate) fn prove_off(&self, readings: &[WayReading<'_>]) -> bool {
-        let is_trusted = |way: &Way| self.0.iter().any(|trusted| ptr::eq(*trusted, way));
+    pub(crate) fn prove_off(&self, readings: &[LevelReading<'_>]) -> bool {
+        let is_trusted = |way: &FencingLevel| self.0.iter().any(|trusted| ptr::eq(*trusted, way));
         has_power(readings) == Some(false)
             && readings.iter().any(|it| it.is_off() && is_trusted(it.way))
     }
@@ -285,7 +285,7 @@ impl<'a> TrustedWays<'a> {
 ///
 /// A BMC sees the host itself, so its word comes first. Outlets that are off prove nothing while
 /// another is on: the `+` between two power supplies may have been forgotten.
-pub(crate) fn has_power(readings: &[WayReading<'_>]) -> Option<bool> {
+pub(crate) fn has_power(readings: &[LevelReading<'_>]) -> Option<bool> {
     let (bmcs, outlets): (Vec<_>, Vec<_>) =
         readings.iter().partition(|it| it.way.needs_power_of_host());
     for group in [bmcs, outlets] {
@@ -299,7 +299,7 @@ pub(crate) fn has_power(readings: &[WayReading<'_>]) -> Option<bool> {
     None
 }
 
-impl fmt::Display for Way {
+impl fmt::Display for FencingLevel {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&join(&self.switches, " + "))
     }

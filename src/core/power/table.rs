@@ -4,11 +4,11 @@
 //! The file has passwords, and a slip can put one into any column. So a fault has only its place,
 //! and never quotes the file.
 
-use super::{AgentOption, Device, HOST_MAP, PowerTable, Switch, Way};
+use super::{AgentOption, Device, FencingLevel, HOST_MAP, PowerTable, Switch};
 use crate::core::config::file_error::Fault;
 use crate::core::config::plain_text;
-use crate::core::words::message::Message;
-use crate::core::words::names::HostName;
+use crate::core::report::message::Message;
+use crate::core::report::names::HostName;
 use crate::msg;
 use std::collections::HashMap;
 
@@ -185,7 +185,7 @@ fn add_line(
 
     match table.ways.last_mut() {
         Some(way) if continues_way => way.switches.push(switch),
-        _ => table.ways.push(Way {
+        _ => table.ways.push(FencingLevel {
             host,
             switches: vec![switch],
         }),

@@ -3,8 +3,8 @@
 //! A request is sent as `lifecycle DOMU` and a few words, such as `lifecycle web stop 300`.
 
 use crate::core::protocol::{decode_hex, hex};
-use crate::core::stored::notes::{StopMark, Takeover};
-use crate::core::words::names::{ResourceName, join};
+use crate::core::report::names::{ResourceName, join};
+use crate::core::stored::domu_record::{StopMark, Takeover};
 use std::time::Duration;
 
 /// How long a guest gets to shut down.
@@ -136,7 +136,7 @@ fn parse_resources(words: &[&str]) -> Option<Vec<ResourceName>> {
 mod tests {
     use super::*;
     use crate::core::protocol::MAX_REQUEST_BYTES;
-    use crate::core::stored::status_file::Moment;
+    use crate::core::stored::state_file::Moment;
 
     fn parsed(words: &str) -> Option<LifecycleRequest> {
         LifecycleRequest::from_words(&words.split(' ').collect::<Vec<_>>())

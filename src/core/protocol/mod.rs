@@ -42,10 +42,10 @@ use crate::core::action::{Action, ReceiveChecks};
 use crate::core::drbd::outdating::OutdateRequest;
 use crate::core::inventory::InventoryScope;
 use crate::core::protocol::lifecycle::LifecycleRequest;
+use crate::core::report::names::{DomuName, HostName, ResourceName};
 use crate::core::snapshot::Inquiry;
 use crate::core::stored::absence::SurvivorView;
 use crate::core::stored::former_replica::MoveNews;
-use crate::core::words::names::{DomuName, HostName, ResourceName};
 
 /// The longest request without a command.
 pub(crate) const MAX_REQUEST_BYTES: usize = 4096;

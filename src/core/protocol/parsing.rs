@@ -12,10 +12,10 @@ use crate::core::action::Action;
 use crate::core::drbd::outdating::OutdateRequest;
 use crate::core::inventory::InventoryScope;
 use crate::core::protocol::lifecycle::LifecycleRequest;
+use crate::core::report::names::{DomuName, HostName, ResourceName};
 use crate::core::snapshot::PROTOCOL;
 use crate::core::stored::absence::SurvivorView;
 use crate::core::stored::former_replica::MoveNews;
-use crate::core::words::names::{DomuName, HostName, ResourceName};
 use std::str::FromStr;
 
 /// What may be quoted of a request that is not understood. Its arguments could hold a password.

@@ -10,8 +10,8 @@
 use super::parsing::parse_resources;
 use super::{IncomingDomu, RequestKind};
 use crate::core::action::ReceiveChecks;
+use crate::core::report::names::{DomuName, HostName, ResourceName, join};
 use crate::core::snapshot::PROTOCOL;
-use crate::core::words::names::{DomuName, HostName, ResourceName, join};
 
 /// The option of `receive` for [`IncomingDomu::has_frames`].
 const FRAMED_STREAM_OPTION: &str = "stream=frames";

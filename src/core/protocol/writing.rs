@@ -5,9 +5,9 @@ use super::receive::receive_options;
 use super::{IncomingDomu, Request, RequestKind, TAGGED_LINES_OPTION};
 use crate::core::action::Action;
 use crate::core::inventory::InventoryScope;
+use crate::core::report::names::{DomuName, ResourceName, join};
 use crate::core::snapshot::PROTOCOL;
 use crate::core::stored::absence::SurvivorView;
-use crate::core::words::names::{DomuName, ResourceName, join};
 use std::fmt;
 
 impl fmt::Display for Request {

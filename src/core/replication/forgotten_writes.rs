@@ -7,7 +7,7 @@
 
 use super::mismatch::HostReplica;
 use crate::core::drbd::{Disk, Peer, PeerVolume, Replica, Role};
-use crate::core::words::names::ResourceName;
+use crate::core::report::names::ResourceName;
 
 /// The end of a link whose disk lacks writes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -1,7 +1,7 @@
 use super::*;
 use crate::core::drbd::generation::DataGeneration;
 use crate::core::drbd::testing::{configured, healthy};
-use crate::core::words::names::HostName;
+use crate::core::report::names::HostName;
 
 /// One end of the link between a and c. Both are connected to b, too.
 struct End {

@@ -12,8 +12,8 @@
 use crate::core::drbd::links::{DrbdLink, links};
 use crate::core::drbd::policies::AFTER_SB;
 use crate::core::drbd::{Disk, Peer, Replica, Replication, ResourceConfig, Role};
+use crate::core::report::names::ResourceName;
 use crate::core::snapshot::ResourceSnapshot;
-use crate::core::words::names::ResourceName;
 
 /// While this file exists, the operator has given up the writes of the replica on its host. Root's
 /// own login can make it, and no migration key.

@@ -19,11 +19,11 @@ use crate::core::drbd::links::{DrbdLink, links};
 use crate::core::drbd::outdating::{can_show_age, may_go_on_alone};
 use crate::core::drbd::{Peer, Replica, ResourceConfig, Role};
 use crate::core::replication::verify;
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::command::OwnCommand;
+use crate::core::report::message::Message;
+use crate::core::report::names::{DomuName, HostName, ResourceName};
 use crate::core::snapshot::ResourceSnapshot;
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::command::OwnCommand;
-use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, HostName, ResourceName};
 use crate::msg;
 
 /// A resource as one host shows it.

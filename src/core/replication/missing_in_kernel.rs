@@ -2,9 +2,9 @@
 
 use super::connect;
 use crate::core::drbd::{ConfiguredPeer, Replica, ResourceConfig};
-use crate::core::words::advice::Advice;
-use crate::core::words::message::Message;
-use crate::core::words::names::join;
+use crate::core::report::advice::Advice;
+use crate::core::report::message::Message;
+use crate::core::report::names::join;
 use crate::msg;
 
 impl ResourceConfig {

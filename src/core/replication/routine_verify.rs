@@ -8,7 +8,7 @@
 //! a link while no host was Primary, or has ended a stuck resync *owes* a verify of its own disk.
 
 use crate::core::drbd::{ConfiguredVolume, Disk, Peer, Replica, Replication, ResourceConfig, Role};
-use crate::core::words::names::{HostName, ResourceName};
+use crate::core::report::names::{HostName, ResourceName};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use std::collections::BTreeMap;

@@ -17,9 +17,9 @@
 
 use crate::core::drbd::links::DrbdLink;
 use crate::core::drbd::{Connection, Disk, Fencing, Peer, Replica};
+use crate::core::report::names::{HostName, ResourceName};
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::core::storage::own_resources_of;
-use crate::core::words::names::{HostName, ResourceName};
 
 impl ResourceSnapshot {
     /// The links to the peers other than `partner`. Empty if it is unknown which connection leads

@@ -6,10 +6,10 @@
 use crate::core::drbd::links::DrbdLink;
 use crate::core::drbd::{Peer, ResourceConfig, Role};
 use crate::core::replication::connect::{self, ConnectIntent, LinkEnd, may_connect};
+use crate::core::report::advice::Advice;
+use crate::core::report::message::Message;
+use crate::core::report::names::HostName;
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
-use crate::core::words::advice::Advice;
-use crate::core::words::message::Message;
-use crate::core::words::names::HostName;
 use crate::msg;
 
 /// Reports the blocks that differ between the disk of the snapshot's host and that of `peer`, with

@@ -6,7 +6,7 @@
 //! other writes to.
 
 use crate::core::drbd::links::DrbdLink;
-use crate::core::words::names::{HostName, has_host};
+use crate::core::report::names::{HostName, has_host};
 
 /// The hosts that get the writes of one host, and those that miss them.
 #[derive(Debug, Clone, PartialEq, Eq)]

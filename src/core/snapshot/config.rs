@@ -5,10 +5,10 @@ use crate::core::domu_config::rivals::RivalConfigs;
 use crate::core::domu_config::settings::Settings;
 use crate::core::domu_config::{BOOT_FOLDER, CONFIG_COPIES_FOLDER};
 use crate::core::host_facts::needs::Needs;
+use crate::core::report::names::{ResourceName, join, unique};
+use crate::core::report::xen::Toolstack;
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::core::storage::{DiskSnapshot, Promoter, own_resources_of, writable_disks_only_in};
-use crate::core::words::names::{ResourceName, join, unique};
-use crate::core::words::xen::Toolstack;
 use serde::{Deserialize, Serialize};
 
 /// The config file of a domU on one host.

@@ -3,12 +3,12 @@
 use crate::core::drbd::links::{DrbdLink, links};
 use crate::core::drbd::policies::SplitBrainPolicies;
 use crate::core::drbd::{Options, Peer, Replica, ResourceConfig, Role};
+use crate::core::report::advice::Advice;
+use crate::core::report::message::Message;
+use crate::core::report::names::{HostName, ResourceName, has_host, unique};
+use crate::core::report::similar::did_you_mean;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::storage::{self, DiskSnapshot};
-use crate::core::words::advice::Advice;
-use crate::core::words::message::Message;
-use crate::core::words::names::{HostName, ResourceName, has_host, unique};
-use crate::core::words::similar::did_you_mean;
 use crate::msg;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;

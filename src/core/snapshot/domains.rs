@@ -1,10 +1,10 @@
 //! The domains of a domU on one host, and the names that a migration gives them.
 
 use crate::core::drbd::Role;
+use crate::core::report::message::Message;
+use crate::core::report::names::DomuName;
+use crate::core::report::xen::{BlockDevice, Domain};
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
-use crate::core::words::message::Message;
-use crate::core::words::names::DomuName;
-use crate::core::words::xen::{BlockDevice, Domain};
 use crate::msg;
 use serde::{Deserialize, Serialize};
 

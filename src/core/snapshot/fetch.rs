@@ -1,9 +1,9 @@
 //! Which hosts may *fetch* a domU from this one: ask this host to migrate it to them, as `reverse`
 //! does.
 
+use crate::core::report::names::HostName;
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::stored::status_file::StateEntry;
-use crate::core::words::names::HostName;
+use crate::core::stored::state_file::StateEntry;
 
 impl DomuSnapshot {
     /// Whether `host` may fetch the domU from here.

@@ -8,10 +8,10 @@
 
 use super::known_to_differ_in_cpu;
 use crate::core::host_facts::cpu::{Cpuid, HostCpuid};
+use crate::core::report::names::DomuName;
+use crate::core::report::xen::Toolstack;
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::core::storage::{DiskAtPath, DiskSnapshot};
-use crate::core::words::names::DomuName;
-use crate::core::words::xen::Toolstack;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 

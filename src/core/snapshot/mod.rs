@@ -47,20 +47,20 @@ use crate::core::drbd::DrbdVersion;
 use crate::core::host_facts::asked::IfRequested;
 use crate::core::host_facts::lock_holder::LockHolder;
 use crate::core::host_facts::needs::Needs;
+use crate::core::report::advice::Advice;
+use crate::core::report::check::Check;
+use crate::core::report::command::OwnCommand;
+use crate::core::report::names::{DomuName, HostName, ResourceName, unique};
+use crate::core::report::stored_note::StoredNote;
+use crate::core::report::xen::Toolstack;
 use crate::core::storage::{self, DiskSnapshot};
 use crate::core::stored::dead_host::DeadHost;
 use crate::core::stored::domu_list::KeptConfig;
+use crate::core::stored::domu_record::{DomuRecord, StopMark, Takeover};
 use crate::core::stored::left_behind::{LeftBehind, OldGeneration};
 use crate::core::stored::lost_replicas::LostReplicas;
-use crate::core::stored::notes::{DomuNotes, StopMark, Takeover};
-use crate::core::stored::status_file::{MigrationState, StateEntry};
+use crate::core::stored::state_file::{MigrationState, StateEntry};
 use crate::core::wire::WireAbilities;
-use crate::core::words::advice::Advice;
-use crate::core::words::check::Check;
-use crate::core::words::command::OwnCommand;
-use crate::core::words::names::{DomuName, HostName, ResourceName, unique};
-use crate::core::words::stored_note::StoredNote;
-use crate::core::words::xen::Toolstack;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -215,7 +215,7 @@ pub struct DomuSnapshot {
 
     // What has happened to the domU on this host.
     /// The notes that the host keeps about the domU.
-    pub notes: DomuNotes,
+    pub notes: DomuRecord,
     /// The generations that were left behind, and that a disk here has.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub old_data: Vec<OldGeneration>,

@@ -2,7 +2,7 @@
 
 use super::DomuSnapshot;
 use crate::core::host_facts::network::{Bridges, LostUplink, Uplink, lost_uplinks, uplink_of};
-use crate::core::words::advice::{Advice, Note};
+use crate::core::report::advice::{Advice, Note};
 use crate::msg;
 
 impl DomuSnapshot {

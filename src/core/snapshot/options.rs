@@ -6,8 +6,8 @@
 //! changed by itself, so that it keeps its own `fencing`.
 
 use crate::core::drbd::{Connection, Fencing, Options, Peer, Role};
+use crate::core::report::names::HostName;
 use crate::core::snapshot::ResourceSnapshot;
-use crate::core::words::names::HostName;
 
 /// A change of options, for a resource or one of its connections.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -8,8 +8,8 @@
 //! into the stored one instead of replacing it: the standby keeps whatever the sender does not know
 //! of, and tells the sender about that in the *receipt*.
 
+use crate::core::report::names::DomuName;
 use crate::core::stored::domu_list::{DomuList, ListReceipt, ListTransfer, ListedDomu};
-use crate::core::words::names::DomuName;
 
 /// The list to store, and what the sender is told.
 #[derive(Debug, Clone, PartialEq, Eq)]

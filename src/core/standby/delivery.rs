@@ -5,10 +5,10 @@
 //! only what is wrong: for example, that it has newer configs than this host, as after a restore.
 
 use crate::core::inventory::{HostProblem, ProblemKind};
+use crate::core::report::command::OwnCommand;
+use crate::core::report::names::{DomuName, HostName, join};
 use crate::core::stored::domu_list::{DomuList, ListReceipt};
-use crate::core::stored::status_file::Moment;
-use crate::core::words::command::OwnCommand;
-use crate::core::words::names::{DomuName, HostName, join};
+use crate::core::stored::state_file::Moment;
 use crate::msg;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};

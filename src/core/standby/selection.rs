@@ -8,11 +8,11 @@
 
 use crate::core::domu_config::rivals::UsedDisks;
 use crate::core::inventory::Inventory;
+use crate::core::report::advice::Note;
+use crate::core::report::message::Message;
+use crate::core::report::names::{DomuName, HostName, ResourceName, has_host, join};
 use crate::core::stored::domu_list::other_owners_of;
 use crate::core::stored::domu_list::{DomuList, ListedDomu, ReceivedLists};
-use crate::core::words::advice::Note;
-use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, HostName, ResourceName, has_host, join};
 use crate::msg;
 
 /// What the lists say about a domU that is down.

@@ -5,11 +5,11 @@ use super::describe::{
 };
 use super::selection::missing_disks;
 use crate::core::placement::{Placement, Whereabouts};
+use crate::core::report::names::{DomuName, ResourceName};
 use crate::core::stored::domu_list::{
     ConfigVersion, DomuList, ListReceipt, ListTransfer, ListedDomu, ListedEntry,
 };
-use crate::core::stored::status_file::Moment;
-use crate::core::words::names::{DomuName, ResourceName};
+use crate::core::stored::state_file::Moment;
 
 fn web() -> DomuName {
     "web".parse().unwrap()

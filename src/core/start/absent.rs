@@ -14,13 +14,13 @@ use crate::core::replication::absent_host::{
 };
 use crate::core::replication::mismatch::HostReplica;
 use crate::core::replication::thirds;
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::names::{HostName, ResourceName};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::StartFacts;
 use crate::core::start::claim::Proof;
 use crate::core::storage::own_resources_of;
 use crate::core::stored::dead_host::DiskDeclaration;
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::names::{HostName, ResourceName};
 use crate::msg;
 
 /// The verdict on the host behind one link of this resource.

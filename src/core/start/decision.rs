@@ -5,9 +5,9 @@
 //! is the text that tells the operator why, with any advice. The `serde` attributes store
 //! the evidence as plain text.
 
-use crate::core::words::advice::Note;
-use crate::core::words::message::Message;
-use crate::core::words::stored_note::as_lines;
+use crate::core::report::advice::Note;
+use crate::core::report::message::Message;
+use crate::core::report::stored_note::as_lines;
 use serde::{Deserialize, Serialize};
 
 /// What to do with a domU, with the evidence for it.

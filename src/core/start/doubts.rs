@@ -4,6 +4,10 @@
 use crate::core::drbd::links::{DrbdLink, links};
 use crate::core::drbd::{Replica, ResourceConfig, Role};
 use crate::core::lifecycle::configs;
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::command::OwnCommand;
+use crate::core::report::message::Message;
+use crate::core::report::names::{DomuName, HostName, ResourceName};
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::core::standby::selection::missing_disks;
 use crate::core::start::{Decision, NoStartReason, StartCause, StartFacts};
@@ -11,10 +15,6 @@ use crate::core::storage::{DiskSnapshot, MappingFault, all_resources_of, writabl
 use crate::core::stored::domu_list::{ConfigVersion, DomuList};
 use crate::core::stored::former_replica::FormerReplica;
 use crate::core::stored::left_behind::OldGeneration;
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::command::OwnCommand;
-use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, HostName, ResourceName};
 use crate::msg;
 use std::collections::BTreeSet;
 

@@ -9,14 +9,14 @@
 //! `Wait` is checked again later, `Fault` needs the operator, and `LeftAlone` leaves the domU alone.
 
 use crate::core::placement::DesiredState;
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::command::OwnCommand;
+use crate::core::report::message::{Message, ToMessage};
+use crate::core::report::names::{DomuName, HostName, ResourceName};
+use crate::core::report::xen::{Domain, ShutdownReason};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::{Decision, NoStartReason, StartCause, StartFacts};
 use crate::core::storage::own_resources_of;
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::command::OwnCommand;
-use crate::core::words::message::{Message, ToMessage};
-use crate::core::words::names::{DomuName, HostName, ResourceName};
-use crate::core::words::xen::{Domain, ShutdownReason};
 use crate::msg;
 
 /// The decision that the answers of other hosts force, if any. A host that did not answer forbids

@@ -2,9 +2,9 @@
 //! nothing.
 
 use crate::core::drbd::{Connection, Disk, Replica, Role};
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::names::{DomuName, HostName};
 use crate::core::start::{Decision, StartFacts, absent, decide};
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::names::{DomuName, HostName};
 use crate::msg;
 
 /// The gate's refusal, as far as this host alone can foresee it.

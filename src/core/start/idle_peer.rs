@@ -14,9 +14,9 @@
 
 use crate::core::drbd::ResourceConfig;
 use crate::core::drbd::links::{DrbdLink, links};
+use crate::core::report::names::HostName;
 use crate::core::start::StartFacts;
 use crate::core::storage::shared_resources_of;
-use crate::core::words::names::HostName;
 
 /// Whether the host behind this link, which is a connected Secondary, need not answer before a start.
 pub(super) fn is_idle(facts: &StartFacts<'_>, link: &DrbdLink<'_>) -> bool {

@@ -3,14 +3,14 @@
 
 use crate::core::config::migrate_tab;
 use crate::core::placement::{Home, HostRecords, Placement};
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::check::Check;
+use crate::core::report::command::OwnCommand;
+use crate::core::report::message::Message;
+use crate::core::report::names::{DomuName, HostName};
 use crate::core::snapshot::{DomuSnapshot, ignored_checks};
 use crate::core::start::{StartCause, StartFacts};
 use crate::core::storage::{DiskSnapshot, all_resources_of};
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::check::Check;
-use crate::core::words::command::OwnCommand;
-use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, HostName};
 use crate::msg;
 
 /// Why the domU must not start on this host's disks outside DRBD. `None`: it has no such disk, they

@@ -1,11 +1,11 @@
 //! What `restart` decides while the guest still runs, apart from the gate's permit.
 
 use crate::core::fleet::{Domu, Fleet, Rehearsal};
+use crate::core::report::advice::Note;
+use crate::core::report::command::OwnCommand;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::{StartCause, forecast};
 use crate::core::storage::{DiskSnapshot, Promoter, all_resources_of};
-use crate::core::words::advice::Note;
-use crate::core::words::command::OwnCommand;
 use crate::msg;
 
 /// Whether the domU keeps its disks, or has to claim them anew. `in_config` are those that it will

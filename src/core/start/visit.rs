@@ -6,12 +6,12 @@
 
 use crate::core::lifecycle::configs;
 use crate::core::placement::{AtBoot, Home, HostRecords};
+use crate::core::report::advice::Note;
+use crate::core::report::names::join;
 use crate::core::snapshot::{ConfigSnapshot, DomuSnapshot};
 use crate::core::start::{Decision, NoStartReason, StartFacts};
 use crate::core::storage::{all_resources_of, own_resources_of};
-use crate::core::stored::status_file::MigrationState;
-use crate::core::words::advice::Note;
-use crate::core::words::names::join;
+use crate::core::stored::state_file::MigrationState;
 use crate::msg;
 
 /// The decision not to start a visitor, or not yet. `None` if its home confirms the visit, or if

@@ -1,7 +1,7 @@
 //! One disk of a domU, as a host shows it.
 
 use super::DiskStack;
-use crate::core::words::names::{ResourceName, unique};
+use crate::core::report::names::{ResourceName, unique};
 use serde::{Deserialize, Serialize};
 
 /// One disk of a domU, and what lies below it.

@@ -2,9 +2,9 @@
 //! the domU runs.
 
 use super::DiskKind;
+use crate::core::report::message::Message;
+use crate::core::report::names::{ResourceName, unique};
 use crate::core::storage::DiskSnapshot;
-use crate::core::words::message::Message;
-use crate::core::words::names::{ResourceName, unique};
 use crate::msg;
 
 /// The shared resources below these disks, each once.

@@ -7,8 +7,8 @@
 //! first one on DRBD that it writes to, is assumed to belong to it alone.
 
 use super::writable_drbd_disks;
+use crate::core::report::names::{DomuName, ResourceName};
 use crate::core::storage::DiskSnapshot;
-use crate::core::words::names::{DomuName, ResourceName};
 use serde::{Deserialize, Serialize};
 
 /// The part of a DRBD device that a disk uses, or the whole device.

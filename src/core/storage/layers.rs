@@ -5,9 +5,9 @@
 //! *extent*), and whether the disk is *exclusive*: only one host at a time can use it. It also has
 //! the disk's *identity*, a text that describes all layers and is equal on all hosts.
 
-use super::{DiskExtent, DiskStack, ExclusiveReason};
+use super::{DiskExtent, DiskStack, SingleHostReason};
 use crate::core::drbd::ResourceConfig;
-use crate::core::words::names::{ResourceName, join, unique};
+use crate::core::report::names::{ResourceName, join, unique};
 
 /// The file systems that two hosts can have mounted at the same time.
 const CLUSTER_FILE_SYSTEMS: [&str; 2] = ["ocfs2", "gfs2"];
@@ -97,8 +97,8 @@ impl Layer {
             .any(|config| !config.options.two_primaries);
         let exclusive = match found.exclusive {
             Some(reason) => Some(reason),
-            None if found.is_partly_outside => Some(ExclusiveReason::PartlyOutside),
-            None if has_single_primary_resource => Some(ExclusiveReason::OnePrimary),
+            None if found.is_partly_outside => Some(SingleHostReason::PartlyOutside),
+            None if has_single_primary_resource => Some(SingleHostReason::OnePrimary),
             None => None,
         };
         Some(DiskStack {
@@ -155,18 +155,18 @@ impl Layer {
     }
 
     /// Why only one host at a time can use this layer, if that is so.
-    fn exclusive_reason(&self) -> Option<ExclusiveReason> {
+    fn exclusive_reason(&self) -> Option<SingleHostReason> {
         match &self.kind {
             LayerKind::File { file_system, .. } => {
                 let name = file_system.clone();
                 let is_shared = CLUSTER_FILE_SYSTEMS.contains(&name.as_str());
-                (!is_shared).then_some(ExclusiveReason::FileSystem { name })
+                (!is_shared).then_some(SingleHostReason::FileSystem { name })
             }
             LayerKind::Mapped { uuid, .. }
                 if !KNOWN_MAPPINGS.iter().any(|prefix| uuid.starts_with(prefix)) =>
             {
                 let name = "device-mapper".to_string();
-                Some(ExclusiveReason::Device { name })
+                Some(SingleHostReason::Device { name })
             }
             // A plain logical volume lies directly on the disks of its group. A snapshot, thin
             // volume, cache or mirror lies on hidden volumes of the same group.
@@ -174,12 +174,12 @@ impl Layer {
                 let group = self.volume_group()?;
                 let mut lower = self.lower.iter();
                 let is_layered = lower.any(|layer| layer.volume_group() == Some(group));
-                is_layered.then_some(ExclusiveReason::LvmPool)
+                is_layered.then_some(SingleHostReason::LvmPool)
             }
             // A device such as md or bcache on top of DRBD. One without DRBD below it counts as
             // `PartlyOutside` instead.
             LayerKind::Other(name) if self.has_drbd() => {
-                Some(ExclusiveReason::Device { name: name.clone() })
+                Some(SingleHostReason::Device { name: name.clone() })
             }
             LayerKind::Other(_)
             | LayerKind::Drbd { .. }
@@ -194,7 +194,7 @@ impl Layer {
 struct LayerFindings<'a> {
     resources: Vec<&'a ResourceConfig>,
     /// The uppermost reason why only one host can use the disk.
-    exclusive: Option<ExclusiveReason>,
+    exclusive: Option<SingleHostReason>,
     /// Some branch of the tree ends in something other than a resource of drbd.conf.
     is_partly_outside: bool,
 }
@@ -331,25 +331,25 @@ mod tests {
 
     #[test]
     fn what_keeps_its_state_in_one_host_is_not_shared() {
-        let device = |name: &str| ExclusiveReason::Device { name: name.into() };
-        let ext4 = ExclusiveReason::FileSystem {
+        let device = |name: &str| SingleHostReason::Device { name: name.into() };
+        let ext4 = SingleHostReason::FileSystem {
             name: "ext4".into(),
         };
         let real = volume("web-real", &[drbd(0)]);
         for (top, why) in [
             (file("ext4", "/web.img", drbd(0)), ext4.clone()),
             (file("ext4", "/web.img", drbd(2)), ext4),
-            (volume("web", &[real]), ExclusiveReason::LvmPool),
-            (volume("web", &[drbd(2)]), ExclusiveReason::OnePrimary),
+            (volume("web", &[real]), SingleHostReason::LvmPool),
+            (volume("web", &[drbd(2)]), SingleHostReason::OnePrimary),
             (
                 volume("web", &[drbd(0), drbd(2)]),
-                ExclusiveReason::OnePrimary,
+                SingleHostReason::OnePrimary,
             ),
             (volume("web", &[other("md0", &[drbd(0)])]), device("md0")),
             (mapped("", &[drbd(0)]), device("device-mapper")),
             (
                 volume("web", &[drbd(0), other("sdc", &[])]),
-                ExclusiveReason::PartlyOutside,
+                SingleHostReason::PartlyOutside,
             ),
         ] {
             assert_eq!(stack(&top).unwrap().exclusive, Some(why), "{top:?}");

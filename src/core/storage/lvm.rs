@@ -1,6 +1,6 @@
 //! LVM's volumes and groups, and how large a volume below DRBD has to be.
 
-use crate::core::words::size::{MIB, Size};
+use crate::core::report::size::{MIB, Size};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 

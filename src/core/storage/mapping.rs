@@ -5,8 +5,8 @@
 //! `lvresize` updates the mapping only on the host where it runs. On another host the volume keeps
 //! its old blocks, which may belong to another guest by now.
 
-use crate::core::words::advice::Advice;
-use crate::core::words::message::Message;
+use crate::core::report::advice::Advice;
+use crate::core::report::message::Message;
 use crate::msg;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;

@@ -30,7 +30,7 @@ pub use mapping::MappingFault;
 pub(crate) use mapping::{LogicalVolume, VolumeArea};
 pub(crate) use wording::own_resource_advice;
 
-use crate::core::words::names::ResourceName;
+use crate::core::report::names::ResourceName;
 use serde::{Deserialize, Serialize};
 
 /// How a disk is related to DRBD.
@@ -41,7 +41,7 @@ pub(crate) enum DiskKind<'a> {
     /// On top of DRBD, and two hosts can have it ready at the same time.
     Shared(&'a DiskStack),
     /// On top of DRBD, and usable on one host at a time.
-    OneHostAtATime(&'a DiskStack, &'a ExclusiveReason),
+    OneHostAtATime(&'a DiskStack, &'a SingleHostReason),
     NotOnDrbd,
 }
 
@@ -61,13 +61,13 @@ pub struct DiskStack {
     pub sectors: Option<u64>,
     /// `None`: two hosts can use the disk at the same time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub exclusive: Option<ExclusiveReason>,
+    pub exclusive: Option<SingleHostReason>,
 }
 
 /// Why only one host at a time can use a disk.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "by", rename_all = "snake_case")]
-pub enum ExclusiveReason {
+pub enum SingleHostReason {
     /// A file system that only one host can have mounted.
     FileSystem { name: String },
     /// A pool of LVM, whose state is kept in the memory of one host.

@@ -2,7 +2,7 @@
 //! would need a minor that is free to read it.
 
 use crate::core::drbd::generation::ROLE_BIT;
-use crate::core::words::size::Size;
+use crate::core::report::size::Size;
 use serde::{Deserialize, Serialize};
 use std::ops::Range;
 

@@ -1,10 +1,10 @@
 //! The messages and the advice about a disk that a host cannot use as it is.
 
-use super::{DiskKind, ExclusiveReason, mapping};
+use super::{DiskKind, SingleHostReason, mapping};
+use crate::core::report::advice::Advice;
+use crate::core::report::message::Message;
+use crate::core::report::names::{HostName, join};
 use crate::core::storage::DiskSnapshot;
-use crate::core::words::advice::Advice;
-use crate::core::words::message::Message;
-use crate::core::words::names::{HostName, join};
 use crate::msg;
 
 impl DiskSnapshot {
@@ -29,7 +29,7 @@ impl DiskSnapshot {
     pub(crate) fn exclusive_use_problem(
         &self,
         host: &HostName,
-        why: &ExclusiveReason,
+        why: &SingleHostReason,
     ) -> (Message, Advice) {
         let what = msg!(
             "on {}, {} is usable on one host at a time ({})",
@@ -76,16 +76,16 @@ impl DiskSnapshot {
     }
 }
 
-impl ExclusiveReason {
+impl SingleHostReason {
     pub(crate) fn describe(&self) -> Message {
         match self {
-            ExclusiveReason::FileSystem { name } | ExclusiveReason::Device { name } => {
+            SingleHostReason::FileSystem { name } | SingleHostReason::Device { name } => {
                 Message::plain(name)
             }
-            ExclusiveReason::LvmPool => msg!("an LVM snapshot, thin pool, cache or mirror"),
-            ExclusiveReason::PartlyOutside => msg!("a part of it is on another disk"),
-            ExclusiveReason::OnePrimary => msg!("one Primary"),
-            ExclusiveReason::Unknown => msg!("unknown"),
+            SingleHostReason::LvmPool => msg!("an LVM snapshot, thin pool, cache or mirror"),
+            SingleHostReason::PartlyOutside => msg!("a part of it is on another disk"),
+            SingleHostReason::OnePrimary => msg!("one Primary"),
+            SingleHostReason::Unknown => msg!("unknown"),
         }
     }
 }

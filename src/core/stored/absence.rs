@@ -21,8 +21,8 @@
 //! `Vec<u64>` is just what the metadata has, and may prove nothing.
 
 use crate::core::drbd::generation::{ROLE_BIT, VolumeUuids};
+use crate::core::report::names::{HostName, ResourceName, join};
 use crate::core::stored::dead_host::BitmapUuids;
-use crate::core::words::names::{HostName, ResourceName, join};
 use serde::{Deserialize, Serialize};
 
 /// What one survivor tells another about an absent peer of a resource.

@@ -17,9 +17,9 @@
 //! guest and be cut off again without a trace in the metadata here.
 
 use crate::core::drbd::generation::{DataGeneration, JUST_CREATED, ROLE_BIT, VolumeUuids};
-use crate::core::stored::status_file::Moment;
-use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, HostName, ResourceName};
+use crate::core::report::message::Message;
+use crate::core::report::names::{DomuName, HostName, ResourceName};
+use crate::core::stored::state_file::Moment;
 use crate::msg;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;

@@ -8,11 +8,11 @@
 
 use crate::core::domu_config::rivals::UsedDisks;
 use crate::core::domu_config::{BOOT_FOLDER, is_config_file_name};
+use crate::core::report::names::{DomuName, HostName, ResourceName};
 use crate::core::storage::volumes::{SharedVolume, first_not_in};
+use crate::core::stored::domu_record::StopMark;
 use crate::core::stored::left_behind::LeftBehind;
-use crate::core::stored::notes::StopMark;
 use crate::core::stored::remembered_fleet::RememberedFleet;
-use crate::core::words::names::{DomuName, HostName, ResourceName};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 

@@ -3,11 +3,11 @@
 //!
 //! Each process of a failover has a result of its own, and sends it to the one that has started it.
 
-use crate::core::words::advice::Note;
-use crate::core::words::command::OwnCommand;
-use crate::core::words::exit::{Exit, Failure, combined_exit};
-use crate::core::words::names::{DomuName, HostName};
-use crate::core::words::stored_note::StoredNote;
+use crate::core::report::advice::Note;
+use crate::core::report::command::OwnCommand;
+use crate::core::report::exit::{Exit, Failure, combined_exit};
+use crate::core::report::names::{DomuName, HostName};
+use crate::core::report::stored_note::StoredNote;
 use crate::msg;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;

@@ -6,11 +6,11 @@
 
 use crate::core::drbd::links::links;
 use crate::core::drbd::{Replica, ResourceConfig};
-use crate::core::stored::status_file::Moment;
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::command::OwnCommand;
-use crate::core::words::message::Message;
-use crate::core::words::names::{HostName, ResourceName, join};
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::command::OwnCommand;
+use crate::core::report::message::Message;
+use crate::core::report::names::{HostName, ResourceName, join};
+use crate::core::stored::state_file::Moment;
 use crate::msg;
 use serde::{Deserialize, Serialize};
 

@@ -1,9 +1,9 @@
 //! What was done to the domUs of this host: the entries of `xen-migrate history`, and their file,
 //! which has one line of JSON for each.
 
-use crate::core::stored::status_file::Moment;
-use crate::core::words::exit::Exit;
-use crate::core::words::names::{DomuName, HostName};
+use crate::core::report::exit::Exit;
+use crate::core::report::names::{DomuName, HostName};
+use crate::core::stored::state_file::Moment;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -177,7 +177,7 @@ pub(crate) fn invoking_user(variable: impl Fn(&str) -> Option<String>) -> Option
 
 /// Stores a [`Moment`] as a date and time of RFC 3339.
 mod rfc3339 {
-    use crate::core::stored::status_file::Moment;
+    use crate::core::stored::state_file::Moment;
     use serde::de::Error;
     use serde::{Deserialize, Deserializer, Serializer};
 

@@ -5,8 +5,8 @@
 
 use crate::core::drbd::links::{DrbdLink, links};
 use crate::core::drbd::{Replica, ResourceConfig, Role};
-use crate::core::stored::notes::StopMark;
-use crate::core::words::names::{DomuName, HostName, ResourceName};
+use crate::core::report::names::{DomuName, HostName, ResourceName};
+use crate::core::stored::domu_record::StopMark;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 

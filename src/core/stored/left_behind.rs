@@ -13,10 +13,10 @@
 
 use crate::core::drbd::generation::DataGeneration;
 use crate::core::drbd::{Replica, ResourceConfig, Role};
+use crate::core::report::message::Message;
+use crate::core::report::names::{DomuName, HostName, ResourceName};
 use crate::core::stored::dead_host::BitmapUuids;
-use crate::core::stored::status_file::Moment;
-use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, HostName, ResourceName};
+use crate::core::stored::state_file::Moment;
 use crate::msg;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;

@@ -1,7 +1,7 @@
 //! The replicas that a host lacked when it was found blank.
 
+use crate::core::report::names::ResourceName;
 use crate::core::stored::dead_host::BitmapUuids;
-use crate::core::words::names::ResourceName;
 use serde::{Deserialize, Serialize};
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

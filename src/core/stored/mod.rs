@@ -3,14 +3,14 @@
 pub mod absence;
 pub mod dead_host;
 pub mod domu_list;
+pub mod domu_record;
 pub mod failover_result;
 pub mod former_replica;
 pub(crate) mod history;
 pub mod last_primary;
 pub mod left_behind;
 pub mod lost_replicas;
-pub mod notes;
 pub mod remembered_fleet;
 pub(crate) mod rename;
-pub mod status_file;
+pub mod state_file;
 pub(crate) mod watched_peers;

@@ -12,10 +12,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use crate::core::config::file_error::printable;
+use crate::core::report::advice::Advice;
+use crate::core::report::names::{DomuName, HostName, ResourceName, add_host, has_host};
 use crate::core::stored::dead_host::{BitmapUuids, DeadHost};
-use crate::core::stored::notes::StopMark;
-use crate::core::words::advice::Advice;
-use crate::core::words::names::{DomuName, HostName, ResourceName, add_host, has_host};
+use crate::core::stored::domu_record::StopMark;
 use crate::msg;
 
 /// The most hosts that are followed. The records of a faulty peer could name any number.
@@ -402,7 +402,7 @@ impl RememberedFleet {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::core::stored::status_file::Moment;
+    use crate::core::stored::state_file::Moment;
 
     fn names<T: std::str::FromStr<Err: std::fmt::Debug>>(words: &str) -> Vec<T> {
         words

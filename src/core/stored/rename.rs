@@ -1,10 +1,10 @@
 //! Replaces a host's old name in the state file and in `authorized_keys` after the host was
 //! renamed, and checks first that the two names can be the same host.
 
-use crate::core::stored::status_file::StateFile;
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::command::OwnCommand;
-use crate::core::words::names::{HostName, has_host};
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::command::OwnCommand;
+use crate::core::report::names::{HostName, has_host};
+use crate::core::stored::state_file::StateFile;
 use crate::msg;
 
 /// The old and the new name of a host.
@@ -144,7 +144,7 @@ fn peer_in_line(line: &str) -> Option<(usize, &str)> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::core::stored::status_file;
+    use crate::core::stored::state_file;
 
     fn host(name: &str) -> HostName {
         name.parse().unwrap()
@@ -185,7 +185,7 @@ mod tests {
                 "web visiting {name} 2026-01-01T00:00:00Z home={name}\n\
                  db leaving c 2026-01-01T00:00:00Z home=b from={name}\n"
             );
-            status_file::parse(&text).unwrap()
+            state_file::parse(&text).unwrap()
         };
         let mut renamed = file("a.example.org");
         rename.rename_in_entries(&mut renamed);

@@ -5,7 +5,7 @@
 
 use crate::core::drbd::links::{all_links, resource_connected_to};
 use crate::core::drbd::{Replica, ResourceConfig};
-use crate::core::words::names::{HostName, ResourceName};
+use crate::core::report::names::{HostName, ResourceName};
 use serde::{Deserialize, Serialize};
 
 /// The connections to a host that has died do not all time out at once.

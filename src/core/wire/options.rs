@@ -1,7 +1,7 @@
 //! The options for the memory stream of a live migration, which travels over the *wire* between the
 //! two hosts: `--compress` ([`Compression`]) and `--bwlimit` ([`Rate`]).
 
-use crate::core::words::message::Message;
+use crate::core::report::message::Message;
 use crate::msg;
 use std::fmt;
 use std::str::FromStr;

@@ -11,8 +11,8 @@ use crate::core::drbd::{
     ConfiguredPeer, ConfiguredVolume, Fencing, Options, Protocol, ResourceConfig,
 };
 use crate::core::inventory::AfterSplitBrain;
-use crate::core::words::names::unique;
-use crate::core::words::names::{HostName, ResourceName};
+use crate::core::report::names::unique;
+use crate::core::report::names::{HostName, ResourceName};
 use crate::drbd::show::{strength, weakest};
 use roxmltree::Node;
 use std::net::IpAddr;

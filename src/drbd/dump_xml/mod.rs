@@ -42,7 +42,7 @@ mod terms;
 use crate::core::drbd::terms::ConnectionTerms;
 use crate::core::drbd::{ResourceConfig, UnusableResource};
 use crate::core::inventory::AfterSplitBrain;
-use crate::core::words::names::{HostName, ResourceName, unique};
+use crate::core::report::names::{HostName, ResourceName, unique};
 use crate::drbd::messages::DanglingResyncAfter;
 use elements::{DumpOptions, children_named, descendants_named};
 use local_resource::LocalResource;

@@ -5,7 +5,7 @@ use super::host_section::{names_of, short_name};
 use super::local_resource::{LocalResource, has_end_named};
 use crate::core::drbd::Protocol;
 use crate::core::drbd::terms::{ALGORITHMS, ConnectionTerms, secret_checksum};
-use crate::core::words::names::{ResourceName, join};
+use crate::core::report::names::{ResourceName, join};
 use roxmltree::Node;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};

@@ -22,15 +22,15 @@ use crate::core::failover::{
     FailoverPlan, FailoverRefusal, LocalDomains, check_confirmed, check_local_domains,
 };
 use crate::core::fleet::{DomuOnHost, Fleet};
+use crate::core::report::advice::Advice;
+use crate::core::report::command::OwnCommand;
+use crate::core::report::exit::{CommandResult, Exit, Failure};
+use crate::core::report::message::{Message, ToMessage};
+use crate::core::report::names::{DomuName, HostName, ResourceName};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::StartCause;
 use crate::core::stored::history::Operation;
-use crate::core::stored::status_file::{MigrationState, Moment, StateEntry};
-use crate::core::words::advice::Advice;
-use crate::core::words::command::OwnCommand;
-use crate::core::words::exit::{CommandResult, Exit, Failure};
-use crate::core::words::message::{Message, ToMessage};
-use crate::core::words::names::{DomuName, HostName, ResourceName};
+use crate::core::stored::state_file::{MigrationState, Moment, StateEntry};
 use crate::failover::job::{FencedBy, Job};
 use crate::fleet;
 use crate::host::act::routine_verify;

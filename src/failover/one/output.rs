@@ -1,11 +1,11 @@
 //! What the failover of one domU asks and tells the operator.
 
+use crate::core::report::command::OwnCommand;
+use crate::core::report::message::Message;
+use crate::core::report::names::{DomuName, HostName, join, unique};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::DiskDoubt;
-use crate::core::stored::status_file::{MigrationState, StateEntry};
-use crate::core::words::command::OwnCommand;
-use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, HostName, join, unique};
+use crate::core::stored::state_file::{MigrationState, StateEntry};
 use crate::failover::facts::CheckedFailover;
 use crate::failover::job::Job;
 use crate::host::context::Context;

@@ -2,10 +2,10 @@
 //! has typed, so that they can be pasted.
 
 use crate::core::fleet::{Fleet, Orphan};
-use crate::core::words::advice::Advice;
-use crate::core::words::command::OwnCommand;
-use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, HostName};
+use crate::core::report::advice::Advice;
+use crate::core::report::command::OwnCommand;
+use crate::core::report::message::Message;
+use crate::core::report::names::{DomuName, HostName};
 use crate::failover::job::{FencedBy, Job, Work};
 use crate::msg;
 use crate::system::quoted;

@@ -17,12 +17,12 @@ use crate::core::failover::{
     witness_doubts,
 };
 use crate::core::fleet::{DomuOnHost, Fleet, Orphan, Orphans};
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::command::OwnCommand;
+use crate::core::report::exit::{Exit, Failure};
+use crate::core::report::names::{DomuName, HostName, join, unique};
 use crate::core::standby::selection::SkipReason;
 use crate::core::stored::failover_result::{FailoverResult, why_excepted};
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::command::OwnCommand;
-use crate::core::words::exit::{Exit, Failure};
-use crate::core::words::names::{DomuName, HostName, join, unique};
 use crate::failover::job::{FencedBy, Job};
 use crate::host::context::Context;
 use crate::host::observe::cluster_status;

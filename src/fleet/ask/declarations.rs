@@ -1,8 +1,8 @@
 //! Ends the declaration that a host is dead, if it has responded while the fleet was asked.
 
 use crate::core::fleet::{Fleet, NoAnswerKind};
+use crate::core::report::names::HostName;
 use crate::core::stored::dead_host::DeadHost;
-use crate::core::words::names::HostName;
 use crate::host::peers::signs_of_life;
 use crate::host::store::dead_hosts;
 use crate::system::System;

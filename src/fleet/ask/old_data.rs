@@ -2,7 +2,7 @@
 
 use crate::core::drbd::links::links;
 use crate::core::fleet::Fleet;
-use crate::core::words::names::{ResourceName, add_missing};
+use crate::core::report::names::{ResourceName, add_missing};
 use crate::drbd::get_gi::ReadAhead;
 use crate::host::left_behind::Disks;
 use crate::system::System;

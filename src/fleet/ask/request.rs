@@ -2,7 +2,7 @@
 
 use crate::core::fleet::HostAnswer;
 use crate::core::inventory::{Inventory, InventoryScope};
-use crate::core::words::names::{DomuName, HostName};
+use crate::core::report::names::{DomuName, HostName};
 
 /// What is asked of each host.
 pub(crate) struct FleetRequest {

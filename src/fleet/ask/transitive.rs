@@ -4,8 +4,8 @@
 use super::{FleetRequest, WithoutKey};
 use crate::core::fleet::{HostAnswer, NoAnswer, NoAnswerKind, mark_mistyped_hosts};
 use crate::core::inventory::Inventory;
+use crate::core::report::names::{HostName, add_host};
 use crate::core::stored::rename::HostRename;
-use crate::core::words::names::{HostName, add_host};
 use crate::host::observe::renames;
 use crate::host::peers::Peers;
 use crate::msg;

@@ -3,8 +3,8 @@
 use super::full_snapshot;
 use super::stray_replicas::owners;
 use crate::core::inventory::{UnmanagedDomain, domu_of};
+use crate::core::report::names::DomuName;
 use crate::core::storage::why_unmanaged;
-use crate::core::words::names::DomuName;
 use crate::fleet::boot_domus;
 use crate::host::context::Context;
 use crate::host::observe::inspect::HostState;
@@ -40,7 +40,7 @@ pub(crate) fn known_domus(context: Context<'_>, host_state: &HostState) -> Vec<D
 /// host has taken over.
 fn domus_in_files(system: &dyn System, host_state: &HostState) -> Vec<DomuName> {
     let HostState {
-        table, status_file, ..
+        table, state_file, ..
     } = host_state;
     let mut domus: Vec<DomuName> = table
         .entries
@@ -49,7 +49,7 @@ fn domus_in_files(system: &dyn System, host_state: &HostState) -> Vec<DomuName> 
         .collect();
     domus.extend(table.faulty_domus());
     domus.extend(
-        status_file
+        state_file
             .state_entries
             .iter()
             .map(|entry| entry.domu.clone()),

@@ -3,10 +3,10 @@
 use super::LocalStatus;
 use crate::core::config::migrate_tab;
 use crate::core::inventory::{HostProblem, ProblemKind};
-use crate::core::stored::status_file::MigrationState;
-use crate::core::words::advice::Advice;
-use crate::core::words::command::OwnCommand;
-use crate::core::words::names::{DomuName, HostName, join};
+use crate::core::report::advice::Advice;
+use crate::core::report::command::OwnCommand;
+use crate::core::report::names::{DomuName, HostName, join};
+use crate::core::stored::state_file::MigrationState;
 use crate::fleet::boot_domus;
 use crate::fleet::table_faults::table_faults;
 use crate::host::observe::conflicts;

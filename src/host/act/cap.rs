@@ -9,9 +9,9 @@
 //! along to its new domain. [`lift_leftover_cap`] then cleans up by the cap file.
 
 use crate::core::pause::cap::{CapRecord, Slowdown};
-use crate::core::words::message::Message;
-use crate::core::words::names::DomuName;
-use crate::core::words::xen::{Domain, Toolstack};
+use crate::core::report::message::Message;
+use crate::core::report::names::DomuName;
+use crate::core::report::xen::{Domain, Toolstack};
 use crate::host::store::caps;
 use crate::msg;
 use crate::system::System;

@@ -5,9 +5,9 @@
 //! [attributes]: crate::core::cluster::attributes
 
 use crate::core::cluster::attributes::{EXCEPTED, FAILED_OVER, old_data_name};
-use crate::core::stored::status_file::Moment;
-use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, HostName, ResourceName, join};
+use crate::core::report::message::Message;
+use crate::core::report::names::{DomuName, HostName, ResourceName, join};
+use crate::core::stored::state_file::Moment;
 use crate::host::observe::cluster_status::{our_config, run_tool};
 use crate::msg;
 use crate::system::System;

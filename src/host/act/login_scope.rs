@@ -8,8 +8,8 @@
 //!
 //! So these processes are moved to a scope of their own, which systemd stops after the evacuation.
 
-use crate::core::words::names::{DomuName, join};
-use crate::core::words::xen::Domain;
+use crate::core::report::names::{DomuName, join};
+use crate::core::report::xen::Domain;
 use crate::host::observe::login_sessions::{OWN_SCOPE_PREFIX, ends_with_its_unit};
 use crate::system::poll::Poll;
 use crate::system::{Call, System};

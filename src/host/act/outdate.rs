@@ -5,8 +5,8 @@
 
 use crate::core::drbd::links::is_connected_to_partner;
 use crate::core::fencing::{DataState, data_state};
-use crate::core::words::message::Message;
-use crate::core::words::names::{HostName, ResourceName};
+use crate::core::report::message::Message;
+use crate::core::report::names::{HostName, ResourceName};
 use crate::drbd;
 use crate::host::observe::{cluster_drbd, hostname};
 use crate::msg;

@@ -1,6 +1,6 @@
 //! The files and tools that configure the services of this host, with errors that name them.
 
-use crate::core::words::message::Message;
+use crate::core::report::message::Message;
 use crate::msg;
 use crate::system::{Call, System};
 use std::io::{self, ErrorKind};

@@ -1,9 +1,9 @@
 //! Shuts a domU down cleanly on this host, and leaves its disks Secondary.
 
 use crate::core::drbd::Role;
+use crate::core::report::message::Message;
+use crate::core::report::xen::{Domain, ShutdownReason};
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::words::message::Message;
-use crate::core::words::xen::{Domain, ShutdownReason};
 use crate::host::act::{actions, cap};
 use crate::host::context::Context;
 use crate::host::demotion;

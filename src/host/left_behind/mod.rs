@@ -7,11 +7,11 @@ pub(crate) mod own_notes;
 
 use crate::core::drbd::generation::{DataGeneration, VolumeUuids};
 use crate::core::drbd::{Peer, Replica, ResourceConfig, Role};
+use crate::core::report::message::Message;
+use crate::core::report::names::{HostName, ResourceName};
 use crate::core::stored::dead_host::BitmapUuids;
 use crate::core::stored::left_behind::{LeftBehind, OldGeneration};
-use crate::core::stored::status_file::Moment;
-use crate::core::words::message::Message;
-use crate::core::words::names::{HostName, ResourceName};
+use crate::core::stored::state_file::Moment;
 use crate::drbd::DrbdError;
 use crate::drbd::get_gi::ReadAhead;
 use crate::host::store::record;

@@ -5,8 +5,8 @@
 
 use super::addresses::{self, AddressHolder, query};
 use super::bridges;
-use crate::core::words::message::Message;
-use crate::core::words::names::unique;
+use crate::core::report::message::Message;
+use crate::core::report::names::unique;
 use crate::drbd::ParsedDrbdConf;
 use crate::msg;
 use crate::system::System;

@@ -1,7 +1,7 @@
 //! Finds the domUs in the configuration of Pacemaker, the CIB. `conflicts/` uses that to keep our
 //! commands and Pacemaker from starting or moving the same domU.
 
-use crate::core::words::message::Message;
+use crate::core::report::message::Message;
 use crate::msg;
 use crate::system::{Call, CallError, System};
 use roxmltree::{Document, Node};

@@ -4,7 +4,7 @@ use super::cluster_installation::{SBD_PID, watchdog_device};
 use super::cluster_status::{TOOL_LIMIT, run_tool};
 use crate::core::cluster::config::ClusterConfig;
 use crate::core::cluster::daemons::{CorosyncView, Daemons, STATE_FOLDER, voting_ids};
-use crate::core::words::names::HostName;
+use crate::core::report::names::HostName;
 use crate::host::store::write_probe;
 use crate::system::{Call, CallError, System};
 use std::path::Path;

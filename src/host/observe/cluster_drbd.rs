@@ -1,7 +1,7 @@
 //! Reads DRBD for the cluster's own work, which must go on when drbd.conf cannot be read.
 
 use super::inspect::{DrbdState, read_drbd_conf};
-use crate::core::words::names::HostName;
+use crate::core::report::names::HostName;
 use crate::host::store::last_drbd_conf;
 use crate::system::System;
 

@@ -8,9 +8,9 @@
 
 use crate::core::domu_config::DrbdUse;
 use crate::core::drbd::ResourceConfig;
-use crate::core::storage::{DiskExtent, DiskStack, ExclusiveReason};
-use crate::core::words::names::ResourceName;
-use crate::core::words::xen::DomainDisk;
+use crate::core::report::names::ResourceName;
+use crate::core::report::xen::DomainDisk;
+use crate::core::storage::{DiskExtent, DiskStack, SingleHostReason};
 use crate::host::observe::block_layers;
 use crate::host::observe::inspect::HostState;
 use crate::system::System;
@@ -97,7 +97,7 @@ fn stack_of_block_drbd_disk(
         sectors: None,
         // `block-drbd` promotes and demotes, and refuses a second Primary. So only one host at a
         // time can use the disk.
-        exclusive: Some(ExclusiveReason::Device {
+        exclusive: Some(SingleHostReason::Device {
             name: "block-drbd".to_string(),
         }),
     })

@@ -6,7 +6,7 @@
 use crate::core::config::plain_text;
 use crate::core::domu_config::{CONFIG_COPIES_FOLDER, DomuConfig};
 use crate::core::protocol::hex;
-use crate::core::words::xen::Toolstack;
+use crate::core::report::xen::Toolstack;
 use crate::host::store::parsed_configs::ParsedConfigs;
 use crate::system::{Call, CallError, Output, System};
 use crate::xen::parse::xm_config;

@@ -16,10 +16,10 @@
 use crate::core::domu_config::{self, DomuConfig, DrbdUse};
 use crate::core::drbd::DrbdVersion;
 use crate::core::inventory::ConfigSummary;
+use crate::core::report::names::ResourceName;
+use crate::core::report::xen::DomainDisk;
 use crate::core::snapshot::ConfigRequirements;
 use crate::core::storage::{DiskKind, DiskSnapshot, Layer, Promoter};
-use crate::core::words::names::ResourceName;
-use crate::core::words::xen::DomainDisk;
 use crate::host::observe::inspect::HostState;
 use crate::host::observe::{block_layers, hotplug_script};
 use crate::system::System;

@@ -2,9 +2,9 @@
 //! in [`DrbdState::read_errors`], so that the rest of the host can still be inspected.
 
 use crate::core::drbd::{DrbdVersion, Replica, ResourceConfig};
+use crate::core::report::message::Message;
+use crate::core::report::names::{HostName, ResourceName};
 use crate::core::snapshot::ResourceSnapshot;
-use crate::core::words::message::Message;
-use crate::core::words::names::{HostName, ResourceName};
 use crate::drbd::get_gi::ReadAhead;
 use crate::drbd::{self, DrbdError, ParsedDrbdConf, ShowOutput};
 use crate::host::observe::block_layers::sector_size;
@@ -117,7 +117,7 @@ impl DrbdState {
         self.metadata = Rc::default();
         match self.replicas_in_kernel(system) {
             Ok(mut replicas) => {
-                let mut missing = self.find_dark_links(system, &mut replicas);
+                let mut missing = self.find_missing_addresses(system, &mut replicas);
                 for configured in &mut self.conf.resources {
                     configured.missing_address = missing.remove(&configured.resource);
                 }
@@ -143,7 +143,7 @@ impl DrbdState {
         if self.major_version == Some(DrbdVersion::V84)
             && replicas.iter().any(Replica::is_standalone)
         {
-            self.find_dark_links(system, &mut replicas);
+            self.find_missing_addresses(system, &mut replicas);
         }
         Ok(replicas)
     }

@@ -7,9 +7,9 @@
 use crate::core::drbd::{Connection, Peer, Replica, Role};
 use crate::core::inventory::Inventory;
 use crate::core::replication::forgotten_writes;
+use crate::core::report::names::{HostName, ResourceName, unique};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::stored::left_behind::LeftBehind;
-use crate::core::words::names::{HostName, ResourceName, unique};
 use crate::host::cut_links;
 use crate::host::left_behind::{self, Disks};
 use crate::host::observe::inspect::{DrbdState, HostState};

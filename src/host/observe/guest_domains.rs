@@ -1,8 +1,8 @@
 //! Tells the guests of this host from Dom0 and from Xen's service domains.
 
 use crate::core::fleet::{ServiceFacts, is_service_domain};
+use crate::core::report::xen::Domain;
 use crate::core::storage::DiskSnapshot;
-use crate::core::words::xen::Domain;
 use crate::host::observe::inspect::HostState;
 use crate::system::System;
 
@@ -41,7 +41,7 @@ impl ServiceFacts for ThisHost<'_> {
         name.parse().is_ok_and(|domu| {
             self.state.table.entry(&domu).is_some()
                 || self.state.table.faulty_line(&domu).is_some()
-                || self.state.status_file.state_entry(&domu).is_some()
+                || self.state.state_file.state_entry(&domu).is_some()
         })
     }
 

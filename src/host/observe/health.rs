@@ -3,8 +3,8 @@
 
 use crate::core::inventory::{ConfigSummary, Health, InventoryScope, SectorSize};
 use crate::core::login::{self, AUTHORIZED_KEYS};
-use crate::core::words::names::{HostName, ResourceName, unique};
-use crate::core::words::xen::Toolstack;
+use crate::core::report::names::{HostName, ResourceName, unique};
+use crate::core::report::xen::Toolstack;
 use crate::drbd;
 use crate::host::context::Context;
 use crate::host::observe::block_layers::sector_size;

@@ -1,6 +1,6 @@
 //! Finds the host name and the fully qualified name of this host, from files if possible.
 
-use crate::core::words::names::{BadName, HostName};
+use crate::core::report::names::{BadName, HostName};
 use crate::host::observe::inspect::InspectError;
 use crate::system::{Call, System};
 

@@ -5,8 +5,8 @@
 //! The same happens when a service ends that has started a domU.
 //! [`crate::host::act::login_scope`] moves them out of either.
 
-use crate::core::words::names::DomuName;
-use crate::core::words::xen::Domain;
+use crate::core::report::names::DomuName;
+use crate::core::report::xen::Domain;
 use crate::host::observe::inspect::HostState;
 use crate::system::System;
 use crate::xen;

@@ -2,8 +2,8 @@
 
 use crate::core::drbd::generation::DataGeneration;
 use crate::core::drbd::{DrbdVersion, Replica, Role};
+use crate::core::report::names::{HostName, ResourceName};
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::words::names::{HostName, ResourceName};
 use crate::drbd::get_gi;
 use crate::host::observe::inspect::DrbdState;
 use crate::system::System;

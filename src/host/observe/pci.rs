@@ -1,6 +1,6 @@
 //! Reads from sysfs which PCI devices this host has.
 
-use crate::core::words::message::Message;
+use crate::core::report::message::Message;
 use crate::msg;
 use crate::system::System;
 use std::collections::BTreeMap;

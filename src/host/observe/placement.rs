@@ -13,17 +13,17 @@ use crate::core::config::migrate_options;
 use crate::core::drbd::Role;
 use crate::core::inventory::domu_of;
 use crate::core::placement::{HostRecords, Placement};
+use crate::core::report::check::Check;
+use crate::core::report::names::{DomuName, HostName, ResourceName, add_host, has_host, unique};
 use crate::core::standby::describe::InOtherLists;
 use crate::core::storage::{all_resources_of, own_resources_of};
 use crate::core::stored::domu_list::KeptConfig;
 use crate::core::stored::domu_list::{DomuList, ListedDomu, ReceivedLists, listed_homes};
-use crate::core::stored::notes::Takeover;
-use crate::core::stored::status_file::StateEntry;
-use crate::core::words::check::Check;
-use crate::core::words::names::{DomuName, HostName, ResourceName, add_host, has_host, unique};
+use crate::core::stored::domu_record::Takeover;
+use crate::core::stored::state_file::StateEntry;
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::HostState;
-use crate::host::store::{domu_lists, domu_lock, domu_notes, migrate_tab, status_file};
+use crate::host::store::{domu_lists, domu_lock, domu_records, migrate_tab, state_file};
 use crate::system::System;
 use std::collections::BTreeMap;
 
@@ -36,7 +36,7 @@ impl HostState {
         domu: &DomuName,
         config_path: Option<&str>,
     ) -> Placement {
-        let notes = domu_notes::read(system, domu);
+        let notes = domu_records::read(system, domu);
 
         let lists = self.received_lists(system).values();
         let in_received_lists: Vec<_> = lists.filter_map(|list| list.domus.get(domu)).collect();
@@ -65,7 +65,7 @@ impl HostState {
 
     /// What the table and the state file say about the domU.
     pub(crate) fn records_of_files(&self, domu: &DomuName) -> HostRecords<'_> {
-        HostRecords::of_files(&self.host, &self.table, &self.status_file, domu)
+        HostRecords::of_files(&self.host, &self.table, &self.state_file, domu)
     }
 
     /// The hosts whose lists claim a domU that has a domain here, and of whose home the table and
@@ -201,7 +201,7 @@ impl HostState {
     /// host may be Primary only for a start that then fails, and the takeover then counts again.
     pub(crate) fn takeovers_in_force(&self, system: &dyn System) -> &BTreeMap<DomuName, Takeover> {
         self.taken_over.get_or_init(|| {
-            let mut found = domu_notes::takeovers(system);
+            let mut found = domu_records::takeovers(system);
             found.retain(|domu, _| !self.has_moved_elsewhere(system, domu));
             found
         })
@@ -219,7 +219,7 @@ impl HostState {
 
     /// Whether the domU has an unfinished migration, or a process holds its lock for any purpose.
     pub(crate) fn is_migrating_or_locked(&self, system: &dyn System, domu: &DomuName) -> bool {
-        self.status_file
+        self.state_file
             .state_entry(domu)
             .is_some_and(StateEntry::is_unfinished)
             || system.lock_holder(&domu_lock::lock_name(domu)).is_some()
@@ -252,7 +252,7 @@ impl HostState {
     /// Any saved takeover counts, whatever DRBD shows. Without one, a domU that was started here
     /// may go to its home.
     pub(crate) fn fallback_hosts(&self, system: &dyn System, domu: &DomuName) -> Vec<HostName> {
-        let Some(takeover) = domu_notes::read(system, domu).takeover else {
+        let Some(takeover) = domu_records::read(system, domu).takeover else {
             return Vec::from_iter(self.home_of_started_domu(system, domu));
         };
         let mut hosts: Vec<HostName> = takeover.home.into_iter().collect();
@@ -275,7 +275,7 @@ pub(crate) fn ask_files(
     let Ok(host) = hostname::host(system) else {
         return false;
     };
-    match (migrate_tab::read(system), status_file::read(system, &host)) {
+    match (migrate_tab::read(system), state_file::read(system, &host)) {
         (Ok(table), Ok(state_file)) => {
             question(&HostRecords::of_files(&host, &table, &state_file, domu))
         }

@@ -2,8 +2,8 @@
 
 use crate::core::inventory::{HostProblem, ProblemKind};
 use crate::core::login::AUTHORIZED_KEYS;
+use crate::core::report::names::{HostName, has_host};
 use crate::core::stored::rename::{HostRename, peer_of_key};
-use crate::core::words::names::{HostName, has_host};
 use crate::host::observe::inspect::{DrbdState, HostState};
 use crate::host::store::domu_lists;
 use crate::host::store::record;

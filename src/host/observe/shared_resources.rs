@@ -9,11 +9,11 @@
 use crate::core::drbd::{ResourceConfig, Role};
 use crate::core::inventory::{ConfigSummary, domu_of};
 use crate::core::replication::shared::how_to_prepare;
+use crate::core::report::advice::Advice;
+use crate::core::report::names::{DomuName, ResourceName, unique};
+use crate::core::report::xen::Domain;
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::core::storage::{DiskKind, DiskSnapshot, DiskStack};
-use crate::core::words::advice::Advice;
-use crate::core::words::names::{DomuName, ResourceName, unique};
-use crate::core::words::xen::Domain;
 use crate::host::observe::block_layers;
 use crate::host::observe::inspect::{DrbdState, HostState};
 use crate::system::System;

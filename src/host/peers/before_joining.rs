@@ -8,7 +8,7 @@ use crate::core::cluster::status::{ClusterStatus, NodeState};
 use crate::core::cluster::unattended::FenceReport;
 use crate::core::cluster::watchdog::START_DELAY_SECONDS;
 use crate::core::drbd::links::links;
-use crate::core::words::names::{HostName, ResourceName, has_host, unique};
+use crate::core::report::names::{HostName, ResourceName, has_host, unique};
 use crate::host::observe::cluster_status::{self, NoStatus};
 use crate::host::observe::inspect::DrbdState;
 use crate::host::store::fences;

@@ -17,8 +17,8 @@ pub(crate) use probe::{ask_witnesses, ping, reachability};
 
 use crate::core::fleet::ProbeResult;
 use crate::core::inventory::{Inventory, InventoryScope, Reachability};
+use crate::core::report::names::{DomuName, HostName, has_host};
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::words::names::{DomuName, HostName, has_host};
 use crate::peer::ssh::{self, SshFailure};
 use crate::peer::{DomuAndResources, PeerError, PeerFault, RemoteHost, retry};
 use crate::system::System;

@@ -8,7 +8,7 @@ use super::{MAX_PARALLEL_HOSTS, signs_of_life};
 use crate::core::drbd::links::resource_connected_to;
 use crate::core::fleet::ProbeResult;
 use crate::core::inventory::{ANSWERS_PING, Reachability};
-use crate::core::words::names::HostName;
+use crate::core::report::names::HostName;
 use crate::host::observe::inspect;
 use crate::peer::other_addresses::OtherAddressProbes;
 use crate::peer::ssh::SshFailure;

@@ -2,17 +2,17 @@
 
 use crate::core::drbd::DrbdVersion;
 use crate::core::replication::lone_writes::consent_path;
+use crate::core::report::names::{HostName, ResourceName};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::storage::all_resources_of;
 use crate::core::stored::last_primary::{self, SeenRoles, StopSerials};
 use crate::core::stored::watched_peers;
-use crate::core::words::names::{HostName, ResourceName};
 use crate::host::act::services::{delete, exists};
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::{DrbdState, HostState};
 use crate::host::store::record;
 use crate::host::store::run_files::WATCHED_PEERS;
-use crate::host::store::{domu_lists, domu_notes, owed_resyncs};
+use crate::host::store::{domu_lists, domu_records, owed_resyncs};
 use crate::system::System;
 use std::cell::LazyCell;
 use std::collections::BTreeMap;
@@ -129,7 +129,7 @@ pub(crate) fn note_own_writes_if_unknown(system: &dyn System, name: &ResourceNam
 /// The lists tell which domUs are on a resource, without any config being read.
 fn stops_by_resource(system: &dyn System) -> BTreeMap<ResourceName, StopSerials> {
     let mut stops = BTreeMap::<_, StopSerials>::new();
-    let mut marks = domu_notes::marks(system);
+    let mut marks = domu_records::marks(system);
     marks.retain(|_, mark| mark.off);
     if marks.is_empty() {
         return stops;

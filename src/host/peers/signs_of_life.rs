@@ -4,8 +4,8 @@
 //! through [`declarations_in_force`].
 
 use super::PeerState;
+use crate::core::report::names::HostName;
 use crate::core::stored::dead_host::DeadHost;
-use crate::core::words::names::HostName;
 use crate::host::observe::inspect::DrbdState;
 use crate::host::store::{dead_hosts, last_probes, remembered_fleet};
 use crate::peer::ssh::SshFailure;

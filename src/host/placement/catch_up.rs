@@ -5,12 +5,12 @@ use super::record;
 use crate::core::drbd::links::DrbdLink;
 use crate::core::fleet::Domu;
 use crate::core::lifecycle::events::PlacementEvent;
+use crate::core::report::names::{DomuName, HostName, add_host, has_host};
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::words::names::{DomuName, HostName, add_host, has_host};
 use crate::host::context::Context;
 use crate::host::observe::inspect::{self, HostState, SnapshotPurpose};
 use crate::host::peers::Peers;
-use crate::host::store::domu_notes;
+use crate::host::store::domu_records;
 
 /// Passes each takeover to the host that runs its domU now, or ends it if that host is the home.
 /// This writes on the other hosts too. There are two cases:
@@ -23,7 +23,7 @@ use crate::host::store::domu_notes;
 /// If a domU or this host cannot be inspected, the takeovers concerned stay as they are.
 pub(crate) fn relocate_takeovers(context: Context<'_>, before: &HostState, started: &[DomuName]) {
     let system = context.system;
-    let mut domus: Vec<DomuName> = domu_notes::takeovers(system).into_keys().collect();
+    let mut domus: Vec<DomuName> = domu_records::takeovers(system).into_keys().collect();
     // `started` is left out first, so that no domU is listed twice.
     domus.retain(|domu| !before.has_domain(domu) && !started.contains(domu));
     domus.extend_from_slice(started);

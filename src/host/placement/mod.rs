@@ -18,14 +18,14 @@ use crate::core::lifecycle::events::{
     HostWrite, OperatorCommand, PlacementChange, PlacementEvent, PlacementWrite, changes,
 };
 use crate::core::protocol::lifecycle::LifecycleRequest;
+use crate::core::report::exit::{Failure, failed};
+use crate::core::report::message::Message;
+use crate::core::report::names::{DomuName, HostName};
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::stored::notes::StopMark;
-use crate::core::stored::status_file::{Moment, StateEntry};
-use crate::core::words::exit::{Failure, failed};
-use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, HostName};
+use crate::core::stored::domu_record::StopMark;
+use crate::core::stored::state_file::{Moment, StateEntry};
 use crate::host::context::Context;
-use crate::host::store::{domu_notes, history, status_file};
+use crate::host::store::{domu_records, history, state_file};
 use crate::msg;
 use crate::peer::{PeerError, RemoteHost};
 use crate::system::System;
@@ -148,18 +148,20 @@ pub(crate) fn save_here(
     write: &PlacementWrite,
 ) -> Result<(), Message> {
     match write {
-        PlacementWrite::Mark(mark) => domu_notes::save_mark(system, domu, mark),
-        PlacementWrite::TakeOver(takeover) => domu_notes::save_takeover(system, domu, takeover),
-        PlacementWrite::EndTakeover => domu_notes::end_takeover(system, domu),
-        PlacementWrite::StartedAsStandby => domu_notes::set_started_as_standby(system, domu, true),
-        PlacementWrite::AcceptLocalDisks => domu_notes::accept_local_disks(system, domu),
+        PlacementWrite::Mark(mark) => domu_records::save_mark(system, domu, mark),
+        PlacementWrite::TakeOver(takeover) => domu_records::save_takeover(system, domu, takeover),
+        PlacementWrite::EndTakeover => domu_records::end_takeover(system, domu),
+        PlacementWrite::StartedAsStandby => {
+            domu_records::set_started_as_standby(system, domu, true)
+        }
+        PlacementWrite::AcceptLocalDisks => domu_records::accept_local_disks(system, domu),
         PlacementWrite::EndVisit(entry) => end_visit(system, entry),
     }
 }
 
 /// Removes the entry from the state file, unless it has changed.
 fn end_visit(system: &dyn System, entry: &StateEntry) -> Result<(), Message> {
-    Ok(status_file::update(system, |file| {
+    Ok(state_file::update(system, |file| {
         // A migration may have begun since the decision.
         if file.state_entry(&entry.domu) == Some(entry) {
             file.remove_entry(&entry.domu);
@@ -187,9 +189,9 @@ fn save_on_peer(
 
 /// Of the domUs that were started here for their homes, forgets those that have left this host.
 pub(crate) fn end_starts_as_standby(system: &dyn System, has_left: impl Fn(&DomuName) -> bool) {
-    for domu in domu_notes::started_as_standby(system) {
+    for domu in domu_records::started_as_standby(system) {
         if has_left(&domu) {
-            system.log_error(domu_notes::set_started_as_standby(system, &domu, false));
+            system.log_error(domu_records::set_started_as_standby(system, &domu, false));
         }
     }
 }
@@ -211,11 +213,11 @@ pub(crate) fn warn_of_unsaved_takeover(
 
 /// The last `stop` or `start` of each domU, as far as this host knows.
 pub(crate) fn marks(system: &dyn System) -> BTreeMap<DomuName, StopMark> {
-    domu_notes::marks(system)
+    domu_records::marks(system)
 }
 
 /// Whether this host has saved a takeover of the domU. This only reads a file, so it is cheap.
 /// Unlike `HostState::takeovers_in_force`, it also counts a domU whose disks another host uses by now.
 pub(crate) fn has_takeover(system: &dyn System, domu: &DomuName) -> bool {
-    domu_notes::read(system, domu).takeover.is_some()
+    domu_records::read(system, domu).takeover.is_some()
 }

@@ -6,13 +6,13 @@ use crate::core::inventory::domu_of;
 use crate::core::lifecycle::events::replica_move::{DomuRecords, MoveWrite, RecordedConfig};
 use crate::core::placement::AtBoot;
 use crate::core::protocol::{decode_hex, hex};
+use crate::core::report::message::Message;
+use crate::core::report::names::{DomuName, HostName};
 use crate::core::stored::domu_list::ListedEntry;
-use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, HostName};
 use crate::host::act::services::{delete, folder_of, make_folder, read, run, write};
 use crate::host::observe::inspect::HostState;
 use crate::host::store::{
-    autostart_files, config_copies, domu_lists, domu_notes, remembered_fleet,
+    autostart_files, config_copies, domu_lists, domu_records, remembered_fleet,
 };
 use crate::msg;
 use crate::system::System;
@@ -31,7 +31,7 @@ pub(crate) fn records(
     domus.extend(state.table.entries.iter().map(|it| it.domu.clone()));
     domus.extend(state.domains.iter().filter_map(|it| domu_of(&it.name)));
     domus.extend(lists.values().flat_map(|list| list.domus.keys().cloned()));
-    let mut marks = domu_notes::marks(system);
+    let mut marks = domu_records::marks(system);
     domus.extend(marks.keys().cloned());
 
     let fleet = remembered_fleet::read(system);
@@ -45,7 +45,7 @@ pub(crate) fn records(
                 hosts: entry.hosts.clone(),
                 options: entry.options.clone(),
             }),
-            state_entry: state.status_file.state_entry(&domu).cloned(),
+            state_entry: state.state_file.state_entry(&domu).cloned(),
             takeover: state.takeovers_in_force(system).get(&domu).cloned(),
             mark: marks.remove(&domu),
             config,
@@ -141,7 +141,7 @@ pub(crate) fn save(
             }
             config_copies::hide(system, domu)?;
             config_copies::remove_offer(system, domu)?;
-            domu_notes::remove(system, domu)
+            domu_records::remove(system, domu)
         }
         MoveWrite::ForgetHost(host) => {
             remembered_fleet::update(system, us, |fleet| fleet.forget_domu_on(host, domu));

@@ -7,7 +7,7 @@
 
 use crate::core::drbd::{DrbdVersion, ResourceConfig};
 use crate::core::host_facts::lock_holder::LockHolderState;
-use crate::core::words::names::DomuName;
+use crate::core::report::names::DomuName;
 use crate::host::store::domu_lock::receive_lock_name;
 use crate::host::store::json_file::{JsonFile, Rules};
 use crate::system::System;

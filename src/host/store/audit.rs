@@ -4,11 +4,11 @@
 //! module reports it. Each file with an `audit` in its rules must be named in [`damaged_files`].
 
 use crate::core::inventory::damage::{DamagedFile, OwnFile};
-use crate::core::words::message::Message;
+use crate::core::report::message::Message;
 use crate::host::store::json_file::{JsonFile, owners};
 use crate::host::store::{
     autostart_files, caps, cluster_maintenance, domu_lists, history, maintenance, shutdown_list,
-    status_file,
+    state_file,
 };
 use crate::msg;
 use crate::system::System;
@@ -41,7 +41,7 @@ pub(crate) fn damaged_files(system: &dyn System) -> Vec<DamagedFile> {
     history::audit(&mut audit);
     maintenance::audit(&mut audit);
     shutdown_list::audit(&mut audit);
-    status_file::audit(&mut audit);
+    state_file::audit(&mut audit);
     audit.failed
 }
 

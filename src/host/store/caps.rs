@@ -4,7 +4,7 @@
 
 use crate::core::inventory::damage::OwnFile;
 use crate::core::pause::cap::CapRecord;
-use crate::core::words::names::DomuName;
+use crate::core::report::names::DomuName;
 use crate::host::store::json_file::{JsonFile, Rules};
 use crate::system::System;
 use crate::xen::scheduler;

@@ -2,7 +2,7 @@
 
 use crate::core::cluster::maintenance::ClusterMaintenance;
 use crate::core::inventory::damage::OwnFile;
-use crate::core::stored::status_file::Moment;
+use crate::core::stored::state_file::Moment;
 use crate::host::store::json_file::{JsonFile, Rules};
 use crate::system::System;
 

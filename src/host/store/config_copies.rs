@@ -9,14 +9,14 @@
 //! Who has sent the copy or the offer, and when, is recorded in the domU's notes.
 
 use crate::core::domu_config::CONFIG_COPIES_FOLDER;
-use crate::core::stored::notes::ReceivedConfig;
-use crate::core::stored::status_file::Moment;
-use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, HostName};
+use crate::core::report::message::Message;
+use crate::core::report::names::{DomuName, HostName};
+use crate::core::stored::domu_record::ReceivedConfig;
+use crate::core::stored::state_file::Moment;
 use crate::host::act::services::{delete, exists, read};
 use crate::host::context::Context;
 use crate::host::observe::domu_configs::ConfigText;
-use crate::host::store::domu_notes;
+use crate::host::store::domu_records;
 use crate::msg;
 use crate::system::System;
 use std::path::Path;
@@ -86,7 +86,7 @@ pub(crate) fn remove_offer(system: &dyn System, domu: &DomuName) -> Result<(), M
         return Ok(());
     }
     system.remove(Path::new(&offer_path(domu)))?;
-    domu_notes::update(system, domu, |notes| notes.config = None)
+    domu_records::update(system, domu, |notes| notes.config = None)
 }
 
 /// Writes the config, removes the file `outdated`, and notes who has sent the config and when.
@@ -104,7 +104,7 @@ fn save(
         since: Moment::from(system.now()),
         digest: text.digest(),
     };
-    domu_notes::update(system, domu, |notes| notes.config = Some(received.clone()))
+    domu_records::update(system, domu, |notes| notes.config = Some(received.clone()))
 }
 
 /// Moves the copy's text to the hidden file, so that no domU starts from it, and clears the note of
@@ -116,7 +116,7 @@ pub(crate) fn hide(system: &dyn System, domu: &DomuName) -> Result<(), Message> 
         system.replace(Path::new(&hidden_path(domu)), &text)?;
     }
     system.remove(Path::new(&path))?;
-    domu_notes::update(system, domu, |notes| notes.config = None)
+    domu_records::update(system, domu, |notes| notes.config = None)
 }
 
 /// The file with the last config that a peer has sent, for `check --replace-config`. Usually that
@@ -131,7 +131,7 @@ pub(crate) fn remove_all(system: &dyn System, domu: &DomuName) -> Result<(), Mes
     for path in [copy_path(domu), offer_path(domu), hidden_path(domu)] {
         delete(system, &path)?;
     }
-    domu_notes::update(system, domu, |notes| notes.config = None)
+    domu_records::update(system, domu, |notes| notes.config = None)
 }
 
 /// What to tell the operator when a domU is started from the config at `path`. For a copy, that is
@@ -141,7 +141,7 @@ pub(crate) fn notice_about_origin(
     domu: &DomuName,
     path: &str,
 ) -> Option<Message> {
-    let notes = domu_notes::read(context.system, domu);
+    let notes = domu_records::read(context.system, domu);
     if !path.starts_with(CONFIG_COPIES_FOLDER) {
         let sent = notes.config?;
         if !has_offer(context.system, domu) {

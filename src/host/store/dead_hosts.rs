@@ -2,9 +2,9 @@
 //! failover. A start on the disks that a declaration covers does not wait for such a host, until it
 //! shows a sign of life.
 
+use crate::core::report::message::Message;
+use crate::core::report::names::{HostName, unique};
 use crate::core::stored::dead_host::DeadHost;
-use crate::core::words::message::Message;
-use crate::core::words::names::{HostName, unique};
 use crate::host::store::record;
 use crate::host::store::record::HostRecord;
 use crate::system::System;

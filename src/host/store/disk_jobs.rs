@@ -2,9 +2,9 @@
 //! their contents.
 
 use crate::core::inventory::UnfinishedDisk;
+use crate::core::report::message::Message;
+use crate::core::report::names::HostName;
 use crate::core::storage::lvm::VolumeName;
-use crate::core::words::message::Message;
-use crate::core::words::names::HostName;
 use crate::host::store::record;
 use crate::system::System;
 use serde::Serialize;

@@ -9,11 +9,11 @@
 use crate::core::drbd::Replica;
 use crate::core::inventory::HostProblem;
 use crate::core::inventory::damage::OwnFile;
+use crate::core::report::message::Message;
+use crate::core::report::names::{DomuName, HostName, ResourceName};
 use crate::core::standby::delivery::{OwnList, timer_problem};
 use crate::core::stored::domu_list::{ConfigTexts, DomuList, ReceivedLists};
-use crate::core::stored::status_file::Moment;
-use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, HostName, ResourceName};
+use crate::core::stored::state_file::Moment;
 use crate::host::store::audit::FileAudit;
 use crate::host::store::brief_lock::brief_lock;
 use crate::msg;

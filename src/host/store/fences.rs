@@ -5,8 +5,8 @@
 //! has joined the cluster.
 
 use crate::core::cluster::unattended::{FENCES_FILE, FenceRecord};
-use crate::core::stored::status_file::Moment;
-use crate::core::words::message::Message;
+use crate::core::report::message::Message;
+use crate::core::stored::state_file::Moment;
 use crate::host::act::services::write;
 use crate::host::store::json_file::{JsonFile, Rules};
 use crate::system::System;

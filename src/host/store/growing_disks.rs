@@ -5,12 +5,12 @@
 //! one would change: the id of the boot, and drbd-utils' note of the volume's size.
 
 use crate::core::inventory::{HostProblem, ProblemKind, UnfinishedDisk};
+use crate::core::report::advice::Advice;
+use crate::core::report::command::OwnCommand;
+use crate::core::report::message::Message;
+use crate::core::report::names::ResourceName;
 use crate::core::snapshot::verify_is_owed;
 use crate::core::stored::former_replica::FormerReplica;
-use crate::core::words::advice::Advice;
-use crate::core::words::command::OwnCommand;
-use crate::core::words::message::Message;
-use crate::core::words::names::ResourceName;
 use crate::host::store::disk_jobs;
 use crate::host::store::json_file::{JsonFile, Rules, owners};
 use crate::system::System;

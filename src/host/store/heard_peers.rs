@@ -1,8 +1,8 @@
 //! The peer that DRBD's handler has heard from during a promotion. The kernel runs the handler, so
 //! only a file can tell the process that promotes.
 
-use crate::core::words::message::Message;
-use crate::core::words::names::{HostName, ResourceName};
+use crate::core::report::message::Message;
+use crate::core::report::names::{HostName, ResourceName};
 use crate::host::act::services::{delete, read, write};
 use crate::msg;
 use crate::system::System;

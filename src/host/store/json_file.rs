@@ -2,8 +2,8 @@
 //! look for.
 
 use crate::core::inventory::damage::OwnFile;
-use crate::core::words::advice::Note;
-use crate::core::words::message::{Message, ToMessage};
+use crate::core::report::advice::Note;
+use crate::core::report::message::{Message, ToMessage};
 use crate::host::act::services::{delete, read, write};
 use crate::host::observe::hostname;
 use crate::host::store::brief_lock::brief_lock;

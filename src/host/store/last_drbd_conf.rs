@@ -1,8 +1,8 @@
 //! Stores what the cluster's monitor has last read in drbd.conf, until the next boot.
 
 use crate::core::drbd::ResourceConfig;
-use crate::core::words::message::Message;
-use crate::core::words::names::ResourceName;
+use crate::core::report::message::Message;
+use crate::core::report::names::ResourceName;
 use crate::drbd::ParsedDrbdConf;
 use crate::host::store::json_file::{JsonFile, Rules};
 use crate::system::System;

@@ -2,8 +2,8 @@
 //! metrics. No decision depends on these files.
 
 use crate::core::pause::millis;
-use crate::core::stored::status_file::Moment;
-use crate::core::words::names::{DomuName, HostName};
+use crate::core::report::names::{DomuName, HostName};
+use crate::core::stored::state_file::Moment;
 use crate::host::store::json_file::{JsonFile, Rules};
 use crate::system::System;
 use serde::{Deserialize, Serialize};

@@ -8,7 +8,7 @@
 //! recent probe here makes its own.
 
 use crate::core::failover::LastProbe;
-use crate::core::words::names::{HostName, ResourceName, has_host};
+use crate::core::report::names::{HostName, ResourceName, has_host};
 use crate::host::store::json_file::{JsonFile, Rules};
 use crate::system::System;
 use std::time::SystemTime;

@@ -4,8 +4,8 @@
 
 use crate::cli::common::LONGEST_REASON;
 use crate::core::inventory::damage::OwnFile;
-use crate::core::stored::status_file::Moment;
-use crate::core::words::message::Message;
+use crate::core::report::message::Message;
+use crate::core::stored::state_file::Moment;
 use crate::host::store::audit::{FileAudit, at_line};
 use crate::host::store::shutdown_mark;
 use crate::msg;

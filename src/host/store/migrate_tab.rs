@@ -2,8 +2,8 @@
 
 use crate::core::config::migrate_tab::{self, MAX_ENTRIES, Table};
 use crate::core::config::plain_text;
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::names::HostName;
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::names::HostName;
 use crate::host::observe::inspect::InspectError;
 use crate::msg;
 use crate::system::System;

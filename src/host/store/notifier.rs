@@ -4,8 +4,8 @@
 use crate::host::store::record::{self, LastNotify};
 
 use crate::core::inventory::notifier::Notifier;
-use crate::core::stored::status_file::Moment;
-use crate::core::words::message::Message;
+use crate::core::report::message::Message;
+use crate::core::stored::state_file::Moment;
 use crate::system::System;
 
 /// Other hosts count on a notifier that has run within so many seconds.

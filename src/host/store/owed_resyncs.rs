@@ -3,8 +3,8 @@
 
 use crate::core::drbd::{Disk, Replica, Role};
 use crate::core::replication::forgotten_writes::owed_resync_paths;
-use crate::core::words::message::Message;
-use crate::core::words::names::ResourceName;
+use crate::core::report::message::Message;
+use crate::core::report::names::ResourceName;
 use crate::host::act::services::{delete, exists, write};
 use crate::system::System;
 

@@ -2,8 +2,8 @@
 
 use crate::core::config::plain_text::normalized_text;
 use crate::core::power::{POWER_TAB, PowerTable, table};
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::message::Message;
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::message::Message;
 use crate::msg;
 use crate::system::System;
 use std::io::{self, ErrorKind};

@@ -1,8 +1,8 @@
 //! Stores what this host remembers of the fleet.
 
 use crate::core::login::{AUTHORIZED_KEYS, key_lines};
+use crate::core::report::names::HostName;
 use crate::core::stored::remembered_fleet::RememberedFleet;
-use crate::core::words::names::HostName;
 use crate::host::store::record;
 use crate::system::System;
 use std::path::Path;

@@ -4,8 +4,8 @@
 use crate::core::drbd::Replica;
 use crate::core::fleet::{ResyncProgress, resync_progress, stalled_resyncs, still_resyncs};
 use crate::core::inventory::StillResyncs;
-use crate::core::stored::status_file::Moment;
-use crate::core::words::names::ResourceName;
+use crate::core::report::names::ResourceName;
+use crate::core::stored::state_file::Moment;
 use crate::host::store::json_file::{JsonFile, Rules};
 use crate::system::System;
 use std::collections::BTreeMap;

@@ -4,8 +4,8 @@
 //! between the surviving hosts can replace that UUID. The note says which earlier UUID the new one
 //! stands for, so that the proof still holds. See [`crate::core::stored::absence`].
 
+use crate::core::report::names::{HostName, ResourceName};
 use crate::core::stored::absence::RewrittenUuids;
-use crate::core::words::names::{HostName, ResourceName};
 use crate::host::store::record;
 use crate::system::System;
 

@@ -1,8 +1,8 @@
 //! The files in `/run` that need no code of their own.
 
 use crate::core::cluster::failed_fence::FailedFence;
+use crate::core::report::names::{HostName, ResourceName};
 use crate::core::stored::watched_peers::WatchedPeer;
-use crate::core::words::names::{HostName, ResourceName};
 use crate::host::store::json_file::{JsonFile, Rules};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;

@@ -24,10 +24,10 @@
 //! The file's first line is a comment.
 
 use crate::core::inventory::damage::OwnFile;
-use crate::core::stored::status_file::{MigrationState, Moment, StateEntry, StateFile};
-use crate::core::words::command::OwnCommand;
-use crate::core::words::exit::{Exit, Failure};
-use crate::core::words::names::DomuName;
+use crate::core::report::command::OwnCommand;
+use crate::core::report::exit::{Exit, Failure};
+use crate::core::report::names::DomuName;
+use crate::core::stored::state_file::{MigrationState, Moment, StateEntry, StateFile};
 use crate::host::context::Context;
 use crate::host::store::audit::FileAudit;
 use crate::host::store::brief_lock::brief_lock;
@@ -153,14 +153,14 @@ impl EvacuatedDomus {
     pub(crate) fn end(
         &mut self,
         system: &dyn System,
-        status_file: &StateFile,
+        state_file: &StateFile,
     ) -> Result<(), Failure> {
         self.domus.retain_mut(|evacuee| {
             if evacuee.away_since.is_some() {
                 return true;
             }
             // Without an entry in the state file, the domU has not left.
-            let Some(entry) = status_file.state_entry(&evacuee.domu) else {
+            let Some(entry) = state_file.state_entry(&evacuee.domu) else {
                 return false;
             };
             let is_complete =

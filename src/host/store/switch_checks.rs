@@ -1,31 +1,31 @@
 //! Stores the last answer of each way of power-tab.txt. A way whose lines have changed has none.
 
-use crate::core::cluster::switch_check::WayCheck;
+use crate::core::cluster::switch_check::LevelCheck;
 use crate::core::power::agent::Order;
-use crate::core::power::{PowerTable, Way};
+use crate::core::power::{FencingLevel, PowerTable};
 use crate::core::protocol::hex;
-use crate::core::words::message::Message;
+use crate::core::report::message::Message;
 use crate::host::store::json_file::{JsonFile, Rules};
 use crate::system::System;
 use sha2::{Digest, Sha256};
 use std::collections::BTreeMap;
 
-const RECORD: JsonFile<BTreeMap<String, WayCheck>> =
+const RECORD: JsonFile<BTreeMap<String, LevelCheck>> =
     JsonFile::new("/run/xen-migrate/switches.json", Rules::CACHE);
 
 /// By the [`digest`] of each way.
-pub(crate) struct SwitchChecks(BTreeMap<String, WayCheck>);
+pub(crate) struct SwitchChecks(BTreeMap<String, LevelCheck>);
 
 impl SwitchChecks {
     pub(crate) fn read(system: &dyn System) -> SwitchChecks {
         SwitchChecks(RECORD.known(system).unwrap_or_default())
     }
 
-    pub(crate) fn of(&self, way: &Way) -> Option<&WayCheck> {
+    pub(crate) fn of(&self, way: &FencingLevel) -> Option<&LevelCheck> {
         self.0.get(&digest(way))
     }
 
-    pub(crate) fn set(&mut self, way: &Way, check: WayCheck) {
+    pub(crate) fn set(&mut self, way: &FencingLevel, check: LevelCheck) {
         self.0.insert(digest(way), check);
     }
 
@@ -37,7 +37,7 @@ impl SwitchChecks {
 }
 
 /// It covers the passwords, so it stays in this file, which only root can read.
-fn digest(way: &Way) -> String {
+fn digest(way: &FencingLevel) -> String {
     let mut text = way.host.to_string();
     for switch in &way.switches {
         text += &format!("\n{}\n{}", switch.agent, switch.input(Order::Status));

@@ -13,13 +13,13 @@ mod new_disk;
 mod reason;
 
 use crate::core::inventory::HostProblem;
+use crate::core::report::advice;
+use crate::core::report::command::OwnCommand;
+use crate::core::report::message::Message;
+use crate::core::report::names::{DomuName, unique};
 use crate::core::start::claim::Proof;
 use crate::core::start::hotplug::{AttachDecision, is_connecting};
 use crate::core::stored::dead_host::DiskDeclaration;
-use crate::core::words::advice;
-use crate::core::words::command::OwnCommand;
-use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, unique};
 use crate::host::context::Context;
 use crate::host::observe::{hostname, login_sessions};
 use crate::host::peers::Peers;

@@ -2,21 +2,21 @@
 
 use crate::core::domu_config::disks::parse_script_target;
 use crate::core::inventory::domu_of;
+use crate::core::report::advice::{self, Advice};
+use crate::core::report::message::{Message, ToMessage};
+use crate::core::report::names::DomuName;
 use crate::core::start::DiskDoubt;
 use crate::core::start::hotplug::{
     AttachDecision, AttachFacts, AttachReason, DiskAccessMode, decide_attach, dom0_mount_mode,
 };
 use crate::core::stored::dead_host::DiskDeclaration;
-use crate::core::words::advice::{self, Advice};
-use crate::core::words::message::{Message, ToMessage};
-use crate::core::words::names::DomuName;
 use crate::host::disk_doubts;
 use crate::host::left_behind::{self, Disks};
 use crate::host::local_disks;
 use crate::host::observe::hostname;
 use crate::host::peers::before_joining;
 use crate::host::start_facts;
-use crate::host::store::{autostart_files, domu_lock, status_file};
+use crate::host::store::{autostart_files, domu_lock, state_file};
 use crate::hotplug::caller::XlProcess;
 use crate::hotplug::remove::DOM0_ID;
 use crate::hotplug::resource::LockedResource;
@@ -66,7 +66,7 @@ impl<'a> NewDisk<'a> {
         let system = self.system;
         let domu = self.domu_or_placeholder()?;
         // A state file that cannot be read stops only a new start, so `core` is given the error.
-        let (entry, read_errors) = match status_file::read(system, &hostname::host(system)?) {
+        let (entry, read_errors) = match state_file::read(system, &hostname::host(system)?) {
             Ok(file) => (file.state_entry(&domu).cloned(), vec![]),
             Err(why) => (None, vec![why.message_after_changes().english()]),
         };

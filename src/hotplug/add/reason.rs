@@ -10,11 +10,11 @@
 use super::INCOMING_SUFFIX;
 use super::new_disk::NewDisk;
 use crate::core::fleet::DiskOnHost;
+use crate::core::report::message::Message;
+use crate::core::report::names::DomuName;
+use crate::core::report::xen::Toolstack;
 use crate::core::start::hotplug::{AttachReason, is_same_guest};
-use crate::core::stored::status_file::{MigrationState, StateEntry};
-use crate::core::words::message::Message;
-use crate::core::words::names::DomuName;
-use crate::core::words::xen::Toolstack;
+use crate::core::stored::state_file::{MigrationState, StateEntry};
 use crate::hotplug::remove::DOM0_ID;
 use crate::hotplug::{caller, reservation};
 use crate::msg;

@@ -6,11 +6,11 @@
 
 use crate::core::autostart::boot_state::BootState;
 use crate::core::drbd::Role;
+use crate::core::report::exit::{CommandResult, failed};
+use crate::core::report::message::Message;
+use crate::core::report::names::ResourceName;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::storage::{Promoter, own_resources_of};
-use crate::core::words::exit::{CommandResult, failed};
-use crate::core::words::message::Message;
-use crate::core::words::names::ResourceName;
 use crate::host::context::Context;
 use crate::host::store::autostart_files;
 use crate::start::lock::lock_starts;

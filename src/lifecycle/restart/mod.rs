@@ -15,21 +15,21 @@ use crate::core::drbd::Role;
 use crate::core::fleet::{Domu, DomuOnHost, Fleet};
 use crate::core::lifecycle::configs::lost_at_next_start;
 use crate::core::protocol::lifecycle::DEFAULT_TIMEOUT;
+use crate::core::report::advice::Note;
+use crate::core::report::command::OwnCommand;
+use crate::core::report::exit::{CommandResult, Exit, Failure, failed};
+use crate::core::report::message::{Message, ToMessage};
+use crate::core::report::names::DomuName;
 use crate::core::start::StartCause;
 use crate::core::start::restart::{cause, config_obstacle, differing_config};
 use crate::core::stored::history::Operation;
-use crate::core::words::advice::Note;
-use crate::core::words::command::OwnCommand;
-use crate::core::words::exit::{CommandResult, Exit, Failure, failed};
-use crate::core::words::message::{Message, ToMessage};
-use crate::core::words::names::DomuName;
 use crate::host::act::shutdown::{OnSignal, release_disks, shut_down, shut_down_guest};
 use crate::host::context::Context;
 use crate::host::observe::hotplug_script;
 use crate::host::start_facts::WantedStart;
 use crate::host::store::autostart_files;
 use crate::host::store::history::HistoryRecorder;
-use crate::start::inquiry::StartInquiry;
+use crate::start::inquiry::PeerQuery;
 use crate::start::memory;
 use crate::start::procedure::Starter;
 use crate::start::single;
@@ -200,7 +200,7 @@ fn foreseen_refusal(
             }
         }
     }
-    let answers = StartInquiry::new(system, &after)
+    let answers = PeerQuery::new(system, &after)
         .keeping_answers_of_bystanders(&after, planned, fleet)
         .ask_under_lock(system, &after, planned, wanted.cause);
     let boot_state = autostart_files::try_boot_state(system).unwrap_or_default();
@@ -274,7 +274,7 @@ fn start_again(
     }
     let mut starter =
         Starter::begin(context, "xen-migrate restart").map_err(|failure| failure.text())?;
-    let inquiry = &mut StartInquiry::new(system, &locked.host_state).keeping_answers_of_bystanders(
+    let inquiry = &mut PeerQuery::new(system, &locked.host_state).keeping_answers_of_bystanders(
         &locked.host_state,
         wanted.planned,
         fleet,

@@ -18,10 +18,10 @@ pub(crate) use refusals::{describe_refusals, exit_of_refusal, refusal};
 
 use crate::core::migration::precheck::{self, Objection};
 use crate::core::migration::{Migration, Transfer, plan};
+use crate::core::report::check::{Check, passed_checks};
+use crate::core::report::exit::{CommandResult, Exit, Failure};
+use crate::core::report::names::{join, unique};
 use crate::core::snapshot::{DomuSnapshot, ignored_checks};
-use crate::core::words::check::{Check, passed_checks};
-use crate::core::words::exit::{CommandResult, Exit, Failure};
-use crate::core::words::names::{join, unique};
 use crate::host::context::Context;
 use crate::host::observe::hostname;
 use crate::migration::{events, replicas, session};

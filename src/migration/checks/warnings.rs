@@ -1,9 +1,9 @@
 //! The warnings about a migration that has passed its checks.
 
 use crate::core::migration::{Migration, Transfer, precheck};
+use crate::core::report::message::Message;
+use crate::core::report::names::HostName;
 use crate::core::snapshot::{DomuSnapshot, network};
-use crate::core::words::message::Message;
-use crate::core::words::names::HostName;
 use crate::host::context::Context;
 use crate::host::observe::inspect::SnapshotPurpose;
 use crate::host::remember::inspect_host;

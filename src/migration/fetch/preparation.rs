@@ -5,11 +5,11 @@
 
 use crate::core::action::{Action, Step};
 use crate::core::migration::plan;
+use crate::core::report::advice::Advice;
+use crate::core::report::exit::{CommandResult, failed};
+use crate::core::report::names::{DomuName, HostName};
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::stored::status_file::{MigrationState, Moment, StateEntry};
-use crate::core::words::advice::Advice;
-use crate::core::words::exit::{CommandResult, failed};
-use crate::core::words::names::{DomuName, HostName};
+use crate::core::stored::state_file::{MigrationState, Moment, StateEntry};
 use crate::migration::session::Session;
 use crate::msg;
 use crate::peer::RemoteHost;

@@ -3,9 +3,9 @@
 //! The peer does the work, and what it prints comes here line by line. To cancel the migration,
 //! this host stops its own *receiver*, the `migrate2` that takes the memory.
 
-use crate::core::words::event::Event;
-use crate::core::words::message::Message;
-use crate::core::words::names::DomuName;
+use crate::core::report::event::Event;
+use crate::core::report::message::Message;
+use crate::core::report::names::DomuName;
 use crate::host::context::Context;
 use crate::host::store::domu_lock;
 use crate::migration::progress::Progress;

@@ -20,17 +20,17 @@ use crate::core::config::migrate_tab::{self, Table};
 use crate::core::fleet::{DiskOnHost, DomuOnHost};
 use crate::core::migration::precheck;
 use crate::core::migration::route::Route;
+use crate::core::report::advice::Advice;
+use crate::core::report::command::OwnCommand;
+use crate::core::report::exit::{CommandResult, Exit, Failure};
+use crate::core::report::names::{DomuName, HostName};
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::stored::status_file::StateEntry;
-use crate::core::words::advice::Advice;
-use crate::core::words::command::OwnCommand;
-use crate::core::words::exit::{CommandResult, Exit, Failure};
-use crate::core::words::names::{DomuName, HostName};
+use crate::core::stored::state_file::StateEntry;
 use crate::host::context::Context;
 use crate::host::observe::inspect::SnapshotPurpose;
 use crate::host::observe::{conflicts, hostname};
 use crate::host::remember::inspect_host;
-use crate::host::store::status_file;
+use crate::host::store::state_file;
 use crate::migration::route::unlisted_target_objection;
 use crate::migration::session::{BothSnapshots, Session};
 use crate::migration::{checks, events, placement, send};
@@ -110,7 +110,7 @@ fn find_route<'a>(
     domu: &DomuName,
     to: Option<&HostName>,
 ) -> CommandResult<Route<'a>> {
-    let status_file = status_file::read(context.system, us)?;
+    let state_file = state_file::read(context.system, us)?;
     let fallback_hosts = placement::fallback_hosts(context, domu)?;
     // A visitor has a route too, but a plain `migrate` does not use it: typed on both hosts, the
     // same command would send the domU there and back. So a domU without an entry moves only if
@@ -123,7 +123,7 @@ fn find_route<'a>(
             || is_of_other_home
             || has_failed_disk(context, domu)
     };
-    let state_entry = status_file.state_entry(domu);
+    let state_entry = state_file.state_entry(domu);
     let entry_hosts = placement::hosts_of_entry_at_home(context.system, us, state_entry);
     let other_hosts = [fallback_hosts, entry_hosts].concat();
     let route = Route::of(us, table.entry(domu), state_entry, &other_hosts);

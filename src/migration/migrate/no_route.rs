@@ -3,12 +3,12 @@
 
 use crate::core::config::migrate_tab;
 use crate::core::fleet::running_twice_warning;
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::command::OwnCommand;
+use crate::core::report::exit::{Exit, Failure};
+use crate::core::report::names::DomuName;
 use crate::core::storage::own_resource_advice;
-use crate::core::stored::status_file::MigrationState;
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::command::OwnCommand;
-use crate::core::words::exit::{Exit, Failure};
-use crate::core::words::names::DomuName;
+use crate::core::stored::state_file::MigrationState;
 use crate::fleet;
 use crate::host::context::Context;
 use crate::host::observe::inspect::{HostState, SnapshotPurpose};
@@ -33,7 +33,7 @@ pub(super) fn no_route_failure(
             line
         ));
     }
-    let entry = host_state.status_file.state_entry(domu);
+    let entry = host_state.state_file.state_entry(domu);
     if let Some(entry) = entry.filter(|entry| entry.state == MigrationState::Visiting) {
         let home = entry.home.as_ref().unwrap_or(&entry.host);
         let advice = OwnCommand::Migrate { domu, to: home }.as_fix_if(msg!("it should go home"));

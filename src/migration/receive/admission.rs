@@ -3,15 +3,15 @@
 use super::receiver::Receiver;
 use crate::core::action::ReceiveChecks;
 use crate::core::protocol::IncomingDomu;
+use crate::core::report::message::Message;
+use crate::core::report::names::{DomuName, HostName};
 use crate::core::start::DiskDoubt;
-use crate::core::stored::status_file::StateEntry;
-use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, HostName};
+use crate::core::stored::state_file::StateEntry;
 use crate::host::context::Context;
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::{self, DrbdState};
 use crate::host::peers::before_joining;
-use crate::host::store::{domu_lock, maintenance, status_file};
+use crate::host::store::{domu_lock, maintenance, state_file};
 use crate::msg;
 use crate::system::{LockError, LockGuard, System};
 use std::slice;
@@ -81,7 +81,7 @@ fn lock_expected_domu(
     // An earlier transfer under the same entry has failed, and has noted that the domU never ran
     // here. This one may let it run, so that note is removed.
     if entry.never_ran_here {
-        status_file::update(system, |file| {
+        state_file::update(system, |file| {
             file.set_entry(StateEntry {
                 never_ran_here: false,
                 ..entry
@@ -98,9 +98,9 @@ fn expected_entry(
     domu: &DomuName,
     peer: &HostName,
 ) -> Result<StateEntry, Message> {
-    let status_file = status_file::read(system, us)?;
+    let state_file = state_file::read(system, us)?;
     let is_expected = |entry: &&StateEntry| entry.state.is_incoming() && entry.host.same_host(peer);
-    let entry = status_file.state_entry(domu).filter(is_expected).cloned();
+    let entry = state_file.state_entry(domu).filter(is_expected).cloned();
     entry.ok_or_else(|| msg!("no migration of {} from {} was announced", domu, peer))
 }
 

@@ -3,14 +3,14 @@
 use super::log;
 use crate::core::action::Action;
 use crate::core::migration::authorize::permit;
+use crate::core::report::message::{Message, ToMessage};
+use crate::core::report::names::{DomuName, HostName, ResourceName};
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::stored::status_file::StateEntry;
-use crate::core::words::message::{Message, ToMessage};
-use crate::core::words::names::{DomuName, HostName, ResourceName};
+use crate::core::stored::state_file::StateEntry;
 use crate::host::act::actions;
 use crate::host::context::Context;
 use crate::host::observe::inspect::{self, SnapshotPurpose};
-use crate::host::store::status_file;
+use crate::host::store::state_file;
 use crate::system::System;
 
 /// What a migration to this host has done before it failed.
@@ -71,16 +71,16 @@ impl FailedReceive {
     /// own domain only if it finds this note.
     fn note_never_ran(&self, system: &dyn System) {
         let domu = &self.domu;
-        let noted = status_file::update(system, |status_file| {
+        let noted = state_file::update(system, |state_file| {
             let is_this_migration = |entry: &&StateEntry| {
                 entry.state.is_in_flight() && entry.host.same_host(&self.peer)
             };
-            if let Some(entry) = status_file
+            if let Some(entry) = state_file
                 .state_entry(domu)
                 .filter(is_this_migration)
                 .cloned()
             {
-                status_file.set_entry(StateEntry {
+                state_file.set_entry(StateEntry {
                     never_ran_here: true,
                     ..entry
                 });

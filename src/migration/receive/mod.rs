@@ -22,9 +22,9 @@ mod receiver;
 pub use failed::FailedReceive;
 
 use crate::core::protocol::{IncomingDomu, REFUSAL_PREFIX};
-use crate::core::words::exit::Exit;
-use crate::core::words::message::Message;
-use crate::core::words::names::HostName;
+use crate::core::report::exit::Exit;
+use crate::core::report::message::Message;
+use crate::core::report::names::HostName;
 use crate::host::act::login_scope;
 use crate::host::context::Context;
 use crate::system::{Call, Flow, Input, System, To};

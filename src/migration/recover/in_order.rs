@@ -3,7 +3,7 @@
 //! `here` is this host's snapshot of the domU, and `there` that of the other host of the recovery.
 
 use crate::core::snapshot::{DomainNameKind, DomainSnapshot, DomuSnapshot};
-use crate::core::stored::status_file::MigrationState;
+use crate::core::stored::state_file::MigrationState;
 
 /// Whether the domU is where the state file here says, and nothing is left of a migration.
 /// Without a snapshot of the peer, only this host is judged.

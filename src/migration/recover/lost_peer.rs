@@ -7,10 +7,10 @@
 use super::{RecoveryScope, hosts};
 use crate::core::fleet::DomuOnHost;
 use crate::core::migration::cleanup;
+use crate::core::report::exit::{CommandResult, failed};
+use crate::core::report::names::HostName;
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::stored::status_file::{Moment, StateEntry};
-use crate::core::words::exit::{CommandResult, failed};
-use crate::core::words::names::HostName;
+use crate::core::stored::state_file::{Moment, StateEntry};
 use crate::host::context::Context;
 use crate::host::observe::inspect;
 use crate::host::peers::signs_of_life;

@@ -25,11 +25,11 @@ mod settling;
 mod third_replicas;
 
 use crate::cli::common::Verbosity;
-use crate::core::words::exit::combined_exit;
-use crate::core::words::exit::failed;
-use crate::core::words::exit::{CommandResult, Exit, Failure};
-use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, HostName};
+use crate::core::report::exit::combined_exit;
+use crate::core::report::exit::failed;
+use crate::core::report::exit::{CommandResult, Exit, Failure};
+use crate::core::report::message::Message;
+use crate::core::report::names::{DomuName, HostName};
 use crate::fleet::{self, LocalStatus};
 use crate::host::act::connections::resume::resume_and_await_peers;
 use crate::host::context::Context;
@@ -178,7 +178,7 @@ fn domus_to_recover(
     status: &LocalStatus,
 ) -> CommandResult<Vec<DomuName>> {
     let unfinished = host_state
-        .status_file
+        .state_file
         .state_entries
         .iter()
         .filter(|entry| entry.is_unfinished());

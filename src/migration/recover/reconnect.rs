@@ -8,10 +8,10 @@
 use crate::core::action::{Action, Step};
 use crate::core::migration::reconnect::{self, Reconnect};
 use crate::core::migration::split_brain::{is_connected, is_standalone};
+use crate::core::report::exit::CommandResult;
+use crate::core::report::message::Message;
+use crate::core::report::names::HostName;
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
-use crate::core::words::exit::CommandResult;
-use crate::core::words::message::Message;
-use crate::core::words::names::HostName;
 use crate::migration::recover::hosts;
 use crate::migration::recover::third_replicas::HANDSHAKE_TIME;
 use crate::migration::session::Session;

@@ -19,10 +19,10 @@ use super::{
 use crate::core::action::{Action, Step};
 use crate::core::migration::outcome::{Outcome, Settlement};
 use crate::core::migration::{Migration, describe_unfinished, split_brain};
+use crate::core::report::exit::{CommandResult, Exit, failed};
+use crate::core::report::names::HostName;
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::stored::status_file::MigrationState;
-use crate::core::words::exit::{CommandResult, Exit, failed};
-use crate::core::words::names::HostName;
+use crate::core::stored::state_file::MigrationState;
 use crate::migration::search;
 use crate::migration::session::{self, Session};
 use crate::msg;

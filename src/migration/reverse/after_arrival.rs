@@ -3,10 +3,10 @@
 use crate::core::action::{Action, Step};
 use crate::core::lifecycle::events::PlacementWrite;
 use crate::core::placement::HostRecords;
+use crate::core::report::advice::Advice;
+use crate::core::report::names::HostName;
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::stored::status_file::MigrationState;
-use crate::core::words::advice::Advice;
-use crate::core::words::names::HostName;
+use crate::core::stored::state_file::MigrationState;
 use crate::host::context::Context;
 use crate::host::peers::Peers;
 use crate::host::placement;

@@ -5,17 +5,17 @@
 //! minimal one of itself, which has no disks. [`inspect_here`] says when it reads the disks too.
 
 use crate::core::config::migrate_tab;
+use crate::core::report::advice::Advice;
+use crate::core::report::command::OwnCommand;
+use crate::core::report::exit::{CommandResult, Exit, Failure};
+use crate::core::report::names::{DomuName, HostName, unique};
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::stored::status_file::MigrationState;
-use crate::core::words::advice::Advice;
-use crate::core::words::command::OwnCommand;
-use crate::core::words::exit::{CommandResult, Exit, Failure};
-use crate::core::words::names::{DomuName, HostName, unique};
+use crate::core::stored::state_file::MigrationState;
 use crate::fleet;
 use crate::host::context::Context;
 use crate::host::observe::inspect::HostState;
 use crate::host::remember::inspect_host;
-use crate::host::store::status_file;
+use crate::host::store::state_file;
 use crate::migration::migrate;
 use crate::migration::search::{PeerInspection, SnapshotDepth};
 use crate::migration::session::Session;
@@ -43,7 +43,7 @@ pub(super) fn inspect_while_asking<'a>(
 ) {
     let (context, us, domu) = (session.context, session.us.clone(), session.domu.clone());
     let has_key = session.has_key();
-    let away_on = status_file::read(context.system, &us)
+    let away_on = state_file::read(context.system, &us)
         .ok()
         .and_then(|file| file.state_entry(&domu).cloned())
         .filter(|entry| entry.state == MigrationState::Away && has_key)

@@ -21,12 +21,12 @@ pub(crate) use early_end::{
 
 use crate::cli::common::Verbosity;
 use crate::core::migration::{Migration, precheck};
+use crate::core::report::check::Check;
+use crate::core::report::exit::{CommandResult, Exit, Failure};
+use crate::core::report::names::{DomuName, HostName};
 use crate::core::snapshot::{DomuSnapshot, ignored_checks};
 use crate::core::stored::history::Operation;
-use crate::core::stored::status_file::Moment;
-use crate::core::words::check::Check;
-use crate::core::words::exit::{CommandResult, Exit, Failure};
-use crate::core::words::names::{DomuName, HostName};
+use crate::core::stored::state_file::Moment;
 use crate::host::context::Context;
 use crate::host::observe::inspect::{HostState, SnapshotPurpose};
 use crate::host::observe::{conflicts, details, hostname};

@@ -15,11 +15,11 @@
 use crate::core::config::migrate_options::CheckedOptions;
 use crate::core::migration::outcome::{Outcome, Settlement};
 use crate::core::migration::{Migration, plan};
+use crate::core::report::exit::{CommandResult, Exit};
+use crate::core::report::message::Message;
+use crate::core::report::names::DomuName;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::stored::history::Operation;
-use crate::core::words::exit::{CommandResult, Exit};
-use crate::core::words::message::Message;
-use crate::core::words::names::DomuName;
 use crate::host::context::Context;
 use crate::host::store::history::HistoryRecorder;
 use crate::host::store::{caps, last_migration, shutdown_list};

@@ -22,10 +22,10 @@ pub(crate) use refusals::{
 pub(crate) use steps::step_line;
 
 use crate::core::fleet::{Domu, Problem};
+use crate::core::report::advice::Note;
+use crate::core::report::exit::{Failure, failed};
+use crate::core::report::names::{DomuName, HostName, ResourceName};
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
-use crate::core::words::advice::Note;
-use crate::core::words::exit::{Failure, failed};
-use crate::core::words::names::{DomuName, HostName, ResourceName};
 use crate::host::context::Context;
 use crate::host::observe::inspect::{DrbdState, HostStateCache};
 use crate::host::store::domu_lock;

@@ -5,10 +5,10 @@ use super::Session;
 use crate::core::migration::Migration;
 use crate::core::migration::by_hand::recover_afterwards;
 use crate::core::migration::outcome::{Outcome, Settlement};
-use crate::core::words::advice::Advice;
-use crate::core::words::command::OwnCommand;
-use crate::core::words::exit::Exit;
-use crate::core::words::message::Message;
+use crate::core::report::advice::Advice;
+use crate::core::report::command::OwnCommand;
+use crate::core::report::exit::Exit;
+use crate::core::report::message::Message;
 use crate::msg;
 
 impl Session<'_> {

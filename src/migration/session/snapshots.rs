@@ -11,10 +11,10 @@
 use super::{BothSnapshots, DEAD_PEER_LIMIT, Session};
 use crate::core::migration::by_hand::recover_afterwards;
 use crate::core::migration::split_brain::{is_connected, is_standalone};
+use crate::core::report::advice::Advice;
+use crate::core::report::exit::{Exit, Failure};
+use crate::core::report::names::{DomuName, HostName, ResourceName, add_missing};
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
-use crate::core::words::advice::Advice;
-use crate::core::words::exit::{Exit, Failure};
-use crate::core::words::names::{DomuName, HostName, ResourceName, add_missing};
 use crate::host::observe::inspect::{
     self, HostState, HostStateCache, InspectError, SnapshotPurpose,
 };

@@ -2,8 +2,8 @@
 
 use super::Session;
 use crate::core::action::{Action, Side, Step};
-use crate::core::words::message::Message;
-use crate::core::words::names::HostName;
+use crate::core::report::message::Message;
+use crate::core::report::names::HostName;
 use crate::host::act::actions::{self, ActionContext};
 use crate::msg;
 

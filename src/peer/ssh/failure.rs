@@ -3,9 +3,9 @@
 use super::{KNOWN_HOSTS, SSH_CONFIG, has_config, has_narrow_keys, key_path, rights_of_peer};
 use crate::core::login::key_lines::KeyRights;
 use crate::core::protocol::without_source_location;
-use crate::core::words::advice::Advice;
-use crate::core::words::command::OwnCommand;
-use crate::core::words::names::HostName;
+use crate::core::report::advice::Advice;
+use crate::core::report::command::OwnCommand;
+use crate::core::report::names::HostName;
 use crate::msg;
 use crate::system::System;
 
@@ -317,7 +317,7 @@ pub(crate) fn no_such_host_advice(peer: &HostName) -> Advice {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::core::words::message::ToMessage;
+    use crate::core::report::message::ToMessage;
 
     /// OpenSSH 9.2.
     const PLACE: &str = "packet.c:sshpkt_vfatal():1909 (pid=11692): ";

@@ -19,8 +19,8 @@ use crate::core::cluster::unattended::{FENCES_FILE, FenceRecord};
 use crate::core::login::AUTHORIZED_KEYS;
 use crate::core::login::USUAL_PORT;
 use crate::core::login::key_lines::{KeyRights, has_narrow_key, rights_of};
-use crate::core::stored::status_file::Moment;
-use crate::core::words::names::HostName;
+use crate::core::report::names::HostName;
+use crate::core::stored::state_file::Moment;
 use crate::system::{Call, System};
 use std::path::Path;
 

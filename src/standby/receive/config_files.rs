@@ -6,10 +6,10 @@
 
 use super::{NewConfig, Standby};
 use crate::core::domu_config::settings::Settings;
+use crate::core::report::message::Message;
+use crate::core::report::names::DomuName;
 use crate::core::storage::writable_disks_only_in;
-use crate::core::words::message::Message;
-use crate::core::words::names::DomuName;
-use crate::host::store::{config_copies, domu_notes};
+use crate::host::store::{config_copies, domu_records};
 use std::path::Path;
 
 impl Standby<'_> {
@@ -62,7 +62,7 @@ impl Standby<'_> {
     /// a file from which no domU starts. A copy that another host has sent stays.
     pub(super) fn hide_copy(&self, domu: &DomuName) -> Result<(), Message> {
         let is_needed = self.needs_config_of(domu);
-        let is_from_peer = domu_notes::read(self.system, domu)
+        let is_from_peer = domu_records::read(self.system, domu)
             .config
             .is_some_and(|received| received.from.same_host(self.peer));
         if is_from_peer && !is_needed {
@@ -81,7 +81,7 @@ impl Standby<'_> {
             || placement.is_taken_over()
             // The domU is here, or this host takes part in its migration.
             || host_state.has_domain(domu)
-            || host_state.status_file.state_entry(domu).is_some()
+            || host_state.state_file.state_entry(domu).is_some()
             // This host is its standby for another peer.
             || lists.any(|(host, list)| host != self.peer && list.current_record(domu).is_some())
     }

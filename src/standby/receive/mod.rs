@@ -14,13 +14,13 @@ mod notes;
 
 use crate::core::domu_config::DomuConfig;
 use crate::core::placement::{Home, Keeper};
+use crate::core::report::message::Message;
+use crate::core::report::names::{DomuName, HostName};
+use crate::core::report::xen::Toolstack;
 use crate::core::standby::accept::{AcceptedList, accept};
 use crate::core::stored::domu_list::{
     ConfigTexts, DomuList, ListReceipt, ListTransfer, MAX_LIST_BYTES,
 };
-use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, HostName};
-use crate::core::words::xen::Toolstack;
 use crate::fleet::memory;
 use crate::host::context::Context;
 use crate::host::observe::inspect::{self, HostState};

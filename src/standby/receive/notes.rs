@@ -7,9 +7,9 @@ use crate::core::drbd::links::DrbdLink;
 use crate::core::lifecycle::events::PlacementEvent;
 use crate::core::lifecycle::permission::permit;
 use crate::core::protocol::lifecycle::LifecycleRequest;
+use crate::core::report::message::Message;
+use crate::core::report::names::{DomuName, ResourceName};
 use crate::core::stored::domu_list::ListedDomu;
-use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, ResourceName};
 use crate::host::placement;
 
 impl Standby<'_> {

@@ -4,12 +4,12 @@
 use super::RestorationPlanner;
 use crate::core::placement::{AtBoot, Home};
 use crate::core::protocol;
+use crate::core::report::advice::Advice;
+use crate::core::report::command::OwnCommand;
+use crate::core::report::message::Message;
+use crate::core::report::names::DomuName;
 use crate::core::snapshot::ConfigSnapshot;
 use crate::core::stored::domu_list::{ListTransfer, ListedDomu};
-use crate::core::words::advice::Advice;
-use crate::core::words::command::OwnCommand;
-use crate::core::words::message::Message;
-use crate::core::words::names::DomuName;
 use crate::host::context::Context;
 use crate::msg;
 use crate::system::To;

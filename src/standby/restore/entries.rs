@@ -4,9 +4,9 @@ use super::RestorationPlanner;
 use crate::core::config::migrate_options;
 use crate::core::config::migrate_tab;
 use crate::core::inventory::Inventory;
+use crate::core::report::names::{DomuName, HostName};
+use crate::core::report::xen::Toolstack;
 use crate::core::stored::domu_list::{ListedDomu, ListedEntry};
-use crate::core::words::names::{DomuName, HostName};
-use crate::core::words::xen::Toolstack;
 
 impl RestorationPlanner<'_> {
     /// Plans to restore a domU's entry from a standby's record, unless the table has a line for it.

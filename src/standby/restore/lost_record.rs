@@ -3,8 +3,8 @@
 
 use crate::core::fleet::Fleet;
 use crate::core::inventory::Inventory;
+use crate::core::report::message::Message;
 use crate::core::stored::former_replica::FormerReplica;
-use crate::core::words::message::Message;
 use crate::host::context::Context;
 use crate::host::store::record::{self, HostRecord};
 use crate::msg;

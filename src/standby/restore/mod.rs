@@ -22,17 +22,17 @@ pub(crate) mod lost_record;
 use self::configs::RestoredConfig;
 use crate::core::fleet::Fleet;
 use crate::core::lifecycle::events::PlacementWrite;
+use crate::core::report::message::Message;
+use crate::core::report::names::{DomuName, HostName};
+use crate::core::report::xen::Toolstack;
 use crate::core::stored::domu_list::{DomuList, ListTransfer, ListedDomu, ListedEntry};
-use crate::core::stored::notes::{self, StopMark};
-use crate::core::stored::status_file::{MigrationState, StateEntry};
-use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, HostName};
-use crate::core::words::xen::Toolstack;
+use crate::core::stored::domu_record::{self, StopMark};
+use crate::core::stored::state_file::{MigrationState, StateEntry};
 use crate::host::context::Context;
 use crate::host::observe::inspect::HostState;
 use crate::host::placement;
 use crate::host::store::record;
-use crate::host::store::{domu_lists, status_file};
+use crate::host::store::{domu_lists, state_file};
 use crate::msg;
 use crate::peer::RemoteHost;
 use crate::system::System;
@@ -73,7 +73,7 @@ impl Restoration {
             placement::save_here(context.system, domu, &PlacementWrite::Mark(mark.clone()))?;
         }
         for entry in &self.state_entries {
-            status_file::update(context.system, |file| {
+            state_file::update(context.system, |file| {
                 if file.state_entry(&entry.domu).is_none() {
                     file.set_entry(entry.clone());
                 }
@@ -203,7 +203,7 @@ impl RestorationPlanner<'_> {
     fn add_mark_and_visit(&mut self, domu: &DomuName, standby_record: &ListedDomu) {
         let (in_fleet, us) = (self.fleet.domu(domu), &self.host_state.host);
         let marks = in_fleet.stop_mark().into_iter().chain(&standby_record.mark);
-        if let Some(mark) = notes::newest(marks.filter(|mark| mark.is_well_formed())) {
+        if let Some(mark) = domu_record::newest(marks.filter(|mark| mark.is_well_formed())) {
             self.plan.marks.insert(domu.clone(), mark.clone());
         }
         for there in in_fleet.on_other_answering_hosts() {

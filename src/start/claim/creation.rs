@@ -3,8 +3,8 @@
 
 use super::{Claim, StepResult};
 use crate::core::autostart::boot_state::{BootState, StartOutcome};
+use crate::core::report::message::Message;
 use crate::core::start::claim::ClaimStep;
-use crate::core::words::message::Message;
 use crate::host::store::autostart_files::PlannedStart;
 use crate::host::store::maintenance;
 use crate::msg;

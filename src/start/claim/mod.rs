@@ -22,12 +22,12 @@ pub(super) use creation::NoQueue;
 pub(crate) use creation::{CreationTurn, create_all};
 
 use crate::core::autostart::boot_state::{BootState, StartOutcome};
+use crate::core::report::message::Message;
+use crate::core::report::names::ResourceName;
+use crate::core::report::xen::Domain;
 use crate::core::start::claim::ClaimStep;
 use crate::core::start::{Decision, Permit};
 use crate::core::stored::history::Operation;
-use crate::core::words::message::Message;
-use crate::core::words::names::ResourceName;
-use crate::core::words::xen::Domain;
 use crate::host::context::Context;
 use crate::host::observe::inspect::HostState;
 use crate::host::start_facts::WantedStart;
@@ -35,7 +35,7 @@ use crate::host::store::autostart_files::PlannedStart;
 use crate::host::store::domu_lock;
 use crate::host::store::history::HistoryRecorder;
 use crate::msg;
-use crate::start::inquiry::StartInquiry;
+use crate::start::inquiry::PeerQuery;
 use crate::start::procedure::{self, StartCheck};
 use crate::system::{LockError, LockGuard, System};
 
@@ -79,7 +79,7 @@ impl<'a> Claim<'a> {
         before: &HostState,
         wanted: WantedStart<'a>,
         boot_state: &mut BootState,
-        inquiry: &mut StartInquiry,
+        inquiry: &mut PeerQuery,
     ) -> Result<Claim<'a>, StartOutcome> {
         let domu = &wanted.planned.domu;
         let purpose = format!("xen-drbd-auto starting {domu}");

@@ -10,10 +10,10 @@
 use super::{Claim, StepResult};
 use crate::core::autostart::boot_state::BootState;
 use crate::core::drbd::Role;
+use crate::core::report::message::Message;
+use crate::core::report::names::ResourceName;
 use crate::core::start::claim::{ClaimStep, Proof, replica_for_start};
 use crate::core::start::{StartCause, shared};
-use crate::core::words::message::Message;
-use crate::core::words::names::ResourceName;
 use crate::host::act::actions;
 use crate::host::cut_links;
 use crate::host::store::autostart_files;

@@ -1,10 +1,10 @@
 //! Checks before a start whether the hosts that were declared dead still are. A start may go ahead
 //! without such a host, whether it was declared dead here or on a peer.
 
-use super::StartInquiry;
+use super::PeerQuery;
+use crate::core::report::names::{ResourceName, add_host, has_host};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::stored::dead_host::DeadHost;
-use crate::core::words::names::{ResourceName, add_host, has_host};
 use crate::fleet::{namesakes, survivors};
 use crate::host::observe::inspect::HostState;
 use crate::host::observe::inventory;
@@ -13,7 +13,7 @@ use crate::host::store::dead_hosts;
 use crate::start::dead_hosts::wait_for_drbd;
 use crate::system::System;
 
-impl StartInquiry {
+impl PeerQuery {
     /// While this host was down, a dead one may have been back and have gone on without it. DRBD
     /// here shows nothing of that, but other hosts remember.
     pub(super) fn end_overtaken_declarations(

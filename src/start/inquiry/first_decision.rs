@@ -8,15 +8,15 @@
 //! A domU is *shared-only* if it is on a shared resource and writes to no resource of its own. DRBD
 //! then cannot show where it runs.
 
-use super::{StartInquiry, log_error};
+use super::{PeerQuery, log_error};
 use crate::core::autostart::boot_state::BootState;
 use crate::core::inventory::InventoryScope;
 use crate::core::lifecycle::events::PlacementEvent;
 use crate::core::placement::DesiredState;
+use crate::core::report::names::{DomuName, HostName, unique};
 use crate::core::start::{Decision, PeerAnswers, StartCause};
 use crate::core::storage::{all_resources_of, is_shared_only, own_resources_of};
-use crate::core::stored::status_file::Moment;
-use crate::core::words::names::{DomuName, HostName, unique};
+use crate::core::stored::state_file::Moment;
 use crate::host::observe::inspect::{HostState, SnapshotPurpose};
 use crate::host::peers::PeerState;
 use crate::host::start_facts::WantedStart;
@@ -27,7 +27,7 @@ use crate::system::System;
 /// How long a boot waits for DRBD to connect, before it has the absent hosts outdate their replicas.
 const DRBD_PATIENCE_SECONDS: u64 = 180;
 
-impl StartInquiry {
+impl PeerQuery {
     /// The decision before the domU's lock is taken. The other hosts are asked only if their
     /// answers may change it.
     pub(crate) fn first_decision(

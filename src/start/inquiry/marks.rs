@@ -2,20 +2,20 @@
 //! *mark* that records it.
 //!
 //! Each answer about a domU brings that host's mark along. For the domUs that this host does not
-//! start at boot, [`StartInquiry::learn_missed_marks`] asks just for that.
+//! start at boot, [`PeerQuery::learn_missed_marks`] asks just for that.
 
-use super::{StartInquiry, log_error};
+use super::{PeerQuery, log_error};
 use crate::core::lifecycle::events::PlacementWrite;
+use crate::core::report::names::{DomuName, ResourceName};
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::core::storage::{all_resources_of, own_resources_of};
-use crate::core::words::names::{DomuName, ResourceName};
 use crate::host::observe::inspect::HostState;
 use crate::host::observe::inventory;
 use crate::host::placement;
 use crate::host::store::autostart_files::PlannedStart;
 use crate::system::System;
 
-impl StartInquiry {
+impl PeerQuery {
     /// Fetches and saves the marks that this host has missed, for the domUs that it does not start
     /// at boot but might start in a failover. `planned` are those that it starts at boot.
     ///

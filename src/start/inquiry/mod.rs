@@ -1,7 +1,7 @@
 //! Asks the other hosts before a start whether they have the domU, and whether it is kept off. DRBD
 //! only knows about the disks that the config here names, and that config may be out of date.
 //!
-//! A start uses a [`StartInquiry`] in two steps, both of which build on [`StartInquiry::ask`]:
+//! A start uses a [`PeerQuery`] in two steps, both of which build on [`PeerQuery::ask`]:
 //!
 //! 1. [`first_decision`] comes before the domU's lock is taken, and asks only if that may matter.
 //! 2. [`under_lock`] gets the answers on which the gate decides.
@@ -15,13 +15,13 @@ mod marks;
 mod under_lock;
 
 use crate::core::fleet::{Domu, Fleet};
+use crate::core::report::message::Message;
+use crate::core::report::names::{DomuName, HostName, ResourceName, add_host};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::PeerAnswers;
 use crate::core::storage::{all_resources_of, own_resources_of, shared_resources_of};
 use crate::core::stored::former_replica::FormerReplica;
 use crate::core::stored::remembered_fleet::RememberedFleet;
-use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, HostName, ResourceName, add_host};
 use crate::host::observe::inspect::HostState;
 use crate::host::observe::inventory;
 use crate::host::old_copies;
@@ -34,7 +34,7 @@ use crate::system::System;
 /// Asks the other hosts before each start of one command, or of one round of the daemon. A host
 /// that has not answered is not asked again, so that only the first domU waits for a dead one.
 #[derive(Debug)]
-pub(crate) struct StartInquiry {
+pub(crate) struct PeerQuery {
     peers: Peers,
     /// Hosts that are asked even if they are no peers of this one.
     further_hosts: Vec<HostName>,
@@ -50,9 +50,9 @@ pub(crate) struct StartInquiry {
     pub last_snapshots: Vec<DomuSnapshot>,
 }
 
-impl StartInquiry {
-    pub(crate) fn new(system: &dyn System, host_state: &HostState) -> StartInquiry {
-        StartInquiry {
+impl PeerQuery {
+    pub(crate) fn new(system: &dyn System, host_state: &HostState) -> PeerQuery {
+        PeerQuery {
             peers: Peers::new(system, &host_state.host),
             further_hosts: Vec::new(),
             disconnected_for_move: Vec::new(),
@@ -64,7 +64,7 @@ impl StartInquiry {
     }
 
     /// Notes the hosts that have answered the same command before, about this domU.
-    pub(crate) fn with_answered_hosts(mut self, domu: &Domu<'_>) -> StartInquiry {
+    pub(crate) fn with_answered_hosts(mut self, domu: &Domu<'_>) -> PeerQuery {
         for on_host in domu.on_other_answering_hosts() {
             self.peers.set_state(on_host.host, PeerState::Answered);
         }
@@ -81,7 +81,7 @@ impl StartInquiry {
         mut self,
         host_state: &HostState,
         resources: &[ResourceName],
-    ) -> StartInquiry {
+    ) -> PeerQuery {
         for name in resources {
             let absent = host_state.drbd.absent_links(name).into_iter();
             for link in absent.filter(|link| link.is_standalone()) {
@@ -102,7 +102,7 @@ impl StartInquiry {
         host_state: &HostState,
         planned: &PlannedStart,
         fleet: &Fleet,
-    ) -> StartInquiry {
+    ) -> PeerQuery {
         // On a shared resource the answers are all the proof there is.
         if !shared_resources_of(&planned.disks).is_empty() {
             return self;
@@ -134,7 +134,7 @@ impl StartInquiry {
     }
 
     /// Neither asks nor probes these hosts, which the same command has just found silent.
-    pub(crate) fn with_silent_hosts(mut self, hosts: &[HostName]) -> StartInquiry {
+    pub(crate) fn with_silent_hosts(mut self, hosts: &[HostName]) -> PeerQuery {
         for host in hosts {
             self.peers.set_state(host, PeerState::NotReachedByProbe);
         }
@@ -146,7 +146,7 @@ impl StartInquiry {
         mut self,
         host_state: &HostState,
         planned: &PlannedStart,
-    ) -> StartInquiry {
+    ) -> PeerQuery {
         for name in all_resources_of(&planned.disks) {
             for link in host_state.drbd.absent_links(name) {
                 for host in &link.hosts {

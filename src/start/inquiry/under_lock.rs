@@ -10,7 +10,7 @@
 //!   other's lock, none would start it. So one of them waits for the others to give up, and
 //!   [`shared::should_wait_for_rivals`] says which.
 
-use super::StartInquiry;
+use super::PeerQuery;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::{PeerAnswers, StartCause, shared};
 use crate::core::storage::{all_resources_of, start_needs_all_sharing_hosts};
@@ -24,7 +24,7 @@ use std::time::Duration;
 /// How long a host that starts a domU waits for another one to give up.
 const RIVAL_TIMEOUT: Duration = Duration::from_secs(45);
 
-impl StartInquiry {
+impl PeerQuery {
     /// Like `ask`, for a caller that holds the domU's lock, and starts it on these answers.
     pub(crate) fn ask_under_lock(
         &mut self,

@@ -8,17 +8,17 @@ use crate::core::config::settings::SettingsFile;
 use crate::core::fleet::{Fleet, Rehearsal};
 use crate::core::health::{self, HostFacts, Key, KeyState};
 use crate::core::inventory::{Inventory, InventoryScope};
-use crate::core::stored::status_file::Moment;
+use crate::core::report::exit::CommandResult;
+use crate::core::report::finding::Finding;
+use crate::core::report::names::{DomuName, HostName};
+use crate::core::stored::state_file::Moment;
 use crate::core::wire::options::WireOptions;
-use crate::core::words::exit::CommandResult;
-use crate::core::words::finding::Finding;
-use crate::core::words::names::{DomuName, HostName};
 use crate::fleet::{self, own_inventory};
 use crate::host::context::Context;
 use crate::host::observe::conflicts;
 use crate::host::observe::inspect::HostState;
 use crate::host::remember::inspect_host;
-use crate::host::store::{history, settings, status_file};
+use crate::host::store::{history, settings, state_file};
 use crate::peer::ssh;
 use crate::status::rehearsal;
 use std::path::Path;
@@ -84,7 +84,7 @@ pub(crate) fn run_checks(
         key: inspect_migration_key(context, &host_state.host),
         table_faults,
         has_table: !host_state.table.is_missing,
-        is_state_duplicate_current: status_file::duplicate_matches(context.system),
+        is_state_duplicate_current: state_file::duplicate_matches(context.system),
         peer_answers: &answers,
         asked_between: (time_before, time_after),
         rehearsal,

@@ -5,8 +5,8 @@
 use crate::cli::status::CheckArgs;
 use crate::core::config::migrate_options;
 use crate::core::health::CheckedDomu;
-use crate::core::words::exit::CommandResult;
-use crate::core::words::names::{DomuName, HostName};
+use crate::core::report::exit::CommandResult;
+use crate::core::report::names::{DomuName, HostName};
 use crate::fleet;
 use crate::host::context::Context;
 use crate::host::observe::inspect::HostState;
@@ -60,7 +60,7 @@ fn named_or_all(
         let runs = host_state.domains.iter().any(|d| d.name == domu.as_str());
         let table = &host_state.table;
         let has_entry =
-            table.entry(domu).is_some() || host_state.status_file.state_entry(domu).is_some();
+            table.entry(domu).is_some() || host_state.state_file.state_entry(domu).is_some();
         // A domU whose line in the table is faulty is reported with the faults of the table.
         has_entry || (runs && table.faulty_line(domu).is_none())
     });
@@ -73,7 +73,7 @@ pub(super) fn host_of_state_entry<'a>(
     domu: &DomuName,
 ) -> Option<&'a HostName> {
     host_state
-        .status_file
+        .state_file
         .state_entry(domu)
         .map(|entry| &entry.host)
 }
@@ -83,7 +83,7 @@ fn checked_domu(context: Context<'_>, host_state: &HostState, domu: DomuName) ->
     let entry = host_state.table.entry(&domu);
     let options = entry.and_then(|e| migrate_options::check(host_state.toolstack, &e.options).ok());
     let mut partners: Vec<HostName> = entry.map(|e| e.hosts.clone()).unwrap_or_default();
-    let state_entry = host_state.status_file.state_entry(&domu);
+    let state_entry = host_state.state_file.state_entry(&domu);
     if let Some(home) = state_entry.and_then(|state_entry| state_entry.home.as_ref())
         && !partners.iter().any(|h| h.same_host(home))
     {

@@ -22,11 +22,11 @@ pub(super) use collect::run_checks;
 
 use crate::cli::status::CheckArgs;
 use crate::core::health::{self, Level};
-use crate::core::words::advice::Advice;
-use crate::core::words::exit::{CommandResult, Exit};
-use crate::core::words::finding::Finding;
-use crate::core::words::message::Message;
-use crate::core::words::names::HostName;
+use crate::core::report::advice::Advice;
+use crate::core::report::exit::{CommandResult, Exit};
+use crate::core::report::finding::Finding;
+use crate::core::report::message::Message;
+use crate::core::report::names::HostName;
 use crate::host::context::Context;
 use crate::status::json;
 use serde::Serialize;

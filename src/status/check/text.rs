@@ -2,10 +2,10 @@
 //! Findings that differ only in their host or domU share a line.
 
 use crate::core::health::Level;
-use crate::core::words::advice::Advice;
-use crate::core::words::finding::{Finding, Subject};
-use crate::core::words::message::Message;
-use crate::core::words::names::{HostName, join};
+use crate::core::report::advice::Advice;
+use crate::core::report::finding::{Finding, Subject};
+use crate::core::report::message::Message;
+use crate::core::report::names::{HostName, join};
 use crate::host::context::Context;
 use crate::msg;
 use crate::system::To;

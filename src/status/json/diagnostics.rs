@@ -2,10 +2,10 @@
 
 use serde::Serialize;
 
-use crate::core::words::advice::Advice;
-use crate::core::words::finding::{Finding, Severity};
-use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, HostName};
+use crate::core::report::advice::Advice;
+use crate::core::report::finding::{Finding, Severity};
+use crate::core::report::message::Message;
+use crate::core::report::names::{DomuName, HostName};
 use crate::status::report::ProblemReport;
 
 #[derive(Serialize)]

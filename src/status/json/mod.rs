@@ -16,9 +16,9 @@ pub(super) use fleet::print_fleet;
 pub(super) use local::print_local;
 
 use crate::core::fleet::Domu;
-use crate::core::words::advice::Note;
-use crate::core::words::exit::{Failure, failed};
-use crate::core::words::names::HostName;
+use crate::core::report::advice::Note;
+use crate::core::report::exit::{Failure, failed};
+use crate::core::report::names::HostName;
 use crate::host::context::Context;
 use crate::system::To;
 use serde::Serialize;

@@ -6,9 +6,9 @@
 
 use super::MissingHosts;
 use crate::core::fleet::{Orphan, Orphans};
-use crate::core::words::advice::Advice;
-use crate::core::words::command::OwnCommand;
-use crate::core::words::names::{DomuName, HostName, has_host, join, unique};
+use crate::core::report::advice::Advice;
+use crate::core::report::command::OwnCommand;
+use crate::core::report::names::{DomuName, HostName, has_host, join, unique};
 use crate::msg;
 use std::slice;
 

@@ -11,11 +11,11 @@ use crate::core::drbd::DrbdVersion;
 use crate::core::fleet::{
     Domu, DomuOnHost, Fleet, Location, NoAnswer, NoAnswerKind, Orphan, Orphans, Problem, RoomPlan,
 };
+use crate::core::report::advice::{self, Advice, Note};
+use crate::core::report::command::OwnCommand;
+use crate::core::report::message::Message;
+use crate::core::report::names::{DomuName, HostName, has_host, join};
 use crate::core::standby::selection::SkipReason;
-use crate::core::words::advice::{self, Advice, Note};
-use crate::core::words::command::OwnCommand;
-use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, HostName, has_host, join};
 use crate::host::observe::conflicts::ExternallyManagedDomus;
 use crate::host::store::power_tab;
 use crate::msg;

@@ -1,8 +1,8 @@
 //! The [`Console`] of [`RealSystem`]: the standard streams of this process, and their terminal.
 
 use super::RealSystem;
-use crate::core::stored::status_file::Moment;
-use crate::core::words::message::Message;
+use crate::core::report::message::Message;
+use crate::core::stored::state_file::Moment;
 use crate::messages::Language;
 use crate::system::signals::is_readable;
 use crate::system::{Console, System, To, progress_bar};

@@ -1,6 +1,6 @@
 //! Reads `xl block-list` and `xm block-list`.
 
-use crate::core::words::xen::{BlockDevice, Toolstack};
+use crate::core::report::xen::{BlockDevice, Toolstack};
 use crate::xen::parse::{UnparsedOutput, quote_unparsed};
 
 /// Parses the block devices of a domain.

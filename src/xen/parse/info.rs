@@ -29,7 +29,7 @@ impl XenInfo {
         };
         match guest_type {
             // Older versions always can, and do not say so.
-            "pv" => has("pv") || crate::core::words::xen::is_older_xen(&self.xen_version, "4.13"),
+            "pv" => has("pv") || crate::core::report::xen::is_older_xen(&self.xen_version, "4.13"),
             _ => has("hvm"),
         }
     }

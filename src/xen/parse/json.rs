@@ -5,7 +5,7 @@
 //! understand, unless their comment says otherwise.
 
 use crate::core::domu_config::DomuConfig;
-use crate::core::words::xen::{DEFAULT_BRIDGE, DomainDisk};
+use crate::core::report::xen::{DEFAULT_BRIDGE, DomainDisk};
 use crate::xen::parse::needs::needs;
 use crate::xen::parse::settings;
 use crate::xen::parse::{

@@ -6,7 +6,7 @@
 //! web                                          7  1024     2     -b----      31.0
 //! ```
 
-use crate::core::words::xen::{Domain, DomainState, ShutdownReason, Toolstack};
+use crate::core::report::xen::{Domain, DomainState, ShutdownReason, Toolstack};
 use crate::xen::parse::{UnparsedOutput, quote_unparsed};
 
 /// The domains in a list.

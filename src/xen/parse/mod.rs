@@ -16,7 +16,7 @@ pub(crate) mod tests;
 pub mod xm_config;
 
 use crate::core::host_facts::needs::Needs;
-use crate::core::words::xen::{DomainDisk, open_vswitch_bridge};
+use crate::core::report::xen::{DomainDisk, open_vswitch_bridge};
 use crate::system::shortened;
 
 /// What was not understood, for a message.

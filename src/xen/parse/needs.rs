@@ -5,7 +5,7 @@
 //! `hvm`. libxl leaves out most values that are at their default.
 
 use crate::core::host_facts::needs::{ConsolePort, Needs};
-use crate::core::words::xen::DomainDisk;
+use crate::core::report::xen::DomainDisk;
 use serde_json::Value;
 
 const KIB_IN_MIB: u64 = 1024;

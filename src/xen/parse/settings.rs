@@ -6,7 +6,7 @@
 //! the layout of the files.
 
 use crate::core::domu_config::settings::Settings;
-use crate::core::words::xen::DomainDisk;
+use crate::core::report::xen::DomainDisk;
 use serde_json::Value;
 use std::collections::BTreeMap;
 

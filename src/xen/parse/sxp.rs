@@ -8,7 +8,7 @@
 use crate::core::domu_config::DomuConfig;
 use crate::core::domu_config::settings::Settings;
 use crate::core::host_facts::needs::Needs;
-use crate::core::words::xen::DomainDisk;
+use crate::core::report::xen::DomainDisk;
 use crate::xen::parse::needs::disk_files;
 use crate::xen::parse::{
     StoredDomainConfig, UnparsedOutput, add_bridge, quote_unparsed, script_name,

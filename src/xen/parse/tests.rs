@@ -1,9 +1,9 @@
 //! Each recording, with what is special in it; then every recording, truncated and damaged.
 
 use super::*;
-use crate::core::words::xen::ShutdownReason::{Crash, Poweroff, Suspend, Unknown};
-use crate::core::words::xen::Toolstack::{Xl, Xm};
-use crate::core::words::xen::{BlockDevice, Domain, ShutdownReason, Toolstack};
+use crate::core::report::xen::ShutdownReason::{Crash, Poweroff, Suspend, Unknown};
+use crate::core::report::xen::Toolstack::{Xl, Xm};
+use crate::core::report::xen::{BlockDevice, Domain, ShutdownReason, Toolstack};
 use crate::xen::parse::list::{DomainListing, list, uuid};
 use crate::xen::testing::recorded;
 

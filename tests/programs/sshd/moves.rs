@@ -10,7 +10,7 @@ use std::io::{Read, Write};
 use std::process::{Child, Stdio};
 use std::thread;
 use xen_drbd::core::drbd::{DrbdVersion, Role};
-use xen_drbd::core::words::xen::Toolstack;
+use xen_drbd::core::report::xen::Toolstack;
 use xen_drbd::system::System;
 use xen_drbd::system::real::RealSystem;
 

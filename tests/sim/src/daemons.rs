@@ -8,8 +8,8 @@ use crate::model::{Millis, Pid, Quirk};
 use crate::programs::{self, Ctx};
 use crate::system::SimSystem;
 use xen_drbd::autostart::poll::{AfterTurn, Daemon};
-use xen_drbd::core::words::names::ResourceName;
-use xen_drbd::core::words::xen::Toolstack;
+use xen_drbd::core::report::names::ResourceName;
+use xen_drbd::core::report::xen::Toolstack;
 use xen_drbd::host::context::{Context, Environment};
 
 pub(crate) struct SimDaemon {

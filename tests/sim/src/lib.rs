@@ -7,7 +7,7 @@
 //!
 //! ```no_run
 //! use xen_drbd::core::drbd::DrbdVersion;
-//! use xen_drbd::core::words::xen::Toolstack;
+//! use xen_drbd::core::report::xen::Toolstack;
 //! use sim::{Action, DiskForm, Lab, Stage, When};
 //!
 //! let lab = Lab::pair(DrbdVersion::V84, Toolstack::Xl, DiskForm::Script);

@@ -8,7 +8,7 @@ use crate::model::stacked::{Form, Layout, SECTORS, Stacked};
 use crate::model::{Conf, Host, PeerLink, Replica, Resource, Version, VolumeConf};
 use crate::programs::{Ctx, run};
 use xen_drbd::core::drbd::{DrbdVersion, Fencing};
-use xen_drbd::core::words::xen::Toolstack;
+use xen_drbd::core::report::xen::Toolstack;
 
 /// How a domU's config names its DRBD disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

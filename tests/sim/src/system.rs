@@ -10,7 +10,7 @@ use std::io::{self, IsTerminal};
 use std::path::Path;
 use std::rc::Rc;
 use std::time::{Duration, SystemTime};
-use xen_drbd::core::words::message::Message;
+use xen_drbd::core::report::message::Message;
 use xen_drbd::messages::Language;
 use xen_drbd::system::{
     Background, Call, CallError, Console, ExitStatus, FileAccess, Flow, Input, LockError,

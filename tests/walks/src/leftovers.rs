@@ -6,7 +6,7 @@ use sim::model::xen::Life;
 use sim::script;
 use sim::{DiskForm, Kind, Lab};
 use xen_drbd::core::drbd::DrbdVersion;
-use xen_drbd::core::words::xen::Toolstack;
+use xen_drbd::core::report::xen::Toolstack;
 
 const A: &str = "dom0-alpha";
 const B: &str = "dom0-beta";

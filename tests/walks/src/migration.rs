@@ -9,7 +9,7 @@
 use super::accidents::{BadResult, walk};
 use sim::{Action, DiskForm, Kind, Lab, Phase, Quirk, Ran, When};
 use xen_drbd::core::drbd::{DrbdVersion, Role};
-use xen_drbd::core::words::xen::Toolstack;
+use xen_drbd::core::report::xen::Toolstack;
 
 const A: &str = "dom0-alpha";
 const B: &str = "dom0-beta";

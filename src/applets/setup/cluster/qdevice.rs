@@ -3,7 +3,7 @@
 //! Each host has a certificate of its own, so no private key leaves it.
 
 use crate::core::cluster::qdevice::CERTIFICATE;
-use crate::core::words::message::Message;
+use crate::core::report::message::Message;
 use crate::host::act::services::{
     delete, exists, file_error, make_folder, run, write, write_unit_file,
 };

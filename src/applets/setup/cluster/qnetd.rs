@@ -1,10 +1,10 @@
 //! The machine that serves as the qdevice. It has only corosync-qnetd, and root's own ssh.
 
 use crate::core::cluster::qdevice::{MachineIdentity, Qdevice};
-use crate::core::words::advice::Advice;
-use crate::core::words::exit::{CommandResult, Exit, Failure, failed};
-use crate::core::words::message::Message;
-use crate::core::words::names::HostName;
+use crate::core::report::advice::Advice;
+use crate::core::report::exit::{CommandResult, Exit, Failure, failed};
+use crate::core::report::message::Message;
+use crate::core::report::names::HostName;
 use crate::host::context::Context;
 use crate::msg;
 use crate::peer::root_login::RootLogin;

@@ -1,10 +1,10 @@
 //! The last step of the set-up: asks the new cluster what `status` will ask it.
 
 use crate::core::fleet::Fleet;
-use crate::core::words::advice::Note;
-use crate::core::words::exit::{CommandResult, failed};
-use crate::core::words::finding::Finding;
-use crate::core::words::message::{Message, ToMessage};
+use crate::core::report::advice::Note;
+use crate::core::report::exit::{CommandResult, failed};
+use crate::core::report::finding::Finding;
+use crate::core::report::message::{Message, ToMessage};
 use crate::fleet;
 use crate::host::context::Context;
 use std::time::Duration;

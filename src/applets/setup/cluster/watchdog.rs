@@ -5,7 +5,7 @@ use crate::core::cluster::watchdog::{
     MODULES_FILE, SBD_SETTINGS, SbdSettings, WATCHDOG_SECONDS, XEN_DRIVER,
 };
 use crate::core::config::plain_text::FileText;
-use crate::core::words::message::Message;
+use crate::core::report::message::Message;
 use crate::host::act::services::{delete, exists, read, run, write, write_unit_file};
 use crate::host::observe::cluster_installation::{
     CIB, is_sbd_running, uses_sbd_without_disk, watchdog_device, watchdog_identity,

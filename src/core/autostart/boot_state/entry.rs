@@ -3,7 +3,7 @@
 use super::StartOutcome;
 use crate::core::autostart::stored_entry::StoredEntry;
 use crate::core::start::Decision;
-use crate::core::stored::status_file::Moment;
+use crate::core::stored::state_file::Moment;
 use serde::{Deserialize, Serialize};
 
 /// How many seconds a peer must have been Primary before this host assumes that it runs the domU.

@@ -17,10 +17,10 @@ pub(crate) use entry::{
 };
 pub use outcome::StartOutcome;
 
+use crate::core::report::message::Message;
+use crate::core::report::names::{DomuName, ResourceName, join};
 use crate::core::start::Decision;
-use crate::core::stored::status_file::Moment;
-use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, ResourceName, join};
+use crate::core::stored::state_file::Moment;
 use crate::msg;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};

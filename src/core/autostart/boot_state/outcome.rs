@@ -10,12 +10,12 @@
 //! The last three are *healthy* if no admin is needed: as far as this host knows, the domU runs or
 //! is meant to be down. The *evidence* of an outcome is the message with its reason.
 
+use crate::core::report::advice::Note;
+use crate::core::report::finding::Severity;
+use crate::core::report::message::Message;
+use crate::core::report::stored_note::as_lines;
+use crate::core::report::table_cell::TableCell;
 use crate::core::start::Decision;
-use crate::core::words::advice::Note;
-use crate::core::words::finding::Severity;
-use crate::core::words::message::Message;
-use crate::core::words::stored_note::as_lines;
-use crate::core::words::table_cell::TableCell;
 use crate::msg;
 use serde::{Deserialize, Serialize};
 

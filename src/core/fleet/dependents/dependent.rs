@@ -1,9 +1,9 @@
 //! A domU that depends on this host: what it needs, how certain that is, and how it is reported.
 
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::command::OwnCommand;
-use crate::core::words::message::Message;
-use crate::core::words::names::HostName;
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::command::OwnCommand;
+use crate::core::report::message::Message;
+use crate::core::report::names::HostName;
 use crate::msg;
 
 /// A domU on another host that needs this one.

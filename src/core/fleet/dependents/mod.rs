@@ -29,7 +29,7 @@ use self::dependent::WhyUnavailable;
 use super::hosts::Fleet;
 use crate::core::drbd::links::{DrbdLink, links};
 use crate::core::drbd::{Replica, ResourceConfig, Role};
-use crate::core::words::names::{HostName, ResourceName, add_host};
+use crate::core::report::names::{HostName, ResourceName, add_host};
 
 /// DRBD on this host, and what other hosts have answered.
 pub(crate) struct DependencyFacts<'a> {

@@ -6,9 +6,9 @@ use crate::core::drbd::links::DrbdLink;
 use crate::core::fleet::location::Domu;
 use crate::core::fleet::on_host::{DiskOnHost, DomuDomain, DomuOnHost};
 use crate::core::fleet::problem::{DuplicateDomain, PeerName, Problem};
+use crate::core::report::advice::Note;
+use crate::core::report::xen::ShutdownReason;
 use crate::core::snapshot::{DomainNameKind, DomuSnapshot};
-use crate::core::words::advice::Note;
-use crate::core::words::xen::ShutdownReason;
 
 impl<'a> Domu<'a> {
     /// The problem of a domU that several hosts have shown as running.

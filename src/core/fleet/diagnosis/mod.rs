@@ -34,9 +34,9 @@ use super::problem::{DomuProblem, Problem};
 use crate::core::host_facts::lock_holder::LockHolderState;
 use crate::core::replication::connect;
 use crate::core::replication::shared::SharedSplitBrain;
+use crate::core::report::advice::Advice;
+use crate::core::report::names::{DomuName, ResourceName, add_missing, unique};
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::words::advice::Advice;
-use crate::core::words::names::{DomuName, ResourceName, add_missing, unique};
 
 impl<'a> Domu<'a> {
     /// Everything that is wrong, host by host.

@@ -17,11 +17,11 @@ use crate::core::fleet::on_host::{DiskOnHost, DomuOnHost};
 use crate::core::fleet::problem::{DomuProblem, Problem};
 use crate::core::fleet::problem_note::attach_and_compare;
 use crate::core::replication::shared::how_to_prepare;
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::command::OwnCommand;
+use crate::core::report::names::HostName;
 use crate::core::stored::left_behind::OldGeneration;
-use crate::core::stored::status_file::MigrationState;
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::command::OwnCommand;
-use crate::core::words::names::HostName;
+use crate::core::stored::state_file::MigrationState;
 use crate::msg;
 use std::slice;
 

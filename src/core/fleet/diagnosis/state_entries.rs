@@ -11,7 +11,7 @@ use crate::core::fleet::hosts::AnswerStatus;
 use crate::core::fleet::location::{Domu, Location};
 use crate::core::fleet::on_host::DomuOnHost;
 use crate::core::fleet::problem::{Interruption, Problem};
-use crate::core::stored::status_file::{MigrationState, StateEntry};
+use crate::core::stored::state_file::{MigrationState, StateEntry};
 
 impl<'a> Domu<'a> {
     /// The problem of an unfinished migration in the state file, or of a pending cleanup.

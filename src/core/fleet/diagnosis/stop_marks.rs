@@ -7,7 +7,7 @@
 use crate::core::fleet::location::Domu;
 use crate::core::fleet::problem::{DomuProblem, Problem};
 use crate::core::placement::{DesiredState, Home};
-use crate::core::words::names::HostName;
+use crate::core::report::names::HostName;
 
 impl Domu<'_> {
     /// The problems of the hosts whose marks are unreadable or stale.

@@ -9,9 +9,9 @@ use crate::core::fleet::hosts::AnswerStatus;
 use crate::core::fleet::location::{Domu, Location};
 use crate::core::fleet::on_host::{DiskOnHost, DomuOnHost};
 use crate::core::fleet::problem::{LinkEffect, LinkFix, PeerName, Problem};
-use crate::core::stored::status_file::MigrationState;
-use crate::core::words::advice::Note;
-use crate::core::words::names::HostName;
+use crate::core::report::advice::Note;
+use crate::core::report::names::HostName;
+use crate::core::stored::state_file::MigrationState;
 use crate::msg;
 
 impl<'a> Domu<'a> {

@@ -23,8 +23,8 @@ use super::problem::{PeerName, Problem};
 use crate::core::drbd::Disk;
 use crate::core::drbd::links::DrbdLink;
 use crate::core::replication::{connect, verify};
-use crate::core::words::advice::Note;
-use crate::core::words::names::{HostName, ResourceName};
+use crate::core::report::advice::Note;
+use crate::core::report::names::{HostName, ResourceName};
 
 impl<'a> Domu<'a> {
     /// The problems of one disk on one host: its state, its role and its connections.

@@ -3,11 +3,11 @@
 use crate::core::drbd::links::DrbdLink;
 use crate::core::fleet::{DiskOnHost, Domu, DomuOnHost};
 use crate::core::inventory::unfinished_move;
-use crate::core::words::advice::Advice;
-use crate::core::words::command::OwnCommand;
-use crate::core::words::message::Message;
-use crate::core::words::names::HostName;
-use crate::core::words::size::describe_kib;
+use crate::core::report::advice::Advice;
+use crate::core::report::command::OwnCommand;
+use crate::core::report::message::Message;
+use crate::core::report::names::HostName;
+use crate::core::report::size::describe_kib;
 use crate::msg;
 
 /// What a person may decide about a split brain.

@@ -4,11 +4,11 @@
 use crate::core::drbd::{Replica, ResourceConfig};
 use crate::core::fleet::on_host::{Activity, DiskOnHost, DomuDomain, DomuOnHost};
 use crate::core::inventory::{ConfigSummary, Inventory, domu_of};
+use crate::core::report::names::{DomuName, HostName, ResourceName};
 use crate::core::snapshot::{DomuSnapshot, domain_name_kind};
 use crate::core::storage::own_resources_of;
 use crate::core::stored::domu_list::listed_homes;
-use crate::core::stored::status_file::StateEntry;
-use crate::core::words::names::{DomuName, HostName, ResourceName};
+use crate::core::stored::state_file::StateEntry;
 use std::collections::{HashMap, HashSet};
 
 /// Looks up the parts of an inventory by name, so that the time to list the domUs grows only

@@ -15,7 +15,7 @@ use super::Domu;
 use super::hosts::Fleet;
 use super::namesakes;
 use super::on_host::{DiskOnHost, DiskSharing, DomuOnHost};
-use crate::core::words::names::{DomuName, ResourceName};
+use crate::core::report::names::{DomuName, ResourceName};
 use std::collections::{BTreeSet, HashSet};
 
 impl Fleet {

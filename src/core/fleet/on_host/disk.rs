@@ -3,9 +3,9 @@
 
 use crate::core::drbd::links::{DrbdLink, links};
 use crate::core::drbd::{NO_DISK, Replica, ResourceConfig, Role, Suspension};
+use crate::core::report::names::{DomuName, HostName, ResourceName};
 use crate::core::stored::last_primary::LastPrimary;
-use crate::core::stored::status_file::Moment;
-use crate::core::words::names::{DomuName, HostName, ResourceName};
+use crate::core::stored::state_file::Moment;
 use std::collections::BTreeMap;
 
 /// Whether other domUs may use a disk at the same time. Only the roles of an exclusive disk tell

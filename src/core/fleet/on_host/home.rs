@@ -5,9 +5,9 @@
 
 use super::DomuOnHost;
 use crate::core::placement::HostRecords;
-use crate::core::stored::notes::Takeover;
-use crate::core::stored::status_file::MigrationState;
-use crate::core::words::names::HostName;
+use crate::core::report::names::HostName;
+use crate::core::stored::domu_record::Takeover;
+use crate::core::stored::state_file::MigrationState;
 
 impl<'a> DomuOnHost<'a> {
     /// What the host's files say about where the domU belongs.

@@ -5,10 +5,10 @@
 //! options have been restored as well.
 
 use super::{DiskOnHost, DomuOnHost};
+use crate::core::report::names::{DomuName, HostName};
+use crate::core::report::xen::Domain;
 use crate::core::snapshot::DomainNameKind;
-use crate::core::stored::status_file::{MigrationState, StateEntry};
-use crate::core::words::names::{DomuName, HostName};
-use crate::core::words::xen::Domain;
+use crate::core::stored::state_file::{MigrationState, StateEntry};
 
 impl<'a> DomuOnHost<'a> {
     pub(crate) fn has_state(&self, state: MigrationState) -> bool {

@@ -24,12 +24,12 @@ pub(super) use migration::{has_never_run, is_migrated_away_domain};
 
 use crate::core::drbd::links::DrbdLink;
 use crate::core::host_facts::network::Bridges;
+use crate::core::report::names::{HostName, ResourceName};
+use crate::core::report::xen::{Domain, Toolstack};
 use crate::core::snapshot::{DomainNameKind, DomuSnapshot};
 use crate::core::storage::{DiskSnapshot, own_resources_of};
-use crate::core::stored::notes::{StopMark, Takeover};
-use crate::core::stored::status_file::StateEntry;
-use crate::core::words::names::{HostName, ResourceName};
-use crate::core::words::xen::{Domain, Toolstack};
+use crate::core::stored::domu_record::{StopMark, Takeover};
+use crate::core::stored::state_file::StateEntry;
 
 /// One domU on one host: its domains, its disks, and what the host's files say about it.
 #[derive(Debug, Clone)]

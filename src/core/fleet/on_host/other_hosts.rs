@@ -3,8 +3,8 @@
 
 use super::{DiskOnHost, DomuOnHost};
 use crate::core::drbd::links::DrbdLink;
+use crate::core::report::names::{HostName, add_host};
 use crate::core::stored::dead_host::DeadHost;
-use crate::core::words::names::{HostName, add_host};
 
 impl DomuOnHost<'_> {
     /// Whether the domU has no domain here, and all its exclusive disks are Secondary on all hosts.

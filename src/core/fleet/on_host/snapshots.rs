@@ -2,8 +2,8 @@
 
 use super::DomuOnHost;
 use crate::core::drbd::links::DrbdLink;
+use crate::core::report::advice::{Advice, Note};
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::words::advice::{Advice, Note};
 
 use crate::msg;
 

@@ -7,11 +7,11 @@ use crate::core::fleet::domu::Domu;
 use crate::core::fleet::location::Location;
 use crate::core::fleet::on_host::DomuOnHost;
 use crate::core::placement::{DesiredState, Keeper};
+use crate::core::report::message::Message;
+use crate::core::report::names::{HostName, has_host};
 use crate::core::standby::selection::{Selection, SkipReason};
-use crate::core::stored::notes::StopMark;
-use crate::core::stored::status_file::MigrationState;
-use crate::core::words::message::Message;
-use crate::core::words::names::{HostName, has_host};
+use crate::core::stored::domu_record::StopMark;
+use crate::core::stored::state_file::MigrationState;
 use crate::msg;
 
 /// Why an orphan should start, or why it should not.

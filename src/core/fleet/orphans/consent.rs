@@ -1,6 +1,6 @@
 //! The operator's consent to old data, which decides the hosts that an orphan may go to.
 
-use crate::core::words::names::{DomuName, add_missing};
+use crate::core::report::names::{DomuName, add_missing};
 
 /// The domUs that may start on old or doubtful data.
 #[derive(Debug, Clone, PartialEq, Eq)]

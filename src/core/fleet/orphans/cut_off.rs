@@ -9,9 +9,9 @@ use crate::core::replication::absent_host::{
 };
 use crate::core::replication::connect;
 use crate::core::replication::mismatch::HostReplica;
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::command::OwnCommand;
-use crate::core::words::names::{HostName, ResourceName, has_host};
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::command::OwnCommand;
+use crate::core::report::names::{HostName, ResourceName, has_host};
 use crate::msg;
 
 /// A host that answers, and is not connected to one disk of the host that would start the domU.

@@ -9,8 +9,8 @@ use crate::core::fleet::domu::Domu;
 use crate::core::fleet::hosts::{AnswerStatus, Fleet};
 use crate::core::fleet::on_host::DomuOnHost;
 use crate::core::inventory::Inventory;
+use crate::core::report::names::{DomuName, HostName, add_host, has_host};
 use crate::core::standby::selection::{Selection, SelectionFacts, SkipReason, select};
-use crate::core::words::names::{DomuName, HostName, add_host, has_host};
 use std::collections::BTreeSet;
 
 impl Fleet {

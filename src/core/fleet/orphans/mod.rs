@@ -35,12 +35,12 @@ use super::on_host::{DiskOnHost, DomuOnHost, has_never_run, is_migrated_away_dom
 use crate::core::drbd::ResourceConfig;
 use crate::core::drbd::links::DrbdLink;
 use crate::core::placement::Keeper;
+use crate::core::report::advice::Note;
+use crate::core::report::command::OwnCommand;
+use crate::core::report::message::Message;
+use crate::core::report::names::{DomuName, HostName, has_host, unique};
 use crate::core::standby::selection::SkipReason;
-use crate::core::stored::notes::StopMark;
-use crate::core::words::advice::Note;
-use crate::core::words::command::OwnCommand;
-use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, HostName, has_host, unique};
+use crate::core::stored::domu_record::StopMark;
 
 /// The orphans of some dead hosts, by what a failover does with them. Each is in exactly one of the
 /// fields, apart from `guessed_to_have_run`.

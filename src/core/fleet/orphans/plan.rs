@@ -10,10 +10,10 @@ use super::{Consent, Orphans};
 
 use crate::core::fleet::{Activity, DiskOnHost, Domu, DomuOnHost, Fleet};
 use crate::core::inventory::capacity::DomuStartNeeds;
+use crate::core::report::message::Message;
+use crate::core::report::names::{DomuName, HostName};
 use crate::core::standby::selection::{SkipReason, start_order_on};
-use crate::core::stored::status_file::MigrationState;
-use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, HostName};
+use crate::core::stored::state_file::MigrationState;
 use crate::msg;
 
 /// What the plan may and may not do.

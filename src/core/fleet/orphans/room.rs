@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use crate::core::packing::{self, MemoryOnHost, UNLIMITED_MIB};
-use crate::core::words::names::{DomuName, HostName};
+use crate::core::report::names::{DomuName, HostName};
 
 /// A domU that needs a host.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -4,10 +4,10 @@ use crate::core::drbd::{Disk, Peer};
 use crate::core::fleet::domu::Domu;
 use crate::core::fleet::on_host::{DiskOnHost, DomuOnHost};
 use crate::core::inventory::describe_split_disks;
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::command::OwnCommand;
-use crate::core::words::names::{DomuName, HostName, ResourceName, join, unique};
-use crate::core::words::stored_note::StoredNote;
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::command::OwnCommand;
+use crate::core::report::names::{DomuName, HostName, ResourceName, join, unique};
+use crate::core::report::stored_note::StoredNote;
 use crate::msg;
 use serde::Serialize;
 

@@ -10,12 +10,12 @@ use crate::core::fleet::on_host::DomuOnHost;
 use crate::core::host_facts::network::{LostUplink, Uplink, lost_uplinks};
 use crate::core::inventory::ConfigSummary;
 use crate::core::inventory::capacity::DomuStartNeeds;
+use crate::core::report::message::Message;
+use crate::core::report::names::{HostName, ResourceName, has_host};
+use crate::core::report::xen::{DEFAULT_BRIDGE, Toolstack};
 use crate::core::standby::selection::missing_disks;
 use crate::core::storage::volumes::{SharedVolume, first_not_in};
 use crate::core::stored::domu_list::{ListedDomu, volume_missing_from_config};
-use crate::core::words::message::Message;
-use crate::core::words::names::{HostName, ResourceName, has_host};
-use crate::core::words::xen::{DEFAULT_BRIDGE, Toolstack};
 use crate::msg;
 
 impl RehearsedGuest<'_, '_> {

@@ -3,7 +3,7 @@
 use crate::core::drbd::links::DrbdLink;
 use crate::core::fleet::failover_risk::FailoverObstacle;
 use crate::core::fleet::on_host::DiskOnHost;
-use crate::core::words::names::HostName;
+use crate::core::report::names::HostName;
 
 /// The first of these disks of `host` that needs `dead` for its quorum.
 pub(super) fn lost_quorum<'d, 'a: 'd>(

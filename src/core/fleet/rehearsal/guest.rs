@@ -9,7 +9,7 @@ use crate::core::fleet::failover_risk::FailoverObstacle;
 use crate::core::fleet::location::Domu;
 use crate::core::fleet::on_host::DomuOnHost;
 use crate::core::fleet::orphans::Orphans;
-use crate::core::words::names::HostName;
+use crate::core::report::names::HostName;
 use std::slice;
 
 /// A domU whose host is about to die.

@@ -7,7 +7,7 @@ use crate::core::fleet::location::Domu;
 use crate::core::fleet::on_host::{DiskOnHost, DomuOnHost};
 use crate::core::inventory::capacity::StartCapacity;
 use crate::core::inventory::{ConfigSummary, Inventory};
-use crate::core::words::names::{DomuName, HostName, ResourceName};
+use crate::core::report::names::{DomuName, HostName, ResourceName};
 use std::collections::{BTreeMap, HashMap};
 
 /// The hosts that have answered.

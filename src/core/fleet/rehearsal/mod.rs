@@ -32,7 +32,7 @@ use super::hosts::{Fleet, HostAnswer};
 use super::location::{Domu, Location};
 use crate::core::drbd::links::DrbdLink;
 use crate::core::fleet::{DomuOnHost, RoomPlan};
-use crate::core::words::names::{DomuName, HostName, unique};
+use crate::core::report::names::{DomuName, HostName, unique};
 use disks::{lost_disk, lost_quorum};
 use guest::{GuestFate, RehearsedGuest};
 use hosts::RehearsedHosts;

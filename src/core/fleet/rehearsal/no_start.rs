@@ -9,8 +9,8 @@ use crate::core::drbd::links::DrbdLink;
 use crate::core::fleet::failover_risk::FailoverObstacle;
 use crate::core::fleet::hosts::AnswerStatus;
 use crate::core::fleet::on_host::{DiskOnHost, DomuOnHost};
-use crate::core::words::names::HostName;
-use crate::core::words::xen::Toolstack;
+use crate::core::report::names::HostName;
+use crate::core::report::xen::Toolstack;
 
 /// A host with a disk of the guest that was not asked, or has not answered. Only DRBD on the
 /// guest's host tells anything about it.

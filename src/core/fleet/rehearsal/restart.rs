@@ -7,8 +7,8 @@ use crate::core::fleet::failover_risk::FailoverObstacle;
 use crate::core::fleet::location::{Domu, Location};
 use crate::core::fleet::on_host::DomuOnHost;
 use crate::core::inventory::ConfigSummary;
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::names::{DomuName, HostName, join, unique};
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::names::{DomuName, HostName, join, unique};
 use crate::msg;
 use std::collections::BTreeMap;
 

@@ -7,9 +7,9 @@ use super::safe_advice::change_drbd_conf;
 use crate::core::drbd::policies::SplitBrainPolicies;
 use crate::core::health::HostFacts;
 use crate::core::inventory::{AfterSplitBrain, Health};
-use crate::core::words::advice::Note;
-use crate::core::words::finding::Finding;
-use crate::core::words::names::ResourceName;
+use crate::core::report::advice::Note;
+use crate::core::report::finding::Finding;
+use crate::core::report::names::ResourceName;
 use crate::msg;
 
 /// Reports each `after-sb` option of the checked resources, with a warning if it can discard data.

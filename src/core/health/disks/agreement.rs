@@ -5,9 +5,9 @@ use super::DrbdOnHost;
 use super::safe_advice::change_drbd_conf;
 use crate::core::drbd::terms::ConnectionTerms;
 use crate::core::health::HostFacts;
-use crate::core::words::finding::Finding;
-use crate::core::words::message::Message;
-use crate::core::words::names::HostName;
+use crate::core::report::finding::Finding;
+use crate::core::report::message::Message;
+use crate::core::report::names::HostName;
 use crate::msg;
 
 /// Warns of each resource that would not connect again. A migration does not need that, so it is

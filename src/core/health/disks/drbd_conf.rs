@@ -5,9 +5,9 @@ use super::safe_advice::change_drbd_conf;
 use super::{DrbdOnHost, names_where};
 use crate::core::drbd::DrbdVersion;
 use crate::core::replication::shared::unnamed_hosts_problem;
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::finding::Finding;
-use crate::core::words::names::{ResourceName, join, unique};
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::finding::Finding;
+use crate::core::report::names::{ResourceName, join, unique};
 use crate::msg;
 
 /// Warns of `become-primary-on` for a domU's own resource.

@@ -12,8 +12,8 @@
 use super::safe_advice::change_drbd_conf;
 use super::{DrbdOnHost, names_where};
 use crate::core::drbd::{ConfiguredPeer, DrbdVersion, Fencing, ResourceConfig};
+use crate::core::report::finding::Finding;
 use crate::core::snapshot::ResourceSnapshot;
-use crate::core::words::finding::Finding;
 use crate::msg;
 
 /// Runs all checks of fencing on one host.

@@ -6,10 +6,10 @@
 use super::safe_advice::{if_safe_to_connect, may_connect_all};
 use super::{DrbdOnHost, names_where};
 use crate::core::health::HostFacts;
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::finding::Finding;
+use crate::core::report::names::{ResourceName, join, unique};
 use crate::core::snapshot::ResourceSnapshot;
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::finding::Finding;
-use crate::core::words::names::{ResourceName, join, unique};
 use crate::msg;
 
 /// The name in `--json` of the check of the options in force.

@@ -24,11 +24,11 @@ mod sectors;
 
 use crate::core::health::{HostFacts, Level};
 use crate::core::inventory::{Health, Inventory};
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::finding::Finding;
+use crate::core::report::message::Message;
+use crate::core::report::names::{HostName, join, unique};
 use crate::core::snapshot::ResourceSnapshot;
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::finding::Finding;
-use crate::core::words::message::Message;
-use crate::core::words::names::{HostName, join, unique};
 use crate::msg;
 
 /// Runs all checks of DRBD: first on each host that has answered, then those that compare hosts.

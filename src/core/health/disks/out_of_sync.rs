@@ -7,10 +7,10 @@
 use crate::core::drbd::{Peer, Role};
 use crate::core::health::HostFacts;
 use crate::core::replication::verify;
+use crate::core::report::advice::Note;
+use crate::core::report::finding::Finding;
+use crate::core::report::names::HostName;
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
-use crate::core::words::advice::Note;
-use crate::core::words::finding::Finding;
-use crate::core::words::names::HostName;
 
 /// Checks the resources of each checked domU that are Primary on this host.
 pub(super) fn check_third_hosts(facts: &HostFacts<'_>, findings: &mut Vec<Finding>) {

@@ -6,8 +6,8 @@
 
 use super::DrbdOnHost;
 use crate::core::replication::connect::{self, ConnectRefusal};
-use crate::core::words::advice::Advice;
-use crate::core::words::message::Message;
+use crate::core::report::advice::Advice;
+use crate::core::report::message::Message;
 use crate::msg;
 
 /// The advice to change drbd.conf on both hosts, and to apply the change. `instruction` is the

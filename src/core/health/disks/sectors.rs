@@ -3,8 +3,8 @@
 
 use crate::core::health::HostFacts;
 use crate::core::inventory::SectorSize;
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::finding::Finding;
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::finding::Finding;
 use crate::msg;
 
 pub(super) fn check_are_alike(facts: &HostFacts<'_>, findings: &mut Vec<Finding>) {

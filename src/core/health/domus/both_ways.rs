@@ -3,12 +3,12 @@
 use crate::core::lifecycle::configs;
 use crate::core::migration::Migration;
 use crate::core::migration::precheck::{self, Objection};
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::check::Check;
+use crate::core::report::command::OwnCommand;
+use crate::core::report::finding::{Finding, Subject};
+use crate::core::report::names::add_missing;
 use crate::core::snapshot::{DomuSnapshot, network};
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::check::Check;
-use crate::core::words::command::OwnCommand;
-use crate::core::words::finding::{Finding, Subject};
-use crate::core::words::names::add_missing;
 use crate::msg;
 
 /// The objections to a migration. `target` is `None` if that host did not answer.

@@ -19,13 +19,13 @@ use crate::core::fleet::{Domu, InCheck, Location, running_twice_warning};
 use crate::core::health::{CheckedDomu, HostFacts};
 use crate::core::lifecycle::configs;
 use crate::core::placement::{Home, HostRecords, Placement};
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::command::OwnCommand;
+use crate::core::report::finding::{Finding, Subject};
+use crate::core::report::names::{DomuName, HostName};
+use crate::core::report::similar;
 use crate::core::snapshot::{DomuSnapshot, network};
 use crate::core::storage::own_resource_advice;
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::command::OwnCommand;
-use crate::core::words::finding::{Finding, Subject};
-use crate::core::words::names::{DomuName, HostName};
-use crate::core::words::similar;
 use crate::msg;
 use std::ops::ControlFlow;
 

@@ -10,12 +10,12 @@ use crate::core::health::{CheckedDomu, HostFacts, KeyState};
 use crate::core::lifecycle::configs;
 use crate::core::migration::Migration;
 use crate::core::migration::precheck::{self, Objection};
+use crate::core::report::advice::Note;
+use crate::core::report::check::Check;
+use crate::core::report::finding::{Finding, Subject};
+use crate::core::report::names::{DomuName, HostName};
 use crate::core::snapshot::{DomuSnapshot, has_other_disks_in_copy};
-use crate::core::stored::status_file::MigrationState;
-use crate::core::words::advice::Note;
-use crate::core::words::check::Check;
-use crate::core::words::finding::{Finding, Subject};
-use crate::core::words::names::{DomuName, HostName};
+use crate::core::stored::state_file::MigrationState;
 use crate::msg;
 
 /// Reports first what concerns the domU whatever the partner, and then each partner.

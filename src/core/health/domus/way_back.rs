@@ -4,10 +4,10 @@ use super::both_ways::{finding, objections, warn_of_bridge_settings, warn_of_mis
 use crate::core::health::READY;
 use crate::core::health::{CheckedDomu, HostFacts};
 use crate::core::migration::{Migration, precheck};
+use crate::core::report::advice::Note;
+use crate::core::report::finding::{Finding, Subject};
+use crate::core::report::names::HostName;
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::words::advice::Note;
-use crate::core::words::finding::{Finding, Subject};
-use crate::core::words::names::HostName;
 use crate::msg;
 
 /// Checks the migration from `host` back home.

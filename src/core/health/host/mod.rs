@@ -17,11 +17,11 @@ pub(crate) use peer::check_peer;
 use crate::core::config::migrate_tab;
 use crate::core::health::{HostFacts, KeyState, Level};
 use crate::core::inventory::Inventory;
-use crate::core::stored::status_file;
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::command::OwnCommand;
-use crate::core::words::finding::{Finding, Subject};
-use crate::core::words::message::Message;
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::command::OwnCommand;
+use crate::core::report::finding::{Finding, Subject};
+use crate::core::report::message::Message;
+use crate::core::stored::state_file;
 use crate::msg;
 
 /// Checks that the migration key exists, has no passphrase, and is only for root.
@@ -105,12 +105,12 @@ pub(crate) fn check_state_file_duplicate(facts: &HostFacts<'_>, findings: &mut V
         .iter()
         .flat_map(|health| &health.damaged_files);
     if !facts.is_state_duplicate_current
-        && !damaged.any(|file| file.path == status_file::DUPLICATE_PATH)
+        && !damaged.any(|file| file.path == state_file::DUPLICATE_PATH)
     {
         let what = msg!(
             "{} is outdated, a duplicate of {}",
-            status_file::DUPLICATE_PATH,
-            status_file::PATH
+            state_file::DUPLICATE_PATH,
+            state_file::PATH
         );
         let advice = Advice::Do(msg!(
             "Free space in /var/lib; the next migration writes it."

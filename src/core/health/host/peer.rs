@@ -9,11 +9,11 @@ use crate::core::fleet::{HostAnswer, NoAnswer};
 use crate::core::health::{HostFacts, KeyState, UNREACHABLE};
 use crate::core::inventory::{Health, Inventory};
 use crate::core::login;
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::command::OwnCommand;
-use crate::core::words::finding::{Finding, Severity};
-use crate::core::words::names::{HostName, join};
-use crate::core::words::xen::is_older_xen;
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::command::OwnCommand;
+use crate::core::report::finding::{Finding, Severity};
+use crate::core::report::names::{HostName, join};
+use crate::core::report::xen::is_older_xen;
 use crate::msg;
 
 /// By how many seconds the clocks of two hosts may differ. With more, their logs are hard to

@@ -3,11 +3,11 @@
 use crate::core::health::{HostFacts, hotplug};
 use crate::core::inventory::{Health, HostProblem, Inventory};
 use crate::core::login;
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::command::OwnCommand;
-use crate::core::words::finding::Finding;
-use crate::core::words::message::Message;
-use crate::core::words::names::HostName;
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::command::OwnCommand;
+use crate::core::report::finding::Finding;
+use crate::core::report::message::Message;
+use crate::core::report::names::HostName;
 use crate::msg;
 
 /// Reports what is wrong with the host of `inventory`. `health` is the part of its inventory with

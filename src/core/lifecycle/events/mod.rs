@@ -19,9 +19,9 @@ pub(crate) mod replica_move;
 
 use crate::core::fleet::{AnswerStatus, Domu, DomuOnHost, Location};
 use crate::core::placement::{DesiredState, needed_takeover};
-use crate::core::stored::notes::{self, StopMark, Takeover};
-use crate::core::stored::status_file::{MigrationState, Moment, StateEntry};
-use crate::core::words::names::{DomuName, HostName, add_host};
+use crate::core::report::names::{DomuName, HostName, add_host};
+use crate::core::stored::domu_record::{self, StopMark, Takeover};
+use crate::core::stored::state_file::{MigrationState, Moment, StateEntry};
 use serde::{Deserialize, Serialize};
 
 /// Something that has happened to a domU.
@@ -274,7 +274,7 @@ fn writes_for_received_mark(domu: &Domu<'_>, mark: &StopMark) -> Vec<HostWrite> 
         here,
         PlacementWrite::Mark(mark.clone()),
     )];
-    let newest = notes::newest(here.stop_mark.into_iter().chain([mark]));
+    let newest = domu_record::newest(here.stop_mark.into_iter().chain([mark]));
     if newest.is_some_and(|mark| mark.off) {
         writes.extend(end_of_visit_here(domu));
     }

@@ -7,12 +7,12 @@ use super::PlacementWrite;
 use crate::core::domu_config::settings::Settings;
 use crate::core::domu_config::{BOOT_FOLDER, CONFIG_COPIES_FOLDER};
 use crate::core::placement::is_own_entry;
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::command::OwnCommand;
+use crate::core::report::names::{DomuName, HostName, ResourceName, has_host};
 use crate::core::stored::domu_list::{ListedDomu, ListedEntry};
-use crate::core::stored::notes::{self, StopMark, Takeover};
-use crate::core::stored::status_file::StateEntry;
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::command::OwnCommand;
-use crate::core::words::names::{DomuName, HostName, ResourceName, has_host};
+use crate::core::stored::domu_record::{self, StopMark, Takeover};
+use crate::core::stored::state_file::StateEntry;
 use crate::msg;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -191,7 +191,7 @@ impl<'a> DomuHost<'a> {
                 writes.push(MoveWrite::Listed(host.name.clone(), Box::new(record)));
             }
         }
-        let newest = notes::newest(others.iter().filter_map(|it| it.records.mark.as_ref()));
+        let newest = domu_record::newest(others.iter().filter_map(|it| it.records.mark.as_ref()));
         writes.extend(newest.and_then(|it| self.mark_write(it)));
         self.all(writes)
     }
@@ -341,7 +341,7 @@ impl<'a> ReplicaMove<'a> {
         let known = self.staying.iter().chain(&former);
         let marks = known.filter_map(|it| it.records.mark.as_ref());
         let listed = self.listed_by_former().and_then(|it| it.mark.as_ref());
-        let Some(newest) = notes::newest(marks.chain(listed)) else {
+        let Some(newest) = domu_record::newest(marks.chain(listed)) else {
             return Vec::new();
         };
         let hosts = self.staying.iter();

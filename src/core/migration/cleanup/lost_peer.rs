@@ -5,7 +5,7 @@ use super::resources_with_changed_options;
 use crate::core::action::{Action, Step};
 use crate::core::migration::Migration;
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::stored::status_file::{MigrationState, Moment, StateEntry};
+use crate::core::stored::state_file::{MigrationState, Moment, StateEntry};
 
 /// The steps that restore DRBD's options here, and finish the domU's state `entry`. The usual
 /// cleanup restores the options on both hosts or on neither, but this peer is no longer waited for.

@@ -37,9 +37,9 @@ use crate::core::fleet::third_primary;
 use crate::core::migration::Migration;
 use crate::core::migration::outcome::{Outcome, PeerView, Settlement};
 use crate::core::migration::split_brain::{is_connected, is_either_standalone, is_standalone};
+use crate::core::report::names::ResourceName;
 use crate::core::snapshot::{DomainNameKind, DomainSnapshot, DomuSnapshot};
-use crate::core::stored::status_file::{MigrationState, StateEntry};
-use crate::core::words::names::ResourceName;
+use crate::core::stored::state_file::{MigrationState, StateEntry};
 
 /// Adds the cleanup steps to `settlement`. What a person has to do for the cleanup is put before
 /// the advice that `settlement` already has, because DRBD has to be connected before the domU is

@@ -9,11 +9,11 @@ use crate::core::migration::split_brain::{
     self, ResourceProblem, disconnected_third_problem, is_connected,
 };
 use crate::core::replication::connect;
+use crate::core::report::advice::Advice;
+use crate::core::report::command::OwnCommand;
+use crate::core::report::message::Message;
+use crate::core::report::names::ResourceName;
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
-use crate::core::words::advice::Advice;
-use crate::core::words::command::OwnCommand;
-use crate::core::words::message::Message;
-use crate::core::words::names::ResourceName;
 use crate::msg;
 
 impl Cleanup<'_> {

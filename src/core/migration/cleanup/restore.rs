@@ -16,9 +16,9 @@ use crate::core::drbd::{DrbdVersion, Role};
 use crate::core::migration::outcome::{Outcome, PeerView};
 use crate::core::migration::split_brain::is_standalone;
 use crate::core::replication::connect::{ConnectIntent, LinkEnd, may_connect};
+use crate::core::report::names::{ResourceName, unique};
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
-use crate::core::stored::status_file::MigrationState;
-use crate::core::words::names::{ResourceName, unique};
+use crate::core::stored::state_file::MigrationState;
 
 /// The steps that connect the two ends, by whether they come before or after the steps that restore
 /// the options.

@@ -18,8 +18,8 @@
 use super::{Cleanup, resources_with_changed_options};
 use crate::core::action::{Action, Step};
 use crate::core::placement::HostRecords;
-use crate::core::stored::status_file::{MigrationState, StateEntry};
-use crate::core::words::names::{ResourceName, unique};
+use crate::core::report::names::{ResourceName, unique};
+use crate::core::stored::state_file::{MigrationState, StateEntry};
 
 impl Cleanup<'_> {
     /// The final entry of this host when the domU is on the peer. Say web has its home on alpha:

@@ -5,10 +5,10 @@ use super::{BothHosts, Outcome, Settlement};
 use crate::core::migration::by_hand::advice_to_choose_disk;
 use crate::core::migration::{Transfer, arrival, is_promoted_early, split_brain};
 use crate::core::replication::connect::{ConnectIntent, LinkEnd, may_connect};
-use crate::core::words::advice::Advice;
-use crate::core::words::command::OwnCommand;
-use crate::core::words::message::Message;
-use crate::core::words::names::{ResourceName, join};
+use crate::core::report::advice::Advice;
+use crate::core::report::command::OwnCommand;
+use crate::core::report::message::Message;
+use crate::core::report::names::{ResourceName, join};
 use crate::msg;
 
 impl BothHosts<'_> {

@@ -34,10 +34,10 @@ use self::without_peer::{decide_without_peer, xend_has_handed_over};
 use crate::core::action::{Action, Step};
 use crate::core::migration::by_hand::recover_afterwards;
 use crate::core::migration::{Migration, cleanup};
+use crate::core::report::advice::Advice;
+use crate::core::report::command::OwnCommand;
+use crate::core::report::message::Message;
 use crate::core::snapshot::{DomainNameKind, DomainSnapshot, DomuSnapshot, ResourceSnapshot};
-use crate::core::words::advice::Advice;
-use crate::core::words::command::OwnCommand;
-use crate::core::words::message::Message;
 use crate::msg;
 
 /// Where the domU is.

@@ -5,9 +5,9 @@ use crate::core::action::Side;
 use crate::core::drbd::{Connection, Options, Role};
 use crate::core::host_facts::lock_holder::LockHolder;
 use crate::core::migration::testing::*;
-use crate::core::stored::status_file::{MigrationState, StateEntry};
-use crate::core::words::message::ToMessage;
-use crate::core::words::xen::Toolstack;
+use crate::core::report::message::ToMessage;
+use crate::core::report::xen::Toolstack;
+use crate::core::stored::state_file::{MigrationState, StateEntry};
 
 fn no_answer() -> Message {
     Message::plain("no answer")

@@ -6,9 +6,9 @@ use crate::core::migration::arrival;
 use crate::core::migration::by_hand::{
     advice_to_choose_domain, advice_to_resume_or_restart, recover_afterwards,
 };
+use crate::core::report::advice::Advice;
+use crate::core::report::message::Message;
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::words::advice::Advice;
-use crate::core::words::message::Message;
 use crate::msg;
 
 impl BothHosts<'_> {

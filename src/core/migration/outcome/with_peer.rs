@@ -10,11 +10,11 @@ use crate::core::fleet::third_primary;
 use crate::core::migration::by_hand::{
     advice_to_resume_or_restart, advice_to_start_again, recover_afterwards,
 };
+use crate::core::report::advice::{Advice, advice_to_pause_all};
+use crate::core::report::command::OwnCommand;
+use crate::core::report::xen::Toolstack;
 use crate::core::snapshot::{DomainNameKind, DomainSnapshot, DomuSnapshot};
-use crate::core::stored::status_file::StateEntry;
-use crate::core::words::advice::{Advice, advice_to_pause_all};
-use crate::core::words::command::OwnCommand;
-use crate::core::words::xen::Toolstack;
+use crate::core::stored::state_file::StateEntry;
 use crate::msg;
 
 /// The domain that a host has under one name, if it has one.

@@ -15,10 +15,10 @@ use crate::core::drbd::Role;
 use crate::core::failover;
 use crate::core::migration::by_hand::{recover_afterwards, resume_command};
 use crate::core::migration::{Migration, split_brain};
+use crate::core::report::advice::Advice;
+use crate::core::report::message::Message;
+use crate::core::report::xen::Toolstack;
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
-use crate::core::words::advice::Advice;
-use crate::core::words::message::Message;
-use crate::core::words::xen::Toolstack;
 use crate::msg;
 
 /// Whether DRBD shows that `xm migrate` has succeeded. `xm` does not report that reliably, so for a

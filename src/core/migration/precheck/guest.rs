@@ -9,12 +9,12 @@
 
 use crate::core::host_facts::cpu::{CpuMismatch, Cpuid, abridged_list};
 use crate::core::migration::precheck::{Checks, Objection};
+use crate::core::report::advice::Advice;
+use crate::core::report::check::Check;
+use crate::core::report::message::Message;
+use crate::core::report::names::join;
+use crate::core::report::xen::{DEFAULT_BRIDGE, Toolstack, is_older_xen};
 use crate::core::snapshot::{DomainNameKind, DomuSnapshot, network};
-use crate::core::words::advice::Advice;
-use crate::core::words::check::Check;
-use crate::core::words::message::Message;
-use crate::core::words::names::join;
-use crate::core::words::xen::{DEFAULT_BRIDGE, Toolstack, is_older_xen};
 use crate::msg;
 
 impl Checks<'_> {

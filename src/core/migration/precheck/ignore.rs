@@ -1,9 +1,9 @@
 //! Which checks `--ignore` names, and which it would have to name for a migration to begin.
 
 use super::Objection;
-use crate::core::words::check::Check;
-use crate::core::words::message::Message;
-use crate::core::words::names::{join, unique};
+use crate::core::report::check::Check;
+use crate::core::report::message::Message;
+use crate::core::report::names::{join, unique};
 use crate::msg;
 
 /// The checks that `--ignore` would have to name to get past these objections; `None` if one of

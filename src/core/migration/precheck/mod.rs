@@ -33,10 +33,10 @@ pub(crate) use way_back::{has_no_way_back, refusal_to_send};
 
 use crate::core::fleet::Namesake;
 use crate::core::migration::{Migration, Transfer};
+use crate::core::report::advice::Advice;
+use crate::core::report::check::Check;
+use crate::core::report::message::Message;
 use crate::core::snapshot::{DomuSnapshot, ignored_checks};
-use crate::core::words::advice::Advice;
-use crate::core::words::check::Check;
-use crate::core::words::message::Message;
 use objection::{fix_that_and_retry, try_later};
 
 /// The checks that fail for a migration from `here` to `there`. Without a migration key `there` is

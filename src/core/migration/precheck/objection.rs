@@ -1,12 +1,12 @@
 //! A failed check, and the objections and advice that several callers have in common.
 
 use crate::core::config::migrate_tab;
+use crate::core::report::advice::Advice;
+use crate::core::report::check::Check;
+use crate::core::report::command::OwnCommand;
+use crate::core::report::message::{Message, ToMessage};
+use crate::core::report::names::{DomuName, HostName};
 use crate::core::snapshot::{ConfigSnapshot, DomuSnapshot};
-use crate::core::words::advice::Advice;
-use crate::core::words::check::Check;
-use crate::core::words::command::OwnCommand;
-use crate::core::words::message::{Message, ToMessage};
-use crate::core::words::names::{DomuName, HostName};
 use crate::msg;
 
 /// A failed check.

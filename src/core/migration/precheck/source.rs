@@ -7,10 +7,10 @@ use crate::core::migration::describe_unfinished;
 use crate::core::migration::precheck::{
     Checks, fix_that_and_retry, recover_if_it_does_not_arrive, target_is_this_host, try_later,
 };
+use crate::core::report::advice::Advice;
+use crate::core::report::check::Check;
+use crate::core::report::command::OwnCommand;
 use crate::core::snapshot::{DomainNameKind, DomuSnapshot};
-use crate::core::words::advice::Advice;
-use crate::core::words::check::Check;
-use crate::core::words::command::OwnCommand;
 use crate::msg;
 
 impl Checks<'_> {

@@ -12,14 +12,14 @@ use crate::core::migration::precheck::{
     Checks, fix_that_and_retry, no_config_objection, recover_if_it_does_not_arrive, try_later,
 };
 use crate::core::placement::HostRecords;
+use crate::core::report::advice::Advice;
+use crate::core::report::check::Check;
+use crate::core::report::command::OwnCommand;
+use crate::core::report::names::has_host;
+use crate::core::report::xen::Toolstack;
 use crate::core::snapshot::{ConfigSnapshot, DomainNameKind, DomuSnapshot};
 use crate::core::storage::Promoter;
-use crate::core::stored::status_file::{MigrationState, StateEntry};
-use crate::core::words::advice::Advice;
-use crate::core::words::check::Check;
-use crate::core::words::command::OwnCommand;
-use crate::core::words::names::has_host;
-use crate::core::words::xen::Toolstack;
+use crate::core::stored::state_file::{MigrationState, StateEntry};
 use crate::msg;
 
 impl Checks<'_> {

@@ -3,11 +3,11 @@ use crate::core::drbd::{Connection, Disk, DrbdVersion, Fencing, Options, Replica
 use crate::core::host_facts::asked::IfRequested;
 use crate::core::host_facts::lock_holder::LockHolder;
 use crate::core::migration::testing::*;
+use crate::core::report::check::passed_checks;
+use crate::core::report::xen::is_older_xen;
 use crate::core::snapshot::{DomainNameKind, ResourceSnapshot};
 use crate::core::storage::Promoter;
-use crate::core::stored::status_file::MigrationState;
-use crate::core::words::check::passed_checks;
-use crate::core::words::xen::is_older_xen;
+use crate::core::stored::state_file::MigrationState;
 
 fn checks(here: &DomuSnapshot, there: Option<&DomuSnapshot>) -> Vec<Check> {
     objections(here, there, &migration(), &[])
@@ -85,7 +85,7 @@ fn each_problem_fails_its_check() {
             t.xen_version = "4.14.4".into()
         }),
         ("xm there", Check::Toolstack, |_, t| {
-            t.toolstack = crate::core::words::xen::Toolstack::Xm
+            t.toolstack = crate::core::report::xen::Toolstack::Xm
         }),
         ("a local disk", Check::Disks, |h, _| {
             h.disks.to_mut().push(disk(None))
@@ -125,7 +125,7 @@ fn each_problem_fails_its_check() {
 #[test]
 fn with_xm_a_missing_config_is_only_a_warning() {
     let (mut here, mut there) = pair();
-    here.toolstack = crate::core::words::xen::Toolstack::Xm;
+    here.toolstack = crate::core::report::xen::Toolstack::Xm;
     there.toolstack = here.toolstack;
     there.config = IfRequested::Known(None);
     assert_eq!(checks(&here, Some(&there)), []);

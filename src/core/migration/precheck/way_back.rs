@@ -4,11 +4,11 @@
 
 use super::Objection;
 use crate::core::config::migrate_tab;
+use crate::core::report::advice::Advice;
+use crate::core::report::check::Check;
+use crate::core::report::names::HostName;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::storage::Promoter;
-use crate::core::words::advice::Advice;
-use crate::core::words::check::Check;
-use crate::core::words::names::HostName;
 use crate::msg;
 
 /// For `reverse`: the objection that `migrate2` on the host that has the domU would not send it to

@@ -17,11 +17,11 @@ use crate::core::migration::{Migration, is_promoted_early};
 use crate::core::replication::connect::{
     ConnectIntent, ConnectRefusal, guard_connect_advice, may_connect,
 };
+use crate::core::report::advice::{Advice, keep_command};
+use crate::core::report::message::Message;
+use crate::core::report::names::{HostName, ResourceName, unique};
+use crate::core::report::size::describe_kib;
 use crate::core::snapshot::{DomainNameKind, DomuSnapshot, ResourceSnapshot};
-use crate::core::words::advice::{Advice, keep_command};
-use crate::core::words::message::Message;
-use crate::core::words::names::{HostName, ResourceName, unique};
-use crate::core::words::size::describe_kib;
 use crate::msg;
 
 /// The problem and the advice for a resource that is StandAlone on one of the two ends. `resource`

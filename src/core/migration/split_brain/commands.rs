@@ -9,9 +9,9 @@ use crate::core::drbd::links::DrbdLink;
 use crate::core::drbd::{DrbdVersion, Peer};
 use crate::core::replication::connect::{LinkEnd, guard_adjust_advice};
 use crate::core::replication::lone_writes::{consent_path, may_choose_a_loser};
+use crate::core::report::advice::Advice;
+use crate::core::report::names::{ResourceName, join};
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
-use crate::core::words::advice::Advice;
-use crate::core::words::names::{ResourceName, join};
 use crate::msg;
 
 /// The advice to connect the two ends without a discard. Whether that is safe between these two is

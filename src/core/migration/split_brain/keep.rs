@@ -9,12 +9,12 @@ use crate::core::drbd::{Connection, Disk, DrbdVersion, Peer, Role};
 use crate::core::fleet::is_resyncing;
 use crate::core::replication::connect::{ConnectIntent, ConnectPermit, LinkEnd, may_connect};
 use crate::core::replication::lone_writes::{consent_path, may_choose_a_loser};
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::command::OwnCommand;
+use crate::core::report::message::Message;
+use crate::core::report::names::{DomuName, HostName, ResourceName};
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::core::stored::left_behind::{LeftBehind, OldGeneration};
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::command::OwnCommand;
-use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, HostName, ResourceName};
 use crate::msg;
 use std::collections::BTreeSet;
 

@@ -27,10 +27,10 @@ pub(crate) use self::third_hosts::{disconnected_third_problem, standalone_replic
 
 use crate::core::drbd::{Connection, Peer, ResourceConfig};
 use crate::core::replication::shared::SharedSplitBrain;
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::message::Message;
+use crate::core::report::names::{DomuName, HostName, ResourceName, unique};
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, HostName, ResourceName, unique};
 use crate::msg;
 
 /// What is wrong with a resource, and the advice for it.

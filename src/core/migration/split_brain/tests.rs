@@ -4,9 +4,9 @@ use super::*;
 use crate::core::drbd::{ConfiguredPeer, Disk, Role};
 use crate::core::migration::Migration;
 use crate::core::migration::testing::*;
+use crate::core::report::message::ToMessage;
+use crate::core::report::xen::Toolstack;
 use crate::core::snapshot::DomainNameKind;
-use crate::core::words::message::ToMessage;
-use crate::core::words::xen::Toolstack;
 
 fn two() -> (DomuSnapshot, DomuSnapshot) {
     let (mut here, mut there) = pair();

@@ -18,10 +18,10 @@ use crate::core::replication::connect::{
     self, ConnectIntent, ConnectRefusal, LinkEnd, guard_connect_advice, may_connect,
 };
 use crate::core::replication::lone_writes::may_join_a_third;
+use crate::core::report::advice::Advice;
+use crate::core::report::command::OwnCommand;
+use crate::core::report::names::{DomuName, HostName, ResourceName};
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
-use crate::core::words::advice::Advice;
-use crate::core::words::command::OwnCommand;
-use crate::core::words::names::{DomuName, HostName, ResourceName};
 use crate::msg;
 
 /// The problem and the advice if one of the two hosts of a migration is StandAlone towards a third.

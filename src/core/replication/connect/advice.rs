@@ -3,8 +3,8 @@
 use super::{ConnectRefusal, may_adjust};
 use crate::core::drbd::links::DrbdLink;
 use crate::core::drbd::{Peer, Replica, ResourceConfig};
-use crate::core::words::advice::Advice;
-use crate::core::words::names::ResourceName;
+use crate::core::report::advice::Advice;
+use crate::core::report::names::ResourceName;
 use crate::msg;
 
 /// Guards advice to run `drbdadm adjust` or `up`, which also connect. If [`may_adjust`] refuses,

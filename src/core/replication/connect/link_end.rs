@@ -6,9 +6,9 @@
 use crate::core::drbd::links::DrbdLink;
 use crate::core::drbd::policies::SplitBrainPolicies;
 use crate::core::drbd::{Peer, Replica, ResourceConfig, Role};
+use crate::core::report::message::{Message, ToMessage};
+use crate::core::report::names::{HostName, ResourceName};
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
-use crate::core::words::message::{Message, ToMessage};
-use crate::core::words::names::{HostName, ResourceName};
 
 /// One end of a connection, as far as it decides which side DRBD overwrites.
 #[derive(Debug, Clone)]

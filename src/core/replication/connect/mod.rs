@@ -27,8 +27,8 @@ pub(crate) use link_end::LinkEnd;
 use crate::core::drbd::links::links;
 use crate::core::drbd::policies::{AFTER_SB, SplitBrainPolicies};
 use crate::core::drbd::{Replica, ResourceConfig, Role};
-use crate::core::words::message::Message;
-use crate::core::words::names::ResourceName;
+use crate::core::report::message::Message;
+use crate::core::report::names::ResourceName;
 use crate::msg;
 use link_end::QuorumState;
 

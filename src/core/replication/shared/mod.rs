@@ -11,10 +11,10 @@ pub(crate) use split_brain::SharedSplitBrain;
 use crate::core::drbd::links::{DrbdLink, links};
 use crate::core::drbd::{ConfiguredPeer, Disk, Replica, ResourceConfig, Role};
 use crate::core::replication::connect;
+use crate::core::report::advice::Advice;
+use crate::core::report::message::Message;
+use crate::core::report::names::{HostName, ResourceName};
 use crate::core::snapshot::ResourceSnapshot;
-use crate::core::words::advice::Advice;
-use crate::core::words::message::Message;
-use crate::core::words::names::{HostName, ResourceName};
 use crate::msg;
 
 /// Whether both this host and `other` have every write, and can go on writing.

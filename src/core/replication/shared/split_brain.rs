@@ -7,10 +7,10 @@ use crate::core::drbd::links::{DrbdLink, links};
 use crate::core::drbd::{Replica, ResourceConfig};
 use crate::core::replication::connect;
 use crate::core::replication::write_reach::WriteReach;
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::message::Message;
+use crate::core::report::names::{DomuName, HostName, ResourceName, join};
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, HostName, ResourceName, join};
 use crate::msg;
 
 /// A shared resource that is StandAlone, or has guests on both sides of a lost link.

@@ -6,8 +6,8 @@
 
 use super::{FileLookup, FoundConfigFile, InOtherLists, ListFacts, Presence};
 use crate::core::placement::AtBoot;
+use crate::core::report::names::ResourceName;
 use crate::core::stored::domu_list::{ConfigVersion, ListedDomu};
-use crate::core::words::names::ResourceName;
 
 /// Updates `resources`, `config`, `config_file_name` and `starts_at_boot`, which still have their
 /// previous values. `entry` and `resources_in_use` must be up to date already.

@@ -20,9 +20,9 @@ mod keeping;
 
 use crate::core::domu_config::rivals::UsedDisks;
 use crate::core::placement::{Placement, Whereabouts};
+use crate::core::report::names::{DomuName, ResourceName};
 use crate::core::storage::volumes::SharedVolume;
 use crate::core::stored::domu_list::{ListedDomu, ListedEntry, ReceivedLists};
-use crate::core::words::names::{DomuName, ResourceName};
 
 /// What this host shows of a domU.
 #[derive(Debug, Clone)]

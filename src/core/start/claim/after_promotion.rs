@@ -18,8 +18,8 @@
 use super::{Proof, proof_from_drbd};
 use crate::core::drbd::links::{DrbdLink, links};
 use crate::core::drbd::{Connection, Peer, Replica, ResourceConfig, Role};
-use crate::core::words::message::Message;
-use crate::core::words::names::join;
+use crate::core::report::message::Message;
+use crate::core::report::names::join;
 use crate::msg;
 
 /// Checks after the promotion whether the domU may be created. The error is the reason for a

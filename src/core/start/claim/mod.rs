@@ -76,7 +76,7 @@ mod tests {
         Connection, Disk, Fencing, Options, Replica, ResourceConfig, Role, UNNAMED_PEER,
     };
     use crate::core::migration::testing::state;
-    use crate::core::words::xen::{BlockDevice, Domain, ShutdownReason};
+    use crate::core::report::xen::{BlockDevice, Domain, ShutdownReason};
 
     fn promoted() -> Replica {
         Replica {

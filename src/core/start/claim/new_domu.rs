@@ -1,7 +1,7 @@
 //! Tells whether the domU that a claim has just created runs, still boots, or has died.
 
-use crate::core::words::message::Message;
-use crate::core::words::xen::{BlockDevice, Domain, ShutdownReason};
+use crate::core::report::message::Message;
+use crate::core::report::xen::{BlockDevice, Domain, ShutdownReason};
 use crate::msg;
 
 /// The state of a domU that was just created.

@@ -29,6 +29,9 @@ pub use self::facts::{PeerAnswers, StartFacts};
 
 use crate::core::drbd::links::DrbdLink;
 use crate::core::drbd::{Replica, Role};
+use crate::core::report::advice::Note;
+use crate::core::report::message::Message;
+use crate::core::report::names::{HostName, ResourceName};
 use crate::core::start::claim::Proof;
 use crate::core::start::replicas::{self, advice_to_demote};
 use crate::core::start::{
@@ -37,9 +40,6 @@ use crate::core::start::{
 };
 use crate::core::storage::{self, own_resources_of, shared_resources_of};
 use crate::core::stored::dead_host::DiskDeclaration;
-use crate::core::words::advice::Note;
-use crate::core::words::message::Message;
-use crate::core::words::names::{HostName, ResourceName};
 use crate::msg;
 
 /// The permission for one start. Only [`may_start`] makes one.

@@ -4,9 +4,9 @@
 //! and it may be Primary already for another guest.
 
 use crate::core::drbd::Role;
+use crate::core::report::names::ResourceName;
 use crate::core::start::StartFacts;
 use crate::core::storage::{Promoter, own_resources_of};
-use crate::core::words::names::ResourceName;
 
 /// Whether other guests may use this resource of the domU too.
 pub(super) fn is_open_to_other_guests(facts: &StartFacts<'_>, name: &ResourceName) -> bool {

@@ -6,10 +6,10 @@
 
 use super::{Permit, StartFacts, read_only};
 use crate::core::drbd::Role;
+use crate::core::report::names::ResourceName;
 use crate::core::start::StartCause;
 use crate::core::start::claim::with_data_of_peers;
 use crate::core::storage::{all_resources_of, own_resources_of, why_unmanaged};
-use crate::core::words::names::ResourceName;
 use crate::msg;
 
 /// `None`: this is no such start, or a disk was not kept after all. The usual checks decide then.

@@ -7,13 +7,13 @@
 use super::ExclusiveReplicas;
 use crate::core::drbd::links::{DrbdLink, links};
 use crate::core::drbd::{Replica, Role};
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::names::{HostName, join};
 use crate::core::start::claim::{self, Proof};
 use crate::core::start::replicas::advice_to_fail_over;
 use crate::core::start::{Decision, NoStartReason, StartCause, StartFacts, absent, shared};
 use crate::core::storage::own_resources_of;
-use crate::core::stored::status_file::{MigrationState, StateEntry};
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::names::{HostName, join};
+use crate::core::stored::state_file::{MigrationState, StateEntry};
 use crate::msg;
 
 /// Refuses if the state file has the domU on another host, or in a migration.

@@ -6,10 +6,10 @@ use crate::core::drbd::{
 use crate::core::host_facts::lock_holder::LockHolder;
 use crate::core::migration;
 use crate::core::placement::{DesiredState, Home, Placement};
+use crate::core::report::message::ToMessage;
+use crate::core::report::xen::Domain;
 use crate::core::storage::DiskSnapshot;
-use crate::core::stored::status_file::{MigrationState, Moment, StateEntry};
-use crate::core::words::message::ToMessage;
-use crate::core::words::xen::Domain;
+use crate::core::stored::state_file::{MigrationState, Moment, StateEntry};
 
 fn name(text: &str) -> ResourceName {
     text.parse().unwrap()
@@ -158,7 +158,7 @@ fn a_domu_on_this_host_is_not_started_under_any_of_its_names() {
 }
 
 #[test]
-fn a_domu_on_another_host_by_the_status_file_is_not_started() {
+fn a_domu_on_another_host_by_the_state_file_is_not_started() {
     for (state, word) in [
         (MigrationState::Away, "migrated"),
         (MigrationState::Passed, "migrated"),

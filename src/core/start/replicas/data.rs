@@ -9,11 +9,11 @@ use crate::core::drbd::{Disk, PeerVolume, Replica, Replication, ResourceConfig};
 use crate::core::replication::forgotten_writes::owed_resync_paths;
 use crate::core::replication::mismatch::objection_to_unseen_end;
 use crate::core::replication::mismatch::{HostReplica, ReplicaMismatch};
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::command::OwnCommand;
+use crate::core::report::names::{HostName, has_host};
 use crate::core::start::claim::{self, Proof};
 use crate::core::start::{StartCause, StartFacts, absent, shared};
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::command::OwnCommand;
-use crate::core::words::names::{HostName, has_host};
 use crate::msg;
 
 /// Refuses if the data here may be old or incomplete. `proof` is why no other host uses it.

@@ -19,11 +19,11 @@ pub(super) use peers::{advice_to_fail_over, objection_to_peer};
 use crate::core::drbd::links::{DrbdLink, links};
 use crate::core::drbd::{Replica, ResourceConfig, Role};
 use crate::core::replication::connect;
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::message::Message;
+use crate::core::report::names::ResourceName;
 use crate::core::start::claim::Proof;
 use crate::core::start::{StartFacts, absent};
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::message::Message;
-use crate::core::words::names::ResourceName;
 use crate::msg;
 use peers::{missing_peers, proof_by_peers};
 

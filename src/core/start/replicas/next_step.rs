@@ -3,11 +3,11 @@
 use super::check_usable;
 use crate::core::drbd::links::DrbdLink;
 use crate::core::drbd::{Replica, ResourceConfig};
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::command::OwnCommand;
+use crate::core::report::names::HostName;
 use crate::core::start::{StartCause, StartFacts};
 use crate::core::storage::own_resources_of;
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::command::OwnCommand;
-use crate::core::words::names::HostName;
 use crate::msg;
 
 /// Completes the advice of an objection to the data of `replica`.

@@ -8,12 +8,12 @@ use crate::core::drbd::links::DrbdLink;
 use crate::core::drbd::{Connection, Peer, Replica, ResourceConfig, Role};
 use crate::core::inventory::unfinished_move;
 use crate::core::replication::connect;
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::command::OwnCommand;
+use crate::core::report::names::{ResourceName, join};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::claim::{self, Proof};
 use crate::core::start::{StartCause, StartFacts, absent};
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::command::OwnCommand;
-use crate::core::words::names::{ResourceName, join};
 use crate::msg;
 
 /// The proof that DRBD's view of the peers gives, or why it gives none.

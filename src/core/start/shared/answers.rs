@@ -12,11 +12,11 @@ use super::rivals::may_be_starting_domu;
 use super::{current_data, disk_users, disks, is_rollback_from, links_of_shared_resources};
 use crate::core::drbd::links::DrbdLink;
 use crate::core::replication::shared::unnamed_hosts_problem;
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::command::OwnCommand;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::{StartCause, StartFacts, idle_peer};
 use crate::core::storage::shared_resources_of;
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::command::OwnCommand;
 use crate::msg;
 
 /// Refuses if any answer speaks against the start, or if an answer that is needed is missing.

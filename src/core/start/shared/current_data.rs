@@ -12,14 +12,14 @@ use crate::core::drbd::links::{DrbdLink, links};
 use crate::core::drbd::{Peer, Replica, ResourceConfig, Role};
 use crate::core::replication::absent_host::RunsGuest;
 use crate::core::replication::shared::{SharedSplitBrain, how_to_promote};
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::command::OwnCommand;
+use crate::core::report::message::Message;
+use crate::core::report::names::ResourceName;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::claim::Proof;
 use crate::core::start::{StartCause, StartFacts, absent, replicas};
 use crate::core::storage::{DiskKind, shared_resources_of};
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::command::OwnCommand;
-use crate::core::words::message::Message;
-use crate::core::words::names::ResourceName;
 use crate::msg;
 
 /// What shows that this host has the current data of a shared resource. The resource must already

@@ -3,10 +3,10 @@
 //! That happens if a config was copied and its disk was not changed. A domU that only holds its
 //! lock (`DiskUse::Locked`) counts too, because it may be starting.
 
+use crate::core::report::advice::{Advice, Note};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::{StartCause, StartFacts};
 use crate::core::storage::{DiskSnapshot, DiskUse, DiskUser};
-use crate::core::words::advice::{Advice, Note};
 use crate::msg;
 
 /// Refuses if another host uses the disks. It may run the domU under another name, or the guest

@@ -6,17 +6,17 @@
 //! Disks are compared by their *stack*, the layers from the disk down to DRBD. Its `identity` is
 //! equal on two hosts if all layers are. Its `top_layer_id` names only the logical volume at the
 //! top. An LVM snapshot of a volume puts another layer below it. That changes the identity but not
-//! the top layer, and makes the disk usable on one host at a time (`ExclusiveReason::LvmPool`).
+//! the top layer, and makes the disk usable on one host at a time (`SingleHostReason::LvmPool`).
 
 use crate::core::lifecycle::configs;
 use crate::core::placement::HostRecords;
 use crate::core::replication::shared::how_to_prepare;
+use crate::core::report::advice::{Advice, Note};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::{StartCause, StartFacts};
 use crate::core::storage::{
-    DiskKind, DiskSnapshot, ExclusiveReason, shared_resources_of, writable_disks_only_in,
+    DiskKind, DiskSnapshot, SingleHostReason, shared_resources_of, writable_disks_only_in,
 };
-use crate::core::words::advice::{Advice, Note};
 use crate::msg;
 
 /// The objection if the device or file of a disk does not exist here. The advice prepares each
@@ -68,7 +68,7 @@ fn are_different_disks(disk_here: &DiskSnapshot, disk_there: &DiskSnapshot) -> b
         // An LVM snapshot there changes the identity of the same volume. `check_volumes` objects
         // to that.
         (DiskKind::Shared(one), DiskKind::OneHostAtATime(other, why)) => {
-            one.identity != other.identity && *why != ExclusiveReason::LvmPool
+            one.identity != other.identity && *why != SingleHostReason::LvmPool
         }
         // The path leads to the shared resource there, and to a local disk here.
         (DiskKind::NotOnDrbd, DiskKind::Shared(_)) => true,
@@ -95,12 +95,12 @@ pub(super) fn check_volumes(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Res
             // The volume has an LVM snapshot there, perhaps for a backup, and writes here would
             // bypass it. That does not stop a rollback, whose guest has just run here.
             if stack_there.top_layer_id() == stack_here.top_layer_id()
-                && stack_there.exclusive == Some(ExclusiveReason::LvmPool)
+                && stack_there.exclusive == Some(SingleHostReason::LvmPool)
                 && disk.is_writable_disk()
                 && facts.cause != StartCause::ColdRollback
             {
                 let (what, advice) =
-                    disk.exclusive_use_problem(&there.host, &ExclusiveReason::LvmPool);
+                    disk.exclusive_use_problem(&there.host, &SingleHostReason::LvmPool);
                 return Err(Note::new(what, [advice]));
             }
         }

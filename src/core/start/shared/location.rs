@@ -4,9 +4,9 @@
 //! and by the state file.
 
 use super::links_of_shared_resources;
+use crate::core::report::advice::{Advice, Note};
 use crate::core::start::{Decision, NoStartReason, StartFacts};
-use crate::core::stored::status_file::{MigrationState, StateEntry};
-use crate::core::words::advice::{Advice, Note};
+use crate::core::stored::state_file::{MigrationState, StateEntry};
 use crate::msg;
 
 /// The decision if another host has said that it has the domU. If the domU runs or reboots there,

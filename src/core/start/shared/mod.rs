@@ -13,7 +13,7 @@
 //! | `disk_users` | Does another domU use one of its disks? |
 //! | `disks` | Are its disks there, and the same ones as on the other hosts? |
 //!
-//! A [`Note`](crate::core::words::advice::Note) that a function returns is the reason to refuse the start,
+//! A [`Note`](crate::core::report::advice::Note) that a function returns is the reason to refuse the start,
 //! with advice. Many checks are skipped for a **rollback** (`StartCause::ColdRollback`), the start
 //! on the source after a failed cold move: the guest has just run on these disks, and should not
 //! stay down.
@@ -34,9 +34,9 @@ pub(super) use location::{found_elsewhere, migrated_reason};
 pub(crate) use rivals::{first_answers_forbid_start, should_wait_for_rivals};
 
 use crate::core::drbd::links::DrbdLink;
+use crate::core::report::names::HostName;
 use crate::core::start::{StartCause, StartFacts};
 use crate::core::storage::shared_resources_of;
-use crate::core::words::names::HostName;
 
 /// The links to the other hosts of the domU's shared resources.
 fn links_of_shared_resources<'a>(facts: &StartFacts<'a>) -> Vec<DrbdLink<'a>> {

@@ -10,7 +10,7 @@
 use crate::core::placement::HostRecords;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::StartCause;
-use crate::core::stored::status_file::StateEntry;
+use crate::core::stored::state_file::StateEntry;
 
 /// Whether the host `there` may be starting the domU. `entry` is the domU's state entry here.
 ///

@@ -1,7 +1,7 @@
 //! Repeats an attempt for a while. DRBD often refuses a command only for a moment, and a process
 //! needs time to end.
 
-use crate::core::words::message::Message;
+use crate::core::report::message::Message;
 use crate::drbd::{DrbdCommandError, DrbdFailureKind};
 use crate::system::System;
 use crate::system::poll::Poll;

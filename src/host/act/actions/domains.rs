@@ -2,9 +2,9 @@
 
 use super::ActionContext;
 use super::attempts::{retry, retryable_error};
-use crate::core::words::message::Message;
-use crate::core::words::names::DomuName;
-use crate::core::words::xen::{DomainState, Toolstack};
+use crate::core::report::message::Message;
+use crate::core::report::names::DomuName;
+use crate::core::report::xen::{DomainState, Toolstack};
 use crate::host::store::domu_lock::receive_lock_name;
 use crate::system::{LockSignal, System};
 use crate::xen::{self, XenError};

@@ -8,15 +8,15 @@
 //! [`set_or_remove`] removes such an entry as soon as its list is empty.
 
 use super::ActionContext;
-use crate::core::stored::status_file::{MigrationState, Moment, StateEntry, StateFile};
-use crate::core::words::names::{DomuName, HostName, ResourceName};
+use crate::core::report::names::{DomuName, HostName, ResourceName};
+use crate::core::stored::state_file::{MigrationState, Moment, StateEntry, StateFile};
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::{DrbdState, InspectError, drbd_state};
-use crate::host::store::{caps, migrate_tab, status_file};
+use crate::host::store::{caps, migrate_tab, state_file};
 use crate::system::System;
 
 pub(super) fn write(system: &dyn System, entry: &StateEntry) -> Result<(), InspectError> {
-    status_file::update(system, |file| set_keeping_time(file, entry))
+    state_file::update(system, |file| set_keeping_time(file, entry))
 }
 
 /// Notes that the options of this resource no longer have to be restored.
@@ -25,7 +25,7 @@ pub(super) fn record_restored_options(
     domu: &DomuName,
     resource: &ResourceName,
 ) -> Result<(), InspectError> {
-    status_file::update(system, |file| {
+    state_file::update(system, |file| {
         if let Some(mut entry) = file.state_entry(domu).cloned() {
             entry.resources_to_restore.retain(|name| name != resource);
             set_or_remove(file, entry);
@@ -41,7 +41,7 @@ pub(super) fn expect_incoming(
     home: &Option<HostName>,
 ) -> Result<(), InspectError> {
     let now = Moment::from(system.now());
-    status_file::update(system, |file| {
+    state_file::update(system, |file| {
         let before = file.state_entry(&context.domu);
         let (state, home) = match before.map(|entry| entry.state) {
             // The domU comes back to its home. `Returning` needs no `home` to say so.
@@ -84,7 +84,7 @@ pub(super) fn record_arrival(
     let drbd = drbd.unwrap_or_else(|| drbd_state(system, this_host));
     let now = Moment::from(system.now());
     let is_in_table = migrate_tab::read(system)?.entry(&context.domu).is_some();
-    status_file::update(system, |file| {
+    state_file::update(system, |file| {
         let Some(mut entry) = file.state_entry(&context.domu).cloned() else {
             return;
         };
@@ -128,7 +128,7 @@ pub(super) fn end_arrival_or_visit(
     let us = hostname::host(system)?;
     let drbd = drbd_state(system, &us);
     let now = Moment::from(system.now());
-    status_file::update(system, |file| {
+    state_file::update(system, |file| {
         let Some(mut entry) = file.state_entry(domu).cloned() else {
             return;
         };

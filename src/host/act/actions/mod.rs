@@ -20,14 +20,14 @@ pub(super) use resources::read_replica;
 pub(crate) use resources::{demote, promote, restore_configured_options};
 
 use crate::core::action::Action;
+use crate::core::report::message::Message;
+use crate::core::report::names::{DomuName, HostName};
+use crate::core::report::xen::Toolstack;
 use crate::core::snapshot::ResourceSnapshot;
-use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, HostName};
-use crate::core::words::xen::Toolstack;
 use crate::host::act::connections;
 use crate::host::context::Context;
 use crate::host::observe::inspect::DrbdState;
-use crate::host::store::status_file;
+use crate::host::store::state_file;
 use crate::system::System;
 use crate::xen;
 use resources::WantedOptions;
@@ -61,7 +61,7 @@ pub(crate) fn perform_action(
     match action {
         // The state file.
         Action::WriteStateEntry(entry) => entries::write(system, entry)?,
-        Action::RemoveStateEntry => status_file::remove_entry(system, domu)?,
+        Action::RemoveStateEntry => state_file::remove_entry(system, domu)?,
         Action::ExpectIncoming {
             resources_to_restore,
             home,

@@ -4,10 +4,10 @@
 use super::ActionContext;
 use super::attempts::{AttemptError, attempt_error, final_error, retry, retryable_error};
 use crate::core::drbd::{DrbdVersion, Role};
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::message::{Message, ToMessage};
+use crate::core::report::names::{HostName, ResourceName};
 use crate::core::snapshot::ResourceSnapshot;
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::message::{Message, ToMessage};
-use crate::core::words::names::{HostName, ResourceName};
 use crate::drbd::{self, DrbdCommandError, DrbdFailureKind};
 use crate::host::demotion;
 use crate::host::observe::hostname;

@@ -17,14 +17,14 @@ use crate::core::drbd::{Connection, DrbdVersion, Peer, Replica, Role};
 use crate::core::replication::connect::{ConnectIntent, LinkEnd, may_connect};
 use crate::core::replication::mismatch::HostReplica;
 use crate::core::replication::thirds;
+use crate::core::report::message::{Message, ToMessage};
+use crate::core::report::names::{HostName, ResourceName};
 use crate::core::snapshot::ResourceSnapshot;
-use crate::core::words::message::{Message, ToMessage};
-use crate::core::words::names::{HostName, ResourceName};
 use crate::drbd::PeerConnection;
 use crate::host::act::actions::{self, ActionContext};
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::DrbdState;
-use crate::host::store::status_file;
+use crate::host::store::state_file;
 use crate::msg;
 use crate::system::System;
 use crate::system::poll::{Poll, with_retries};
@@ -100,7 +100,7 @@ fn partner_in_migration(
     context: &ActionContext,
     resource: &ResourceName,
 ) -> Result<Option<HostName>, Message> {
-    let file = status_file::read(system, &hostname::host(system)?)?;
+    let file = state_file::read(system, &hostname::host(system)?)?;
     let entry = file
         .state_entry(&context.domu)
         .filter(|entry| entry.resources_to_restore.contains(resource));

@@ -3,8 +3,8 @@
 use super::connect_all;
 use crate::core::drbd::links::links;
 use crate::core::inventory::unfinished_move;
-use crate::core::words::message::Message;
-use crate::core::words::names::ResourceName;
+use crate::core::report::message::Message;
+use crate::core::report::names::ResourceName;
 use crate::drbd;
 use crate::host::act::actions::ActionContext;
 use crate::host::observe::hostname;
@@ -17,7 +17,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// For the timer. A link that a person or a split brain has ended stays as it is.
-pub(crate) fn resume_dark_links(system: &dyn System) -> Result<(), Message> {
+pub(crate) fn resume_given_up_links(system: &dyn System) -> Result<(), Message> {
     resume_all(system).map(drop)
 }
 

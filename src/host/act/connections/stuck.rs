@@ -10,10 +10,10 @@ use crate::core::fleet::{Remedy, Standstill, is_resyncing, may_have_standstill, 
 use crate::core::migration::by_hand::recover_afterwards;
 use crate::core::replication::forgotten_writes::misses_writes;
 use crate::core::replication::mismatch::HostReplica;
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::message::Message;
+use crate::core::report::names::{DomuName, HostName, ResourceName, unique};
 use crate::core::storage::all_resources_of;
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, HostName, ResourceName, unique};
 use crate::drbd::{PeerConnection, invalidate};
 use crate::host::context::Context;
 use crate::host::observe::inspect::{DrbdState, HostState, drbd_state};

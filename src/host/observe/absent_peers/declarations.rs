@@ -9,14 +9,14 @@
 
 use crate::core::drbd::Role;
 use crate::core::drbd::links::{DrbdLink, resource_connected_to};
+use crate::core::report::names::{HostName, ResourceName};
 use crate::core::stored::dead_host::{DeadHost, DiskDeclaration};
 use crate::core::stored::lost_replicas::LostReplicas;
-use crate::core::stored::status_file::StateEntry;
-use crate::core::words::names::{HostName, ResourceName};
+use crate::core::stored::state_file::StateEntry;
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::DrbdState;
 use crate::host::store::record;
-use crate::host::store::{dead_hosts, status_file};
+use crate::host::store::{dead_hosts, state_file};
 use crate::system::System;
 
 impl DrbdState {
@@ -57,7 +57,7 @@ impl DrbdState {
                 && self.absent_links(name).iter().any(is_standalone_to_it)
         })?;
         // The state file names domUs and not resources, so any unfinished migration counts.
-        let state_file = hostname::host(system).and_then(|us| status_file::read(system, &us));
+        let state_file = hostname::host(system).and_then(|us| state_file::read(system, &us));
         let is_migrating =
             state_file.is_ok_and(|file| file.state_entries.iter().any(StateEntry::is_unfinished));
         if is_migrating {

@@ -5,9 +5,9 @@ use super::parsed_file::ParsedFile;
 use crate::core::domu_config;
 use crate::core::domu_config::rivals::RivalConfigs;
 use crate::core::inventory::ConfigSummary;
+use crate::core::report::message::Message;
+use crate::core::report::names::{DomuName, ResourceName, unique};
 use crate::core::storage::{DiskSnapshot, own_resources_of, shared_resources_of};
-use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, ResourceName, unique};
 use crate::host::observe::inspect::HostState;
 use crate::msg;
 use crate::system::System;
@@ -63,7 +63,7 @@ impl HostState {
     ) -> Vec<ParsedFile> {
         let in_table = self.table.entries.iter().map(|entry| &entry.domu);
         let in_state_file = self
-            .status_file
+            .state_file
             .state_entries
             .iter()
             .map(|state_entry| &state_entry.domu);

@@ -18,10 +18,10 @@ pub(crate) use parsed_file::domu_of_config;
 
 use crate::core::domu_config::rivals::RivalConfigs;
 use crate::core::domu_config::{self, BOOT_FOLDER};
+use crate::core::report::names::DomuName;
+use crate::core::report::xen::Toolstack;
 use crate::core::snapshot::ConfigSnapshot;
 use crate::core::storage::DiskSnapshot;
-use crate::core::words::names::DomuName;
-use crate::core::words::xen::Toolstack;
 use crate::host::observe::domu_configs::{ConfigText, FOLDERS};
 use crate::host::observe::inspect::HostState;
 use crate::system::System;

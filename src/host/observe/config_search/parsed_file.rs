@@ -4,7 +4,7 @@ use super::is_named_after;
 use crate::core::config::file_error::quoted;
 use crate::core::config::plain_text;
 use crate::core::domu_config::DomuConfig;
-use crate::core::words::names::DomuName;
+use crate::core::report::names::DomuName;
 use crate::host::observe::domu_configs::ConfigText;
 use crate::host::observe::inspect::HostState;
 use crate::system::System;

@@ -9,12 +9,12 @@ use crate::core::domu_config::BOOT_FOLDER;
 use crate::core::domu_config::rivals::RivalConfigs;
 use crate::core::domu_config::rivals::UsedDisks;
 use crate::core::inventory::{ConfigSummary, HostProblem, ProblemKind};
+use crate::core::report::message::Message;
+use crate::core::report::names::DomuName;
+use crate::core::report::names::join;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::storage::DiskSnapshot;
 use crate::core::stored::domu_list::other_owners_of;
-use crate::core::words::message::Message;
-use crate::core::words::names::DomuName;
-use crate::core::words::names::join;
 use crate::host::observe::domu_configs::FOLDERS;
 use crate::host::observe::inspect::HostState;
 use crate::msg;
@@ -178,7 +178,7 @@ impl HostState {
             });
         let in_table = self.table.entries.iter().map(|entry| &entry.domu);
         let in_state_file = self
-            .status_file
+            .state_file
             .state_entries
             .iter()
             .map(|entry| &entry.domu);

@@ -1,7 +1,7 @@
 //! Finds out which services are enabled on this host, from the links that enable them.
 
 use crate::core::drbd::ResourceConfig;
-use crate::core::words::names::ResourceName;
+use crate::core::report::names::ResourceName;
 use crate::host::observe::{cib, cluster_status};
 use crate::system::System;
 use std::path::Path;

@@ -19,10 +19,10 @@ pub(crate) use boot_services::{
 };
 pub(crate) use warnings::ConflictingServices;
 
-use crate::core::words::advice::Advice;
-use crate::core::words::exit::{Exit, Failure};
-use crate::core::words::message::Message;
-use crate::core::words::names::DomuName;
+use crate::core::report::advice::Advice;
+use crate::core::report::exit::{Exit, Failure};
+use crate::core::report::message::Message;
+use crate::core::report::names::DomuName;
 use crate::host::observe::cib::{self, PacemakerResource};
 use crate::host::observe::cluster_status;
 use crate::msg;

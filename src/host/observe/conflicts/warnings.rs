@@ -5,8 +5,8 @@
 
 use super::boot_services::{is_drbd_left_down, starts_at_boot};
 use super::unreadable_cib;
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::message::Message;
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::message::Message;
 use crate::host::observe::cib::{self, PacemakerResource};
 use crate::host::observe::config_search::stem;
 use crate::host::observe::xendomains::{Xendomains, file_name};

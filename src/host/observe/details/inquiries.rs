@@ -5,8 +5,8 @@
 //! which answers its inquiry itself.
 
 use super::answer_inquiry;
+use crate::core::report::names::HostName;
 use crate::core::snapshot::{Details, DomuSnapshot, Inquiry};
-use crate::core::words::names::HostName;
 use crate::peer::RemoteHost;
 use crate::system::System;
 use std::collections::BTreeMap;

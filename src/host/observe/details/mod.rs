@@ -10,10 +10,10 @@ pub(crate) use inquiries::{Inquiries, InquiryAnswers, inquire_for_migration};
 
 use crate::core::host_facts::cpu::{Cpuid, HostCpuid};
 use crate::core::protocol::hex;
+use crate::core::report::names::{DomuName, HostName};
+use crate::core::report::xen::{Toolstack, is_older_xen};
 use crate::core::snapshot::{Details, Inquiry, Offers};
 use crate::core::storage::DiskAtPath;
-use crate::core::words::names::{DomuName, HostName};
-use crate::core::words::xen::{Toolstack, is_older_xen};
 use crate::host::observe::inspect::DrbdState;
 use crate::host::observe::lvm::MappingCheck;
 use crate::host::observe::{block_layers, hostname, inspect};

@@ -14,12 +14,12 @@ mod unreferenced;
 
 use crate::core::drbd::{Replica, Role};
 use crate::core::inventory::domu_of;
+use crate::core::report::names::DomuName;
+use crate::core::report::xen::Domain;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::storage::{
     DiskExtent, DiskKind, DiskSnapshot, DiskUse, DiskUser, writable_drbd_disks,
 };
-use crate::core::words::names::DomuName;
-use crate::core::words::xen::Domain;
 use crate::host::observe::inspect::HostState;
 use crate::host::observe::shared_resources::domu_writing_through;
 use crate::host::store::domu_lock;

@@ -1,7 +1,7 @@
 //! Finds the logical volumes on a resource that no config or domain here uses. A failover warns of
 //! them, because it cannot start the domUs that they may belong to.
 
-use crate::core::words::names::ResourceName;
+use crate::core::report::names::ResourceName;
 use crate::host::observe::block_layers;
 use crate::host::observe::inspect::HostState;
 use crate::system::System;

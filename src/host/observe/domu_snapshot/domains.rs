@@ -7,9 +7,9 @@
 use super::SnapshotPurpose;
 use crate::core::drbd::Role;
 use crate::core::host_facts::asked::IfRequested;
+use crate::core::report::xen::{BlockDevice, Domain, Toolstack};
 use crate::core::snapshot::{DomainNameKind, DomainSnapshot, DomuSnapshot};
 use crate::core::storage::DiskSnapshot;
-use crate::core::words::xen::{BlockDevice, Domain, Toolstack};
 use crate::host::observe::inspect::{DisksOfDomain, HostState};
 use crate::host::store::caps;
 use crate::system::System;

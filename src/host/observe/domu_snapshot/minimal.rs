@@ -4,16 +4,16 @@
 use crate::core::config::migrate_options::{self, CheckedOptions};
 use crate::core::host_facts::asked::IfRequested;
 use crate::core::host_facts::needs::Needs;
+use crate::core::report::names::{DomuName, ResourceName};
+use crate::core::report::xen::Domain;
+use crate::core::report::xen::NO_DOMAIN_NAME;
 use crate::core::snapshot::{DomainSnapshot, DomuSnapshot, PROTOCOL, domain_name_kind};
 use crate::core::storage::{DiskSnapshot, own_resources_of};
 use crate::core::wire::WireAbilities;
-use crate::core::words::names::{DomuName, ResourceName};
-use crate::core::words::xen::Domain;
-use crate::core::words::xen::NO_DOMAIN_NAME;
 use crate::host::observe::inspect::HostState;
 use crate::host::observe::{hostname, inventory};
 use crate::host::store::domu_lock::{lock_name, receive_lock_name};
-use crate::host::store::{domu_notes, maintenance, shutdown_mark};
+use crate::host::store::{domu_records, maintenance, shutdown_mark};
 use crate::peer::ssh;
 use crate::system::System;
 use std::collections::{BTreeMap, BTreeSet};
@@ -32,7 +32,7 @@ impl HostState {
         domu: &DomuName,
         known_resources: &[ResourceName],
     ) -> DomuSnapshot {
-        let state_entry = self.status_file.state_entry(domu).cloned();
+        let state_entry = self.state_file.state_entry(domu).cloned();
         let with_changed_options = state_entry
             .iter()
             .flat_map(|state_entry| &state_entry.resources_to_restore);
@@ -88,7 +88,7 @@ impl HostState {
 
             // Whether and how this host takes part in migrations, and its notes on the domU.
             maintenance: maintenance::description(system),
-            notes: domu_notes::read(system, domu),
+            notes: domu_records::read(system, domu),
             has_no_key,
             has_narrow_keys: has_no_key && ssh::has_narrow_keys(system),
             wire_abilities: WireAbilities {

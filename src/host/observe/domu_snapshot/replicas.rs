@@ -5,9 +5,9 @@
 
 use super::SnapshotPurpose;
 use crate::core::host_facts::asked::IfRequested;
+use crate::core::report::names::{DomuName, ResourceName, unique};
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot, domain_name_kind};
 use crate::core::storage::own_resources_of;
-use crate::core::words::names::{DomuName, ResourceName, unique};
 use crate::host::observe::generations;
 use crate::host::observe::inspect::HostState;
 use crate::host::observe::shared_resources::resources_below;

@@ -5,13 +5,13 @@
 //! The domains, DRBD's replicas, the table and the state file are read anew each time.
 
 use super::{HostState, InspectError};
-use crate::core::words::names::HostName;
-use crate::core::words::xen::{Domain, Toolstack};
+use crate::core::report::names::HostName;
+use crate::core::report::xen::{Domain, Toolstack};
 use crate::drbd;
 use crate::host::observe::domu_configs::ConfigReader;
 use crate::host::observe::drbd_state::{DrbdState, parse_drbd_conf, read_drbd_conf};
 use crate::host::observe::{bridges, cluster_drbd};
-use crate::host::store::{migrate_tab, status_file};
+use crate::host::store::{migrate_tab, state_file};
 use crate::system::{Call, CallError, Output, System};
 use crate::xen::{self, XenError};
 use std::cell::OnceCell;
@@ -127,7 +127,7 @@ impl HostStateCache {
         cluster_drbd::use_last_conf(system, &mut drbd);
         Ok(HostState {
             table: migrate_tab::read(system)?,
-            status_file: status_file::read(system, &self.host)?,
+            state_file: state_file::read(system, &self.host)?,
             domains,
             drbd: drbd.with_current_replicas(system).with_tiebreakers(system),
             interfaces: system.list(Path::new(bridges::FOLDER)).unwrap_or_default(),

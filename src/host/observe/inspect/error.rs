@@ -1,9 +1,9 @@
 //! The error of an inspection of this host, and how it is told to the operator.
 
-use crate::core::stored::status_file;
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::exit::{Exit, Failure, failed};
-use crate::core::words::message::{Message, ToMessage};
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::exit::{Exit, Failure, failed};
+use crate::core::report::message::{Message, ToMessage};
+use crate::core::stored::state_file;
 use crate::msg;
 use crate::xen::XenError;
 use std::io;
@@ -45,7 +45,7 @@ impl InspectError {
                 Note::new(what, note.advice.clone())
             }
             InspectError::StateFileUnwritable(why) => {
-                msg!("cannot write {}: {}", status_file::PATH, why).into()
+                msg!("cannot write {}: {}", state_file::PATH, why).into()
             }
         }
     }

@@ -14,19 +14,19 @@ mod error;
 use crate::core::config::migrate_tab::Table;
 use crate::core::drbd::DrbdVersion;
 use crate::core::host_facts::network::Bridges;
+use crate::core::report::names::{DomuName, HostName, ResourceName};
+use crate::core::report::xen::{Domain, Toolstack};
 use crate::core::snapshot::{Offers, domain_name_kind};
 use crate::core::storage::{DiskSnapshot, DiskUser};
 use crate::core::stored::domu_list::{DomuList, ReceivedLists};
+use crate::core::stored::domu_record::Takeover;
 use crate::core::stored::left_behind::LeftBehind;
-use crate::core::stored::notes::Takeover;
-use crate::core::stored::status_file::StateFile;
-use crate::core::words::names::{DomuName, HostName, ResourceName};
-use crate::core::words::xen::{Domain, Toolstack};
+use crate::core::stored::state_file::StateFile;
 use crate::drbd;
 use crate::host::observe::config_search::ConfigIndex;
 use crate::host::observe::domu_configs::ConfigReader;
 use crate::host::observe::{bridges, hostname};
-use crate::host::store::status_file;
+use crate::host::store::state_file;
 use crate::system::System;
 use crate::xen;
 use std::cell::OnceCell;
@@ -53,7 +53,7 @@ pub(crate) struct HostState {
     /// The names of the network interfaces.
     pub interfaces: Vec<String>,
     pub table: Table,
-    pub status_file: StateFile,
+    pub state_file: StateFile,
     pub config_reader: ConfigReader,
     /// [`HostState::prefetch_for_many_domus`] was called.
     pub(super) is_for_many_domus: bool,
@@ -180,7 +180,7 @@ impl HostState {
         system: &dyn System,
     ) -> Result<HostState, InspectError> {
         Ok(HostState {
-            status_file: status_file::read(system, &self.host)?,
+            state_file: state_file::read(system, &self.host)?,
             drbd_options: OnceCell::new(),
             ..self.clone()
         })
@@ -221,7 +221,7 @@ impl HostState {
         let mut domains = self.domains.iter();
         self.table.entry(domu).is_some()
             || self.table.faulty_line(domu).is_some()
-            || self.status_file.state_entry(domu).is_some()
+            || self.state_file.state_entry(domu).is_some()
             || domains.any(|domain| {
                 domain_name_kind(domu, &domain.name).is_some() && self.is_guest(system, domain)
             })

@@ -9,10 +9,10 @@ mod scope_filter;
 
 use crate::core::config::migrate_tab::TableEntry;
 use crate::core::inventory::{ConfigSummary, Inventory, InventoryScope, InventoryTableEntry};
+use crate::core::report::names::{DomuName, HostName, ResourceName, has_host};
 use crate::core::snapshot::PROTOCOL;
 use crate::core::standby::selection::last_seen_elsewhere;
-use crate::core::stored::status_file::{Moment, StateFile};
-use crate::core::words::names::{DomuName, HostName, ResourceName, has_host};
+use crate::core::stored::state_file::{Moment, StateFile};
 use crate::host::context::Context;
 use crate::host::cut_links;
 use crate::host::observe::health;
@@ -20,7 +20,7 @@ use crate::host::observe::inspect::{HostState, InspectError};
 use crate::host::store::disk_jobs;
 use crate::host::store::record;
 use crate::host::store::{
-    autostart_files, domu_lock, domu_notes, maintenance, remembered_fleet, resyncs, shutdown_mark,
+    autostart_files, domu_lock, domu_records, maintenance, remembered_fleet, resyncs, shutdown_mark,
 };
 use crate::peer::ssh;
 use crate::system::System;
@@ -139,17 +139,17 @@ pub(crate) fn take_inventory(
         mut domains,
         mut drbd,
         mut table,
-        mut status_file,
+        mut state_file,
         ..
     } = host_state;
-    let (busy_domus, receiving) = locked_domus(system, &status_file, &configs);
+    let (busy_domus, receiving) = locked_domus(system, &state_file, &configs);
     // Domain 0 is this host itself.
     domains.retain(|d| d.id != 0 && filter.has_domain(&d.name));
     drbd.replicas.retain(|r| filter.has_resource(&r.resource));
     drbd.conf
         .resources
         .retain(|config| filter.has_resource(&config.resource));
-    status_file
+    state_file
         .state_entries
         .retain(|state_entry| filter.has_domu(&state_entry.domu));
     table.entries.retain(|entry| filter.has_domu(&entry.domu));
@@ -158,7 +158,7 @@ pub(crate) fn take_inventory(
         domu: entry.domu,
         hosts: entry.hosts,
     };
-    let mut marks = domu_notes::marks(system);
+    let mut marks = domu_records::marks(system);
     marks.retain(|domu, _| filter.has_domu(domu));
     let mut last_primaries = record::known(system).last_primaries.clone();
     last_primaries.retain(|name, _| filter.has_resource(name));
@@ -204,7 +204,7 @@ pub(crate) fn take_inventory(
         now: Moment::from(system.now()),
         domains,
         replicas: drbd.replicas,
-        state_entries: status_file.state_entries,
+        state_entries: state_file.state_entries,
         table_entries: table.entries.into_iter().map(without_options).collect(),
         read_errors: drbd.read_errors,
         maintenance: maintenance::description(system),
@@ -247,10 +247,10 @@ pub(crate) fn domus_awaiting_autostart(
 /// Two lists: the domUs that a process works on, and those of them that are only being received.
 fn locked_domus(
     system: &dyn System,
-    status_file: &StateFile,
+    state_file: &StateFile,
     configs: &[ConfigSummary],
 ) -> (Vec<DomuName>, Vec<DomuName>) {
-    let in_state_file = status_file.state_entries.iter().map(|entry| &entry.domu);
+    let in_state_file = state_file.state_entries.iter().map(|entry| &entry.domu);
     let domus: BTreeSet<&DomuName> = in_state_file
         .chain(configs.iter().map(|config| &config.domu))
         .collect();

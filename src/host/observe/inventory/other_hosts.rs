@@ -1,7 +1,7 @@
 //! Finds the other hosts that this host's files name, and those whose DRBD role it cannot see.
 
 use crate::core::drbd::{Peer, Replica, ResourceConfig, Role};
-use crate::core::words::names::{HostName, ResourceName, add_host};
+use crate::core::report::names::{HostName, ResourceName, add_host};
 use crate::host::observe::inspect::HostState;
 use std::collections::HashMap;
 
@@ -16,7 +16,7 @@ pub(crate) fn peers(host_state: &HostState) -> Vec<HostName> {
     {
         add_host(&mut hosts, host);
     }
-    for entry in &host_state.status_file.state_entries {
+    for entry in &host_state.state_file.state_entries {
         for host in [&entry.host]
             .into_iter()
             .chain(&entry.home)

@@ -4,7 +4,7 @@
 //! is empty, the inventory is for all domUs.
 
 use crate::core::inventory::{ConfigSummary, InventoryScope, domu_of};
-use crate::core::words::names::{DomuName, ResourceName};
+use crate::core::report::names::{DomuName, ResourceName};
 use crate::host::observe::inspect::HostState;
 use std::collections::HashSet;
 

@@ -9,12 +9,12 @@ use crate::core::config::file_error::printable;
 use crate::core::domu_config;
 use crate::core::domu_config::rivals::RivalConfigs;
 use crate::core::placement::AtBoot;
+use crate::core::report::message::Message;
+use crate::core::report::names::DomuName;
 use crate::core::snapshot::ConfigSnapshot;
 use crate::core::standby::selection::start_order;
-use crate::core::words::message::Message;
-use crate::core::words::names::DomuName;
 use crate::host::observe::inspect::HostState;
-use crate::host::store::domu_notes;
+use crate::host::store::domu_records;
 use crate::msg;
 use crate::system::System;
 use crate::xen::ConfigError;
@@ -129,13 +129,13 @@ fn other_boot_configs(
     in_folder: &HashSet<DomuName>,
 ) -> Vec<ConfigSnapshot> {
     let lists = host_state.received_lists(system);
-    let started_here = domu_notes::started_as_standby(system);
+    let started_here = domu_records::started_as_standby(system);
     let mut domus: BTreeSet<&DomuName> = host_state.takeovers_in_force(system).keys().collect();
     domus.extend(&started_here);
     // A domU in a peer's list is visiting if it is in the state file here, and has its new home
     // here if it is in the table.
     for domu in lists.values().flat_map(|list| list.domus.keys()) {
-        if host_state.status_file.state_entry(domu).is_some()
+        if host_state.state_file.state_entry(domu).is_some()
             || host_state.table.entry(domu).is_some()
         {
             domus.insert(domu);

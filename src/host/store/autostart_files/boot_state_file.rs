@@ -2,9 +2,9 @@
 
 use super::{BOOT_STATE_FILE, ROUND_LOCK};
 use crate::core::autostart::boot_state::BootState;
-use crate::core::words::command::OwnCommand;
-use crate::core::words::message::Message;
-use crate::core::words::names::DomuName;
+use crate::core::report::command::OwnCommand;
+use crate::core::report::message::Message;
+use crate::core::report::names::DomuName;
 use crate::host::act::services::write;
 use crate::system::{Console, System, To};
 use std::io::ErrorKind;

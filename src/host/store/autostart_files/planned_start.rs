@@ -4,11 +4,11 @@
 use super::FOLDER;
 use crate::core::domu_config::DomuConfig;
 use crate::core::domu_config::rivals::RivalConfigs;
+use crate::core::report::message::Message;
+use crate::core::report::names::DomuName;
+use crate::core::report::xen::Toolstack;
 use crate::core::snapshot::ConfigSnapshot;
 use crate::core::storage::DiskSnapshot;
-use crate::core::words::message::Message;
-use crate::core::words::names::DomuName;
-use crate::core::words::xen::Toolstack;
 use crate::host::act::services::write;
 use crate::host::observe::config_search::domu_of_config;
 use crate::host::observe::domu_configs::ConfigText;

@@ -2,16 +2,16 @@
 
 use crate::core::inventory::notifier::Notifier;
 use crate::core::replication::routine_verify::VerifySchedule;
+use crate::core::report::names::{DomuName, HostName, ResourceName};
 use crate::core::stored::absence::RewrittenUuids;
 use crate::core::stored::dead_host::DeadHost;
+use crate::core::stored::domu_record::{DomuRecord, StopMark};
 use crate::core::stored::former_replica::FormerReplica;
 use crate::core::stored::last_primary::{LastPrimaries, LastWriters};
 use crate::core::stored::left_behind::LeftBehind;
 use crate::core::stored::lost_replicas::LostReplicas;
-use crate::core::stored::notes::{DomuNotes, StopMark};
 use crate::core::stored::remembered_fleet::RememberedFleet;
-use crate::core::stored::status_file::Moment;
-use crate::core::words::names::{DomuName, HostName, ResourceName};
+use crate::core::stored::state_file::Moment;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,7 +22,7 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(crate) struct HostRecord {
     // Guests.
     /// A stop mark lasts until `forget`, and a takeover until the domU runs elsewhere.
-    pub domus: BTreeMap<DomuName, DomuNotes>,
+    pub domus: BTreeMap<DomuName, DomuRecord>,
 
     // Replicas.
     /// The generations with old data, until all replicas have newer data or the old is accepted.

@@ -6,7 +6,7 @@
 
 use super::HostRecord;
 use crate::core::protocol::hex;
-use crate::core::words::message::Message;
+use crate::core::report::message::Message;
 use crate::host::act::services::{delete, exists, file_error, read, write};
 use crate::msg;
 use crate::system::System;

@@ -8,11 +8,11 @@
 use super::copies::discard;
 use super::{HostRecord, advice_to_accept_loss};
 use crate::core::protocol::hex;
+use crate::core::report::advice::Note;
+use crate::core::report::message::Message;
+use crate::core::report::names::DomuName;
+use crate::core::stored::domu_record::DomuRecord;
 use crate::core::stored::left_behind::{Entry, EntryCause};
-use crate::core::stored::notes::DomuNotes;
-use crate::core::words::advice::Note;
-use crate::core::words::message::Message;
-use crate::core::words::names::DomuName;
 use crate::host::act::services::{self, delete, file_error, keep_copy, write};
 use crate::msg;
 use crate::system::System;
@@ -78,7 +78,7 @@ pub(super) fn read(system: &dyn System, migrated: &BTreeSet<String>) -> OldRecor
     };
     for domu in files.owners::<DomuName>("domus/", ".json") {
         // Beside a damaged file, 0.9.0 rewrites the duplicate without the stop mark.
-        let is_whole = |notes: &DomuNotes| notes.mark.is_some();
+        let is_whole = |notes: &DomuRecord| notes.mark.is_some();
         let notes = files.content(&format!("domus/{domu}.json"), is_whole);
         let notes = files.unless_damaged(notes);
         add_notes(&mut record, domu, notes);
@@ -107,7 +107,7 @@ pub(super) fn read(system: &dyn System, migrated: &BTreeSet<String>) -> OldRecor
 }
 
 /// The notes also have old generations. Their serial is 0, so no earlier consent voids them.
-fn add_notes(record: &mut HostRecord, domu: DomuName, mut notes: DomuNotes) {
+fn add_notes(record: &mut HostRecord, domu: DomuName, mut notes: DomuRecord) {
     for data in mem::take(&mut notes.abandoned) {
         let entry = Entry::of_domu(EntryCause::Failover, data, &domu);
         record.left_behind.insert(entry);
@@ -116,7 +116,7 @@ fn add_notes(record: &mut HostRecord, domu: DomuName, mut notes: DomuNotes) {
         let entry = Entry::fork(fork.common, fork.current);
         record.left_behind.insert(entry);
     }
-    if notes != DomuNotes::default() {
+    if notes != DomuRecord::default() {
         record.domus.insert(domu, notes);
     }
 }

@@ -11,9 +11,9 @@ mod format_1;
 mod tests;
 
 use crate::core::inventory::{HostProblem, ProblemKind};
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::command::OwnCommand;
-use crate::core::words::message::Message;
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::command::OwnCommand;
+use crate::core::report::message::Message;
 use crate::host::act::services::{exists, file_error, keep_copy, write};
 use crate::host::store::brief_lock::brief_lock;
 use crate::msg;

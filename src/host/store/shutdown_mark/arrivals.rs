@@ -1,10 +1,10 @@
 //! Waits at a shutdown for the domUs that are still migrating to this host.
 
-use crate::core::stored::status_file::StateEntry;
-use crate::core::words::names::{HostName, join};
+use crate::core::report::names::{HostName, join};
+use crate::core::stored::state_file::StateEntry;
 use crate::host::context::Context;
 use crate::host::store::domu_lock::{lock_name, receive_lock_name};
-use crate::host::store::status_file;
+use crate::host::store::state_file;
 use crate::msg;
 use crate::system::{LockHolder, SleepEnd, To};
 use std::time::Duration;
@@ -28,10 +28,10 @@ pub(crate) fn wait_for_arrivals(context: Context<'_>, us: &HostName, until: Opti
     let mut last_busy = system.clock();
     let mut has_announced_wait = false;
     loop {
-        let Ok(status_file) = status_file::read(system, us) else {
+        let Ok(state_file) = state_file::read(system, us) else {
             return;
         };
-        let entries = status_file
+        let entries = state_file
             .state_entries
             .iter()
             .filter(|entry| entry.state.is_incoming());

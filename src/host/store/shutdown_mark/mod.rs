@@ -13,9 +13,9 @@ mod arrivals;
 
 pub(crate) use arrivals::{lock_holder_and_source, wait_for_arrivals};
 
-use crate::core::stored::status_file::Moment;
-use crate::core::words::command::OwnCommand;
-use crate::core::words::message::Message;
+use crate::core::report::command::OwnCommand;
+use crate::core::report::message::Message;
+use crate::core::stored::state_file::Moment;
 use crate::msg;
 use crate::system::{Console, LockHolder, System, To};
 use std::io;

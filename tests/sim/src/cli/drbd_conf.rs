@@ -5,7 +5,7 @@ use sim::Lab;
 use sim::model::drbd::Conf;
 use sim::rename::rename_host;
 use xen_drbd::core::drbd::{DrbdVersion, Fencing};
-use xen_drbd::core::words::names::{HostName, ResourceName};
+use xen_drbd::core::report::names::{HostName, ResourceName};
 
 /// Adds a resource with the options of the manual. Returns its minor.
 pub fn add_resource(lab: &Lab, name: &ResourceName, words: &[String]) -> Result<u32, Fault> {

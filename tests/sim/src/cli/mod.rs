@@ -19,7 +19,7 @@ use sim::processes::Folder;
 use sim::{Action, Lab};
 use std::path::PathBuf;
 use std::process::ExitCode;
-use xen_drbd::core::words::names::{HostName, ResourceName};
+use xen_drbd::core::report::names::{HostName, ResourceName};
 
 /// An error message of one or more lines.
 type Fault = String;

@@ -7,7 +7,7 @@ use sim::processes::Folder;
 use sim::{DiskForm, Lab};
 use std::path::{Path, PathBuf};
 use xen_drbd::core::drbd::{DrbdVersion, Fencing};
-use xen_drbd::core::words::xen::Toolstack;
+use xen_drbd::core::report::xen::Toolstack;
 
 /// Real seconds for each simulated second of copying: 512 MiB are copied in 5 simulated seconds,
 /// about 2 real ones.

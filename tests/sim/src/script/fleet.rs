@@ -7,7 +7,7 @@ use crate::model::hosts::Cpu;
 use crate::model::stacked::Form;
 use crate::{DiskForm, Lab, Version};
 use xen_drbd::core::drbd::{DrbdVersion, Fencing};
-use xen_drbd::core::words::xen::Toolstack;
+use xen_drbd::core::report::xen::Toolstack;
 
 /// Sets up the hosts as described in `--- fleet`.
 pub fn set_up(start: &str) -> Result<Lab, String> {

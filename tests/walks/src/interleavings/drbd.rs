@@ -10,7 +10,7 @@ use xen_drbd::core::drbd::{
     Connection, Disk, DrbdVersion, Fencing, Options, Peer, PeerVolume, Replica, Replication, Role,
     Volume,
 };
-use xen_drbd::core::words::names::ResourceName;
+use xen_drbd::core::report::names::ResourceName;
 
 /// The version of DRBD, and the config file.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -12,16 +12,16 @@ use std::sync::LazyLock;
 use xen_drbd::core::autostart::boot_state::{BootState, StartOutcome};
 use xen_drbd::core::drbd::{ConfiguredPeer, ConfiguredVolume, Options, ResourceConfig};
 use xen_drbd::core::placement::Placement;
+use xen_drbd::core::report::message::Message;
+use xen_drbd::core::report::names::{DomuName, ResourceName};
+use xen_drbd::core::report::xen::{BlockDevice, Domain, DomainState};
 use xen_drbd::core::start::claim::{
     ClaimStep, NewDomuState, Proof, check_after_promotion, has_runtime_options, new_domu_state,
     options_during_claim,
 };
 use xen_drbd::core::start::{Decision, PeerAnswers, StartCause, StartFacts, decide};
 use xen_drbd::core::storage::{DiskSnapshot, Promoter};
-use xen_drbd::core::stored::status_file::Moment;
-use xen_drbd::core::words::message::Message;
-use xen_drbd::core::words::names::{DomuName, ResourceName};
-use xen_drbd::core::words::xen::{BlockDevice, Domain, DomainState};
+use xen_drbd::core::stored::state_file::Moment;
 use xen_drbd::drbd::argv;
 
 pub static WEB: LazyLock<DomuName> = LazyLock::new(|| "web".parse().expect("a name"));

@@ -9,11 +9,11 @@
 use super::config_owner;
 use crate::core::lifecycle::configs;
 use crate::core::migration::precheck::{self, Checks, Objection};
+use crate::core::report::advice::Advice;
+use crate::core::report::check::Check;
+use crate::core::report::names::ResourceName;
 use crate::core::snapshot::{DomuSnapshot, config_disks};
 use crate::core::storage::{DiskKind, DiskSnapshot, own_resources_of};
-use crate::core::words::advice::Advice;
-use crate::core::words::check::Check;
-use crate::core::words::names::ResourceName;
 use crate::msg;
 
 impl Checks<'_> {

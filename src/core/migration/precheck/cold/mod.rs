@@ -20,13 +20,13 @@ use crate::core::host_facts::asked::IfRequested;
 use crate::core::migration::precheck::{self, Checks, Objection};
 use crate::core::migration::{Migration, Transfer};
 use crate::core::replication::thirds;
+use crate::core::report::advice::Advice;
+use crate::core::report::check::Check;
+use crate::core::report::message::Message;
+use crate::core::report::xen::Toolstack;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::storage;
 use crate::core::storage::{DiskSnapshot, own_resources_of};
-use crate::core::words::advice::Advice;
-use crate::core::words::check::Check;
-use crate::core::words::message::Message;
-use crate::core::words::xen::Toolstack;
 use crate::msg;
 
 /// The checks that are about copying the memory of a running domU.

@@ -4,12 +4,12 @@
 use crate::core::lifecycle::permission::{belongs_to, may_come_from, peer_has_all_resources};
 use crate::core::migration::Migration;
 use crate::core::migration::precheck::Objection;
+use crate::core::report::advice::Advice;
+use crate::core::report::check::Check;
+use crate::core::report::command::OwnCommand;
+use crate::core::report::names::HostName;
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::stored::status_file::{MigrationState, StateEntry};
-use crate::core::words::advice::Advice;
-use crate::core::words::check::Check;
-use crate::core::words::command::OwnCommand;
-use crate::core::words::names::HostName;
+use crate::core::stored::state_file::{MigrationState, StateEntry};
 use crate::msg;
 
 /// Why `target` would refuse to start the domU in a cold move from `source`.

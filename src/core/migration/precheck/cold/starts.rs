@@ -10,14 +10,14 @@ use crate::core::drbd::links::DrbdLink;
 use crate::core::migration::precheck::{Checks, Objection, fix_that_and_retry};
 use crate::core::placement::Placement;
 use crate::core::replication::thirds;
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::check::Check;
+use crate::core::report::names::ResourceName;
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot, config_disks};
 use crate::core::start::{PeerAnswers, StartCause, StartFacts, may_start};
 use crate::core::storage;
 use crate::core::storage::DiskSnapshot;
-use crate::core::stored::status_file::{MigrationState, StateEntry};
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::check::Check;
-use crate::core::words::names::ResourceName;
+use crate::core::stored::state_file::{MigrationState, StateEntry};
 use crate::msg;
 
 impl Checks<'_> {

@@ -6,9 +6,9 @@
 use super::{DiskProblem, advice_to_use_hosts_with_disks};
 use crate::core::drbd::DrbdVersion;
 use crate::core::replication::connect;
+use crate::core::report::advice::Advice;
+use crate::core::report::names::HostName;
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
-use crate::core::words::advice::Advice;
-use crate::core::words::names::HostName;
 use crate::msg;
 
 /// The problem of a target that has no disk on purpose, by the drbd.conf of either host.

@@ -27,11 +27,11 @@ pub(crate) use target_data::{objections_of_thirds, thirds_to_ask};
 use crate::core::drbd::{Replica, Role};
 use crate::core::fleet::is_resyncing;
 use crate::core::migration::precheck::Checks;
+use crate::core::report::advice::Advice;
+use crate::core::report::check::Check;
+use crate::core::report::message::Message;
 use crate::core::snapshot::ResourceSnapshot;
 use crate::core::storage::{DiskSnapshot, Promoter};
-use crate::core::words::advice::Advice;
-use crate::core::words::check::Check;
-use crate::core::words::message::Message;
 use crate::msg;
 
 /// What is wrong, and what to do.

@@ -9,11 +9,11 @@ use crate::core::drbd::{
 };
 use crate::core::fleet::is_resyncing;
 use crate::core::replication::connect;
+use crate::core::report::advice::Advice;
+use crate::core::report::command::OwnCommand;
+use crate::core::report::message::Message;
+use crate::core::report::names::{HostName, ResourceName};
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
-use crate::core::words::advice::Advice;
-use crate::core::words::command::OwnCommand;
-use crate::core::words::message::Message;
-use crate::core::words::names::{HostName, ResourceName};
 use crate::msg;
 
 /// The first problem of the replica on one end. Without a `required_role`, any role will do.

@@ -10,11 +10,11 @@ use super::DiskProblem;
 use crate::core::migration::precheck::Objection;
 use crate::core::replication::mismatch::{HostReplica, ReplicaMismatch};
 use crate::core::replication::verify;
+use crate::core::report::advice::Advice;
+use crate::core::report::check::Check;
+use crate::core::report::command::OwnCommand;
+use crate::core::report::names::{HostName, ResourceName};
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot, verify_is_owed};
-use crate::core::words::advice::Advice;
-use crate::core::words::check::Check;
-use crate::core::words::command::OwnCommand;
-use crate::core::words::names::{HostName, ResourceName};
 use crate::msg;
 
 /// The problem of a target whose disk has failed. DRBD would let it work on the disk of the source,

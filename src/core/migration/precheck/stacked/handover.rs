@@ -5,12 +5,12 @@
 
 use crate::core::migration::Transfer;
 use crate::core::migration::precheck::Checks;
+use crate::core::report::advice::Advice;
+use crate::core::report::check::Check;
+use crate::core::report::message::Message;
+use crate::core::report::xen::{Toolstack, is_older_xen};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::storage::start_needs_all_sharing_hosts;
-use crate::core::words::advice::Advice;
-use crate::core::words::check::Check;
-use crate::core::words::message::Message;
-use crate::core::words::xen::{Toolstack, is_older_xen};
 use crate::msg;
 
 impl Checks<'_> {

@@ -17,12 +17,12 @@ mod shared_resources;
 
 use crate::core::migration::Transfer;
 use crate::core::migration::precheck::{Checks, Objection};
+use crate::core::report::advice::Advice;
+use crate::core::report::check::Check;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::storage::{
-    DiskAtPath, DiskKind, DiskSnapshot, DiskStack, ExclusiveReason, own_resource_advice,
+    DiskAtPath, DiskKind, DiskSnapshot, DiskStack, SingleHostReason, own_resource_advice,
 };
-use crate::core::words::advice::Advice;
-use crate::core::words::check::Check;
 use crate::msg;
 
 impl<'a> Checks<'a> {
@@ -75,7 +75,7 @@ impl<'a> Checks<'a> {
         &mut self,
         disk: &DiskSnapshot,
         stack: &DiskStack,
-        why: &ExclusiveReason,
+        why: &SingleHostReason,
     ) {
         let objection = Objection::new(
             Check::Disks,
@@ -84,7 +84,7 @@ impl<'a> Checks<'a> {
         );
         let may_be_exported = match self.disk_there(disk) {
             // An LVM pool keeps its state in one host's memory, however the target reaches it.
-            _ if *why == ExclusiveReason::LvmPool => false,
+            _ if *why == SingleHostReason::LvmPool => false,
             Some(on_target) => {
                 // Over NFS, the target sees a file that another machine serves. Over iSCSI, it sees
                 // the same logical volume, but no DRBD below it.

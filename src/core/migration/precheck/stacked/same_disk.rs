@@ -5,9 +5,9 @@
 use crate::core::migration::Transfer;
 use crate::core::migration::precheck::replicas::DiskProblem;
 use crate::core::migration::precheck::{Checks, Objection, try_later};
+use crate::core::report::advice::Advice;
+use crate::core::report::check::Check;
 use crate::core::storage::{DiskAtPath, DiskSnapshot, DiskStack, MappingFault};
-use crate::core::words::advice::Advice;
-use crate::core::words::check::Check;
 use crate::msg;
 
 impl Checks<'_> {

@@ -7,9 +7,9 @@ use crate::core::migration::precheck::replicas::{
     self, DiskProblem, advice_to_restore_link, advice_to_use_hosts_with_disks,
 };
 use crate::core::replication::shared::{SharedSplitBrain, check_handover};
+use crate::core::report::advice::Advice;
+use crate::core::report::check::Check;
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
-use crate::core::words::advice::Advice;
-use crate::core::words::check::Check;
 use crate::msg;
 
 impl Checks<'_> {

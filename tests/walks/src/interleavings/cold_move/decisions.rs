@@ -9,7 +9,7 @@ use xen_drbd::core::drbd::{Replica, ResourceConfig};
 use xen_drbd::core::placement::Placement;
 use xen_drbd::core::start::claim::{Proof, check_after_promotion, check_no_peer_lost};
 use xen_drbd::core::start::{PeerAnswers, StartCause, StartFacts, may_start};
-use xen_drbd::core::stored::status_file::{MigrationState, Moment, StateEntry};
+use xen_drbd::core::stored::state_file::{MigrationState, Moment, StateEntry};
 
 const NAMES: [&str; 3] = ["dom0-alpha", "dom0-beta", "dom0-gamma"];
 

@@ -7,8 +7,8 @@ use std::sync::Mutex;
 use xen_drbd::core::drbd::generation::DataGeneration;
 use xen_drbd::core::drbd::outdating::{OutdateKind, OutdateRequest};
 use xen_drbd::core::drbd::{Replica, ResourceConfig};
+use xen_drbd::core::report::names::HostName;
 use xen_drbd::core::start::claim::{Proof, check_after_promotion};
-use xen_drbd::core::words::names::HostName;
 
 /// The numbers of two data generations; 0 is none.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]

@@ -9,11 +9,11 @@ use xen_drbd::core::failover::{self, FailoverDecision, FailoverFacts, FailoverPl
 use xen_drbd::core::fleet::{Fleet, HostAnswer, NoAnswer, NoAnswerKind, ProbeResult};
 use xen_drbd::core::inventory::{Inventory, Reachability};
 use xen_drbd::core::placement::Placement;
+use xen_drbd::core::report::names::HostName;
 use xen_drbd::core::start;
 use xen_drbd::core::start::StartFacts;
 use xen_drbd::core::start::claim::{Proof, check_after_promotion, check_no_peer_lost};
 use xen_drbd::core::start::{PeerAnswers, StartCause};
-use xen_drbd::core::words::names::HostName;
 
 const NAMES: [&str; 3] = ["dom0-alpha", "dom0-beta", "dom0-gamma"];
 

@@ -9,7 +9,7 @@ use xen_drbd::core::placement::Placement;
 use xen_drbd::core::snapshot::DomuSnapshot;
 use xen_drbd::core::start::{PeerAnswers, StartCause, StartFacts, may_start};
 use xen_drbd::core::storage::DiskSnapshot;
-use xen_drbd::core::stored::status_file::{MigrationState, Moment, StateEntry};
+use xen_drbd::core::stored::state_file::{MigrationState, Moment, StateEntry};
 
 /// What one host has said.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]

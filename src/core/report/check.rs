@@ -1,6 +1,6 @@
 //! The names of the checks before a migration, and what `--json` says of each.
 
-use crate::core::words::message::Message;
+use crate::core::report::message::Message;
 use crate::msg;
 use std::fmt;
 use std::str::FromStr;

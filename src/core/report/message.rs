@@ -3,9 +3,9 @@
 //! No decision may depend on the words of a message, so it has no methods to search them. It
 //! becomes text only when it is printed: in the user's language by [`crate::messages`], or in
 //! English ([`Message::english`]) for logs, files, JSON and other hosts.
-//! [`crate::core::words::stored_note`] stores and sends its parts beside that text.
+//! [`crate::core::report::stored_note`] stores and sends its parts beside that text.
 
-use crate::core::words::advice::Advice;
+use crate::core::report::advice::Advice;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::borrow::Cow;
 use std::fmt::{self, Display};
@@ -79,8 +79,8 @@ macro_rules! msg {
             let _ = format_args!($sentence $(, stringify!($value))*);
         }
         #[allow(unused_imports)]
-        use $crate::core::words::message::ToMessage as _;
-        $crate::core::words::message::Message::sentence($sentence, [$($value.to_message()),*])
+        use $crate::core::report::message::ToMessage as _;
+        $crate::core::report::message::Message::sentence($sentence, [$($value.to_message()),*])
     }};
 }
 

@@ -1,17 +1,17 @@
-//! The notes that a host keeps about a domU: its last `stop` or `start`, a takeover, and the config
+//! What a host remembers of a domU: its last `stop` or `start`, a takeover, and the config
 //! that a peer has sent.
 
+use crate::core::report::message::Message;
+use crate::core::report::names::HostName;
 use crate::core::stored::dead_host::BitmapUuids;
 use crate::core::stored::left_behind::OldGeneration;
-use crate::core::stored::status_file::Moment;
-use crate::core::words::message::Message;
-use crate::core::words::names::HostName;
+use crate::core::stored::state_file::Moment;
 use crate::msg;
 use serde::{Deserialize, Serialize};
 
-/// The notes that a host keeps about one domU.
+/// One domU's part of a host's record.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct DomuNotes {
+pub struct DomuRecord {
     /// The last `stop` or `start` that this host knows of.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mark: Option<StopMark>,

@@ -4,7 +4,7 @@
 //!
 //! `migrate ALL` reads the same lines from the processes that it starts.
 
-use crate::core::words::names::{DomuName, HostName};
+use crate::core::report::names::{DomuName, HostName};
 use serde::{Deserialize, Serialize};
 
 /// One line of `--json`.

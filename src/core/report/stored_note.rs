@@ -7,16 +7,16 @@
 //! * As its parts, so that the reader can translate it and tell the advice apart. See
 //!   [`StoredMessage`] and [`StoredNote`].
 
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::message::{Message, MessagePart};
-use crate::core::words::names::HostName;
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::message::{Message, MessagePart};
+use crate::core::report::names::HostName;
 use serde::{Deserialize, Serialize};
 
 /// For `#[serde(with)]`: a note in the boot state. That is one text,
 /// with each advice on an indented line.
 pub(crate) mod as_lines {
-    use crate::core::words::advice::{Advice, Note};
-    use crate::core::words::message::{Message, ToMessage};
+    use crate::core::report::advice::{Advice, Note};
+    use crate::core::report::message::{Message, ToMessage};
     use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
     pub(crate) fn serialize<S: Serializer>(note: &Note, serializer: S) -> Result<S::Ok, S::Error> {
@@ -37,7 +37,7 @@ pub(crate) mod as_lines {
 
 /// For `#[serde(with)]`: the messages in the record of a fence.
 pub(crate) mod as_paragraphs {
-    use crate::core::words::message::Message;
+    use crate::core::report::message::Message;
     use crate::msg;
     use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
@@ -237,8 +237,8 @@ impl StoredAdvice {
 mod tests {
     use super::*;
     use crate::core::property;
+    use crate::core::report::message::ToMessage;
     use crate::core::start::Decision;
-    use crate::core::words::message::ToMessage;
     use crate::msg;
 
     #[test]

@@ -1,9 +1,9 @@
 //! What the user can do about a problem, printed on a line of its own.
 
-use crate::core::words::command::OwnCommand;
-use crate::core::words::message::{Message, MessagePart, ToMessage};
-use crate::core::words::names::{DomuName, HostName, ResourceName, join};
-use crate::core::words::xen::Toolstack;
+use crate::core::report::command::OwnCommand;
+use crate::core::report::message::{Message, MessagePart, ToMessage};
+use crate::core::report::names::{DomuName, HostName, ResourceName, join};
+use crate::core::report::xen::Toolstack;
 use crate::msg;
 use serde::{Serialize, Serializer};
 

@@ -1,5 +1,5 @@
 //! The state file, `/etc/xen/migrate-status.txt`: where each domU went, and which migrations have
-//! not ended. Only this program writes it. `status_file` in the code comes from the file's name.
+//! not ended. Only this program writes it. `state_file` in the code comes from the file's name.
 //!
 //! It looks like the table: `domU  state  host  since  [key=value…]`. Its header explains it, and
 //! its last line proves that the file is complete. A domU without an entry is at home, and nothing
@@ -14,8 +14,8 @@
 //! ```
 
 use crate::core::config::file_error::Fault;
-use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, HostName, ResourceName, join};
+use crate::core::report::message::Message;
+use crate::core::report::names::{DomuName, HostName, ResourceName, join};
 use crate::msg;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -291,7 +291,7 @@ impl StateFile {
 /// Parses the state file. One fault fails the whole file: a domU whose entry was skipped would seem
 /// to be at home, and could be started a second time.
 pub fn parse(text: &str) -> Result<StateFile, Vec<Fault>> {
-    let mut status_file = StateFile::default();
+    let mut state_file = StateFile::default();
     // 0: a file without a version line, written by hand or by an old script.
     let mut version = 0;
     let mut declared_rows = None;
@@ -315,8 +315,8 @@ pub fn parse(text: &str) -> Result<StateFile, Vec<Fault>> {
                     return Err(vec![Fault::new(number, 3, what, "version 1 at most")]);
                 }
             } else if let Some(host) = comment.strip_prefix("record of ") {
-                status_file.written_by = host.trim().parse().ok();
-                if status_file.written_by.is_none() {
+                state_file.written_by = host.trim().parse().ok();
+                if state_file.written_by.is_none() {
                     fault("this is no host", "the Dom0 whose record this is");
                 }
             } else if let Some(word) = comment.strip_prefix("EOF rows=") {
@@ -327,7 +327,7 @@ pub fn parse(text: &str) -> Result<StateFile, Vec<Fault>> {
                 Some(state_entry) if !domus.insert(state_entry.domu.clone()) => {
                     fault("the domU is listed twice", "one row for each domU");
                 }
-                Some(state_entry) => status_file.state_entries.push(state_entry),
+                Some(state_entry) => state_file.state_entries.push(state_entry),
                 None => fault(
                     "this entry is not understood",
                     "DOMU STATE HOST 2026-11-23T01:02:03Z [open=… home=… from=…]",
@@ -335,7 +335,7 @@ pub fn parse(text: &str) -> Result<StateFile, Vec<Fault>> {
             }
         }
     }
-    let entries = &status_file.state_entries;
+    let entries = &state_file.state_entries;
     // A file without a version needs at least one entry. Otherwise it may be a file of this program
     // that was cut off in its header.
     let is_whole = match version {
@@ -352,7 +352,7 @@ pub fn parse(text: &str) -> Result<StateFile, Vec<Fault>> {
         ));
     }
     if faults.is_empty() {
-        Ok(status_file)
+        Ok(state_file)
     } else {
         Err(faults)
     }
@@ -392,24 +392,24 @@ mod tests {
             let (domu, host) = (domu.parse().unwrap(), host.parse().unwrap());
             StateEntry::new(&domu, state, &host, Moment(1_795_000_000))
         };
-        let mut status_file = StateFile {
+        let mut state_file = StateFile {
             written_by: Some("dom0-alpha".parse().unwrap()),
             state_entries: vec![],
         };
-        status_file.set_entry(state_entry("web", MigrationState::Away, "dom0-beta"));
+        state_file.set_entry(state_entry("web", MigrationState::Away, "dom0-beta"));
         let mut mail = state_entry("mail", MigrationState::Leaving, "dom0-gamma");
         mail.resources_to_restore = vec!["r0".parse().unwrap(), "r1".parse().unwrap()];
         mail.home = Some("dom0-delta".parse().unwrap());
         mail.previous_host = Some("dom0-beta".parse().unwrap());
         mail.never_ran_here = true;
-        status_file.set_entry(mail);
-        status_file
+        state_file.set_entry(mail);
+        state_file
     }
 
     #[test]
     fn what_is_written_is_read_back() {
-        let status_file = sample();
-        assert_eq!(parse(&status_file.to_text()), Ok(status_file));
+        let state_file = sample();
+        assert_eq!(parse(&state_file.to_text()), Ok(state_file));
         assert_eq!(
             parse(&StateFile::default().to_text()),
             Ok(StateFile::default())
@@ -456,8 +456,8 @@ mod tests {
 
     #[test]
     fn a_file_without_a_version_is_an_old_one_and_stays_readable() {
-        let status_file = parse("# old\nweb\taway\tbeta\t2026-01-01T00:00:00Z\n").unwrap();
-        assert_eq!(status_file.state_entries.len(), 1);
+        let state_file = parse("# old\nweb\taway\tbeta\t2026-01-01T00:00:00Z\n").unwrap();
+        assert_eq!(state_file.state_entries.len(), 1);
     }
 
     #[test]

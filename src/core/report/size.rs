@@ -1,6 +1,6 @@
 //! The size of a disk, as people write it for LVM: all units are powers of 1024.
 
-use crate::core::words::message::Message;
+use crate::core::report::message::Message;
 use crate::msg;
 use serde::{Deserialize, Serialize};
 use std::fmt;

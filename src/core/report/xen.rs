@@ -1,6 +1,6 @@
 //! Xen's terms: toolstacks, domains and their states.
 
-use crate::core::words::message::Message;
+use crate::core::report::message::Message;
 use crate::msg;
 use serde::{Deserialize, Serialize};
 use std::fmt;

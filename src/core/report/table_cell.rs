@@ -1,6 +1,6 @@
 //! A cell of a printed table.
 
-use crate::core::words::message::{Message, ToMessage};
+use crate::core::report::message::{Message, ToMessage};
 
 /// The color of a cell. It only repeats what the text says, because not every terminal has colors.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

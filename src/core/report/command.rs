@@ -2,8 +2,8 @@
 //!
 //! The `Display` of [`OwnCommand`] has the exact words of each.
 
-use crate::core::words::names::{DomuName, HostName, ResourceName};
-use crate::core::words::size::Size;
+use crate::core::report::names::{DomuName, HostName, ResourceName};
+use crate::core::report::size::Size;
 use std::fmt;
 
 /// The value of `--reason` in printed commands, for the operator to replace.

@@ -6,7 +6,7 @@
 //!
 //! The helpers for lists of names, such as [`join`] and [`unique`], are here too.
 
-use crate::core::words::message::Message;
+use crate::core::report::message::Message;
 use crate::msg;
 use serde::{Deserialize, Serialize};
 use std::fmt;

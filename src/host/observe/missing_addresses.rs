@@ -8,7 +8,7 @@
 use super::addresses;
 use super::inspect::DrbdState;
 use crate::core::drbd::{Connection, DrbdVersion, Replica};
-use crate::core::words::names::ResourceName;
+use crate::core::report::names::ResourceName;
 use crate::drbd::kernel_log;
 use crate::host::store::run_files::{GIVEN_UP, GivenUp};
 use crate::system::System;
@@ -19,7 +19,7 @@ use std::net::IpAddr;
 impl DrbdState {
     /// Marks the replicas that have given up, and returns the missing address of each resource that
     /// has given up or is down. It runs no program unless one is down, or StandAlone on DRBD 8.4.
-    pub(super) fn find_dark_links(
+    pub(super) fn find_missing_addresses(
         &self,
         system: &dyn System,
         replicas: &mut [Replica],

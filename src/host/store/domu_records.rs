@@ -1,17 +1,17 @@
-//! Reads and changes the [`DomuNotes`] in this host's record.
+//! Reads and changes the [`DomuRecord`] in this host's record.
 //!
 //! The notes hold the domU's stop mark, its takeover, and which peer has sent its config. Marks and
 //! takeovers decide where a domU belongs, so commands reach them through
 //! [`crate::host::placement`].
 
-use crate::core::stored::notes::{DomuNotes, StopMark, Takeover};
-use crate::core::words::message::Message;
-use crate::core::words::names::DomuName;
+use crate::core::report::message::Message;
+use crate::core::report::names::DomuName;
+use crate::core::stored::domu_record::{DomuRecord, StopMark, Takeover};
 use crate::host::store::record;
 use crate::system::System;
 use std::collections::BTreeMap;
 
-pub(crate) fn read(system: &dyn System, domu: &DomuName) -> DomuNotes {
+pub(crate) fn read(system: &dyn System, domu: &DomuName) -> DomuRecord {
     let notes = record::known(system).domus.get(domu).cloned();
     notes.unwrap_or_default()
 }
@@ -19,12 +19,12 @@ pub(crate) fn read(system: &dyn System, domu: &DomuName) -> DomuNotes {
 pub(crate) fn update(
     system: &dyn System,
     domu: &DomuName,
-    change: impl Fn(&mut DomuNotes),
+    change: impl Fn(&mut DomuRecord),
 ) -> Result<(), Message> {
     record::update(system, |record| {
         let mut notes = record.domus.remove(domu).unwrap_or_default();
         change(&mut notes);
-        if notes != DomuNotes::default() {
+        if notes != DomuRecord::default() {
             record.domus.insert(domu.clone(), notes);
         }
     })
@@ -34,13 +34,13 @@ pub(crate) fn update(
 pub(crate) fn replace_all(
     system: &dyn System,
     domu: &DomuName,
-    kept: DomuNotes,
+    kept: DomuRecord,
 ) -> Result<(), Message> {
     update(system, domu, |notes| notes.clone_from(&kept))
 }
 
 pub(crate) fn remove(system: &dyn System, domu: &DomuName) -> Result<(), Message> {
-    replace_all(system, domu, DomuNotes::default())
+    replace_all(system, domu, DomuRecord::default())
 }
 
 pub(in crate::host) fn marks(system: &dyn System) -> BTreeMap<DomuName, StopMark> {

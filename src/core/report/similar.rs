@@ -1,6 +1,6 @@
 //! Finds the name that is meant by a mistyped one.
 
-use crate::core::words::advice::Advice;
+use crate::core::report::advice::Advice;
 use crate::msg;
 
 /// Two names must be more similar than this; 1 means equal. It allows one typing error in three

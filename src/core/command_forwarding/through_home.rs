@@ -2,10 +2,10 @@
 //! `reverse` first, and can migrate on from there.
 
 use crate::core::fleet::DomuOnHost;
-use crate::core::words::advice::Advice;
-use crate::core::words::command::OwnCommand;
-use crate::core::words::names::{DomuName, HostName, has_host};
-use crate::core::words::similar::did_you_mean;
+use crate::core::report::advice::Advice;
+use crate::core::report::command::OwnCommand;
+use crate::core::report::names::{DomuName, HostName, has_host};
+use crate::core::report::similar::did_you_mean;
 use crate::msg;
 
 /// The migration of a visitor to its home, and from there to `to`. It is needed if the host that

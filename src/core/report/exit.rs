@@ -1,9 +1,9 @@
 //! The exit codes (docs/reference.md, "Exit codes"), and the error that ends a command with one.
 
-use crate::core::words::advice::{self, Advice, Note};
-use crate::core::words::finding::{Finding, Severity, Subject};
-use crate::core::words::message::{Message, ToMessage};
-use crate::core::words::stored_note::StoredNote;
+use crate::core::report::advice::{self, Advice, Note};
+use crate::core::report::finding::{Finding, Severity, Subject};
+use crate::core::report::message::{Message, ToMessage};
+use crate::core::report::stored_note::StoredNote;
 use serde::{Deserialize, Serialize};
 
 /// How a command has ended. A command with several steps combines their results with

@@ -7,12 +7,12 @@
 use crate::core::config::migrate_tab::MAX_ENTRIES;
 use crate::core::config::{file_error, plain_text};
 use crate::core::inventory::damage::OwnFile;
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::command::OwnCommand;
+use crate::core::report::message::Message;
+use crate::core::report::names::{DomuName, HostName};
 use crate::core::stored::rename::HostRename;
-use crate::core::stored::status_file::{self, DUPLICATE_PATH, PATH, StateFile};
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::command::OwnCommand;
-use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, HostName};
+use crate::core::stored::state_file::{self, DUPLICATE_PATH, PATH, StateFile};
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::InspectError;
 use crate::host::store::audit::{FileAudit, at_line};
@@ -149,7 +149,7 @@ pub(crate) fn rename_host(
     let mut is_changed = false;
     write_under_lock(system, |us| {
         let before = match read_under_old_name(system, rename, us)? {
-            Some(status_file) => status_file,
+            Some(state_file) => state_file,
             None => read(system, us)?,
         };
         let mut after = before.clone();
@@ -213,7 +213,7 @@ fn read_file(system: &dyn System, path: &str) -> Result<Option<StateFile>, Inspe
     };
     let text = plain_text::normalized_text(&bytes);
     migrate_tab::check_length(path, &text)?;
-    status_file::parse(&text).map(Some).map_err(|faults| {
+    state_file::parse(&text).map(Some).map_err(|faults| {
         let faults = file_error::render_all(&faults, path, &text);
         let advice = msg!(
             "Correct the file, or move it away and run {}",
@@ -262,16 +262,16 @@ fn write_under_lock(
     let limit = Duration::from_secs(10);
     let _held = brief_lock(system, LOCK_NAME, "writing the record", limit)
         .map_err(|why| InspectError::StateFileUnwritable(why.to_string()))?;
-    let Some(mut status_file) = change(&us)? else {
+    let Some(mut state_file) = change(&us)? else {
         return Ok(());
     };
     // A longer file could not be read again.
-    if status_file.state_entries.len() > MAX_ENTRIES {
+    if state_file.state_entries.len() > MAX_ENTRIES {
         let why = format!("too many entries, the limit is {MAX_ENTRIES}");
         return Err(InspectError::StateFileUnwritable(why));
     }
-    status_file.written_by = Some(us);
-    write(system, &status_file.to_text())
+    state_file.written_by = Some(us);
+    write(system, &state_file.to_text())
         .map_err(|why| InspectError::StateFileUnwritable(why.to_string()))
 }
 
@@ -300,7 +300,7 @@ fn write(system: &dyn System, text: &str) -> io::Result<()> {
 /// and the command reports that error.
 pub(super) fn audit(audit: &mut FileAudit<'_>) {
     audit.check_file(OwnFile::StateFileCopy, DUPLICATE_PATH, |bytes| {
-        let faults = status_file::parse(&plain_text::normalized_text(bytes)).err()?;
+        let faults = state_file::parse(&plain_text::normalized_text(bytes)).err()?;
         Some(at_line(faults.first()?.line as usize))
     });
 }

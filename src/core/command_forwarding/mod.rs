@@ -24,10 +24,10 @@ pub(crate) use through_home::WayThroughHome;
 use crate::core::domu_config::CONFIG_COPIES_FOLDER;
 use crate::core::fleet::{Domu, DomuOnHost, Location};
 use crate::core::placement::Keeper;
-use crate::core::words::advice::{Advice, Note};
-use crate::core::words::command::OwnCommand;
-use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, HostName, has_host};
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::command::OwnCommand;
+use crate::core::report::message::Message;
+use crate::core::report::names::{DomuName, HostName, has_host};
 use crate::msg;
 
 /// A command about domUs that a person has typed.

@@ -6,8 +6,8 @@
 use super::{CommandIntent, right_host_for};
 
 use crate::core::fleet::{DiskOnHost, Domu, DomuOnHost, Fleet};
-use crate::core::stored::status_file::{MigrationState, StateEntry};
-use crate::core::words::names::HostName;
+use crate::core::report::names::HostName;
+use crate::core::stored::state_file::{MigrationState, StateEntry};
 
 /// A command about named domUs, which can be typed on any host.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

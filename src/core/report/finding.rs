@@ -1,10 +1,10 @@
 //! What `status`, `where`, `check` and `explain` find, and why a command is refused. Their tables,
 //! Nagios, the metrics, `--notify` and the JSON of `check` are views of it.
 
-use crate::core::words::advice::Note;
-use crate::core::words::message::Message;
-use crate::core::words::names::{DomuName, HostName, join};
-use crate::core::words::table_cell::Color;
+use crate::core::report::advice::Note;
+use crate::core::report::message::Message;
+use crate::core::report::names::{DomuName, HostName, join};
+use crate::core::report::table_cell::Color;
 use crate::msg;
 use serde::Serialize;
 use std::fmt;
