@@ -20,6 +20,7 @@ use crate::cli::xen_drbd_auto::{XenDrbdAutoCli, XenDrbdAutoVerb};
 use crate::cli::xen_migrate::{Migrate2Cli, XenMigrateCli, XenMigrateVerb};
 use crate::core::cluster::config::FENCE_AGENT;
 use crate::core::config::file_error::printable;
+use crate::core::report::names::join;
 use crate::messages::{Language, help, overview, usage};
 use crate::msg;
 use crate::status::nagios::{self, PluginOutput};
@@ -273,8 +274,11 @@ fn parse<C: Parser>(name: &str, args: &[String], language: &Language) -> Result<
         return Ok(arguments);
     }
     let command = command_with_help::<C>(args, language);
-    let verbs = command.get_subcommands().filter(|verb| !verb.is_hide_set());
-    let verbs: Vec<String> = verbs.map(|verb| verb.get_name().to_string()).collect();
+    let mut typed = &command;
+    for word in args {
+        typed = typed.find_subcommand(word).unwrap_or(typed);
+    }
+    let typed = typed.clone();
     // The errors of the internal verbs stay in English, because they go to a peer or a log.
     let verb = args.first().and_then(|word| command.find_subcommand(word));
     let is_internal = verb.is_some_and(|verb| verb.is_hide_set() || verb.get_name() == "migrate2");
@@ -284,7 +288,7 @@ fn parse<C: Parser>(name: &str, args: &[String], language: &Language) -> Result<
         .and_then(|matches| C::from_arg_matches(&matches))
         .map_err(|error| {
             let error = without_migrate2(with_printable_input(error));
-            let error = with_tips(error, &verbs, language);
+            let error = with_tips(error, &typed, language);
             let to = if error.use_stderr() { To::Err } else { To::Out };
             let text = match usage::describe(&error, name) {
                 Some(message) if is_translated => language.text(&message),
@@ -312,14 +316,19 @@ fn with_printable_input(mut error: clap::Error) -> clap::Error {
 
 /// Improves clap's tips. An option of a similar tool gets a tip about ours, and an unknown verb
 /// that resembles none gets the list of verbs. For any other unknown option, clap's tip to pass it
-/// as a name after `--` is removed.
-fn with_tips(mut error: clap::Error, verbs: &[String], language: &Language) -> clap::Error {
+/// as a name after `--` is removed. `typed` is the innermost verb of the command line.
+fn with_tips(mut error: clap::Error, typed: &clap::Command, language: &Language) -> clap::Error {
+    let has = |option| {
+        typed
+            .get_arguments()
+            .any(|it| it.get_long() == Some(option))
+    };
     let tip = match (error.kind(), error.get(ContextKind::InvalidArg)) {
         (ErrorKind::UnknownArgument, Some(ContextValue::String(option))) => match option.as_str() {
             "--all" | "-a" => msg!("ALL stands for every domU"),
             "--live" | "-l" => msg!("options of xl migrate belong in migrate-tab.txt"),
-            "-n" => msg!("to change nothing: --dry-run"),
-            "-f" | "--force" => msg!("to ignore a failed check: --ignore CHECK"),
+            "-n" if has("dry-run") => msg!("to change nothing: --dry-run"),
+            "-f" | "--force" if has("ignore") => msg!("to ignore a failed check: --ignore CHECK"),
             _ => {
                 error.remove(ContextKind::Suggested);
                 return error;
@@ -328,7 +337,11 @@ fn with_tips(mut error: clap::Error, verbs: &[String], language: &Language) -> c
         (ErrorKind::InvalidSubcommand, _)
             if error.get(ContextKind::SuggestedSubcommand).is_none() =>
         {
-            msg!("commands: {}", verbs.join(", "))
+            let verbs = typed.get_subcommands().filter(|verb| !verb.is_hide_set());
+            msg!(
+                "commands: {}",
+                join(verbs.map(clap::Command::get_name), ", ")
+            )
         }
         _ => return error,
     };

@@ -114,7 +114,7 @@ fn records_of_fleet(
 /// Helps with a domU that has no history here: names the host on which to type the command, or else
 /// a domU with a similar name.
 fn print_hint(context: Context<'_>, domu: &DomuName, domus_with_history: &[DomuName]) {
-    if let Some(note) = fleet::redirect_to_right_host(context, domu) {
+    if let Some(note) = fleet::redirect_to_right_host(context, domu).map(|it| it.to_note()) {
         context.print_with_advice(To::Out, &note.what, &note.advice);
     } else if let Some(advice) = did_you_mean(domu.as_str(), domus_with_history) {
         context.out(advice.to_message());

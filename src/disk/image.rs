@@ -1,13 +1,13 @@
-//! Examines the file or the volume of `--image`.
+//! Examines the file or the block device of `--image`.
 
 use super::lvm;
 use super::steps::query;
 use crate::core::disk::job::DiskImage;
 use crate::core::report::message::Message;
 use crate::core::report::size::Size;
-use crate::core::storage::lvm::{LvmVolume, VolumeName};
+use crate::core::storage::lvm::VolumeName;
 use crate::core::storage::superblock::Superblock;
-use crate::host::observe::block_layers::written_sectors;
+use crate::host::observe::block_layers::{is_claimed, sectors_of, written_sectors};
 use crate::host::store::growing_disks::BOOT_ID;
 use crate::msg;
 use crate::system::System;
@@ -40,13 +40,29 @@ const TAR: (&[u8], usize) = (b"ustar", 257);
 pub(super) fn examine(system: &dyn System, path: &str) -> Result<DiskImage, Message> {
     let name = VolumeName::of_path(path);
     let volumes = lvm::volumes(system)?;
-    let (size, version) = match volumes.iter().find(|it| Some(&it.name) == name.as_ref()) {
-        Some(volume) if volume.is_open => {
-            return Err(msg!("{} is in use; take a snapshot of it instead", path));
+    let volume = volumes.iter().find(|it| Some(&it.name) == name.as_ref());
+    let in_use = || msg!("{} is in use; take a snapshot of it instead", path);
+    let (size, version) = match (volume, sectors_of(system, path)) {
+        (Some(volume), _) if volume.is_open => return Err(in_use()),
+        (Some(volume), _) => (
+            volume.size,
+            version_of(system, path, volume.uuid.as_deref()),
+        ),
+        (None, Some(_)) if is_claimed(system, path) => return Err(in_use()),
+        (None, Some(sectors @ 1..)) => {
+            let device = system.resolve(Path::new(path))?;
+            (Size(sectors * 512), version_of(system, path, Some(&device)))
         }
-        Some(volume) => (volume.size, version_of(system, volume)),
-        None => examine_file(system, path)?,
+        (None, _) => examine_file(system, path)?,
     };
+    let head = system.read_part(Path::new(path), 0, size.0.min(512) as usize);
+    if let Some(format) = other_format(&head.map_err(|why| msg!("{}: {}", path, why))?) {
+        return Err(msg!(
+            "{} is a {} file; unpack it, or convert it to a raw image",
+            path,
+            format
+        ));
+    }
     if is_inconsistent_replica(system, path, size)? {
         return Err(msg!(
             "{} is an Inconsistent replica of DRBD, which has only a part of the data",
@@ -60,36 +76,24 @@ pub(super) fn examine(system: &dyn System, path: &str) -> Result<DiskImage, Mess
     })
 }
 
-/// A volume has no time of its last change, but the kernel counts its writes since the boot.
-fn version_of(system: &dyn System, volume: &LvmVolume) -> Option<String> {
+/// A device has no time of its last change, but the kernel counts its writes since the boot.
+fn version_of(system: &dyn System, path: &str, identity: Option<&str>) -> Option<String> {
     let boot = system.read_text(BOOT_ID).ok()?;
-    let written = written_sectors(system, &volume.name.path())?;
-    Some(format!(
-        "{} {} {written}",
-        volume.uuid.as_ref()?,
-        boot.trim()
-    ))
+    let written = written_sectors(system, path)?;
+    Some(format!("{} {} {written}", identity?, boot.trim()))
 }
 
 /// Its size, and the time of its last change.
 fn examine_file(system: &dyn System, path: &str) -> Result<(Size, Option<String>), Message> {
     let real_path = system.real_path(path);
     let shown = query(system, "stat", &["-L", "-c", "%s %Y %F", "--", &real_path])?;
-    let no_image = || msg!("{} is neither a file with data nor a logical volume", path);
+    let no_image = || msg!("{} is neither a file with data nor a block device", path);
     let numbers = shown.trim().strip_suffix(" regular file");
     let (bytes, changed) = numbers
         .and_then(|it| it.split_once(' '))
         .ok_or_else(no_image)?;
     let bytes: u64 = bytes.parse().map_err(|_| no_image())?;
-    let head = system.read_part(Path::new(path), 0, bytes.min(512) as usize)?;
-    match other_format(&head) {
-        Some(format) => Err(msg!(
-            "{} is a {} file; unpack it, or convert it to a raw image",
-            path,
-            format
-        )),
-        None => Ok((Size(bytes), Some(changed.to_string()))),
-    }
+    Ok((Size(bytes), Some(changed.to_string())))
 }
 
 fn other_format(head: &[u8]) -> Option<&'static str> {

@@ -142,7 +142,7 @@ pub(super) fn read(verb: &DiskVerb, hosts: &DiskHosts<'_>) -> CommandResult<Disk
     let mut disks_of_domu = None;
     if let (Some(name), DiskWish::Move { .. } | DiskWish::Rebuild(_)) = (&resource, &wish) {
         let disks = hosts.survey.disks_called(name);
-        if !disks.is_empty() && !disks.contains(name) {
+        if disks != [name.clone()] {
             (resource, disks_of_domu) = (None, Some(disks));
         }
     }

@@ -1,7 +1,8 @@
 //! Finds the domUs of `/etc/xen/drbd-auto` that are in no table, for `status`. Once one is down,
 //! only its config and the boot state of `xen-drbd-auto` show that it is missing.
 
-use crate::core::inventory::{HostProblem, ProblemKind, domu_of};
+use crate::core::inventory::{ConfigSummary, HostProblem, ProblemKind, domu_of};
+use crate::core::placement::Home;
 use crate::core::report::names::DomuName;
 use crate::host::observe::config_search::is_named_after;
 use crate::host::observe::inspect::HostState;
@@ -11,8 +12,8 @@ use crate::msg;
 use crate::system::System;
 use std::collections::HashSet;
 
-/// The domUs with a config for the boot that should run here, or whose start waits or is refused.
-/// The `known` ones and those that have moved to another host are left out.
+/// The domUs with a config for the boot that should run here, or whose start waits or is refused, and
+/// those that `start` has started. The `known` ones and those on another host are left out.
 pub(super) fn expected_to_run(
     system: &dyn System,
     host_state: &HostState,
@@ -20,10 +21,18 @@ pub(super) fn expected_to_run(
 ) -> Vec<DomuName> {
     let known: HashSet<&DomuName> = known.iter().collect();
     let boot_state = autostart_files::try_boot_state(system).unwrap_or_default();
+    let marks = placement::marks(system);
     let mut domus = Vec::new();
     for config in host_state.all_configs(system) {
         let domu = &config.domu;
-        if !config.is_for_boot() || known.contains(domu) {
+        if known.contains(domu) {
+            continue;
+        }
+        if !config.is_for_boot() {
+            let is_started = marks.get(domu).is_some_and(|mark| !mark.off);
+            if is_started && is_only_here(system, host_state, config) {
+                domus.push(domu.clone());
+            }
             continue;
         }
         let file = config.path.rsplit('/').next().unwrap_or_default();
@@ -42,7 +51,16 @@ pub(super) fn expected_to_run(
     domus
 }
 
-/// The paths of the configs that `xen-drbd-auto` has tried, and from which it can start nothing.
+/// Whether the operator's config here is on DRBD, and nothing ties its domU to another host.
+fn is_only_here(system: &dyn System, host_state: &HostState, config: &ConfigSummary) -> bool {
+    let placement = host_state.placement(system, &config.domu, Some(&config.path));
+    placement.home == Home::Unknown
+        && !placement.is_known_elsewhere
+        && !config.resources.is_empty()
+        && !host_state.has_moved_elsewhere(system, &config.domu)
+}
+
+/// The paths of the configs for the boot from which `xen-drbd-auto` can start nothing.
 /// Those of the `shown` domUs are left out, because their problems are reported with them.
 pub(super) fn failed_configs(
     system: &dyn System,
@@ -50,10 +68,6 @@ pub(super) fn failed_configs(
     shown: &[DomuName],
 ) -> Vec<String> {
     let boot_state = autostart_files::try_boot_state(system).unwrap_or_default();
-    // `xen-drbd-auto` has tried no config yet.
-    if boot_state.domus.is_empty() {
-        return Vec::new();
-    }
     // If DRBD cannot be read, a good config may seem to have no DRBD disk.
     if !host_state.drbd.read_errors.is_empty() {
         return Vec::new();
@@ -82,11 +96,17 @@ pub(super) fn failed_configs(
     let mut paths = Vec::new();
     for file in autostart_files::config_file_names(system).unwrap_or_default() {
         let path = format!("{}/{file}", autostart_files::FOLDER);
-        // Only a config about which `xen-drbd-auto` has decided since the boot is reported.
-        let was_tried = boot_state.last_entry(&file).is_some();
+        // A config with an error has a warning of its own, until `xen-drbd-auto` has tried it.
+        let is_due = || {
+            boot_state.last_entry(&file).is_some()
+                || host_state
+                    .all_configs(system)
+                    .iter()
+                    .any(|it| it.path == path)
+        };
         // A config with an error is not among `all_configs`, so only its file name tells its domU.
         let is_accounted_for = || accounted_for.iter().any(|domu| is_named_after(&path, domu));
-        if was_tried && !harmless_paths.contains(&path) && !is_accounted_for() {
+        if !harmless_paths.contains(&path) && is_due() && !is_accounted_for() {
             paths.push(path);
         }
     }

@@ -7,8 +7,8 @@
 use super::ask_all;
 use crate::core::command_forwarding::{CommandIntent, WayThroughHome};
 use crate::core::fleet::{Domu, DomuOnHost};
-use crate::core::report::advice::{Advice, Note};
-use crate::core::report::exit::{CommandResult, Exit};
+use crate::core::report::advice::Advice;
+use crate::core::report::exit::{CommandResult, Exit, Failure};
 use crate::core::report::names::{DomuName, HostName, ResourceName};
 use crate::host::context::Context;
 use crate::host::observe::inspect::{HostState, SnapshotPurpose};
@@ -18,7 +18,7 @@ use crate::system::System;
 
 /// Asks the other hosts where the domU is, and tells where to type the command that has named it.
 /// `None`: they do not know, the command belongs here, or no person has typed it.
-pub(crate) fn redirect_to_right_host(context: Context<'_>, domu: &DomuName) -> Option<Note> {
+pub(crate) fn redirect_to_right_host(context: Context<'_>, domu: &DomuName) -> Option<Failure> {
     let typed = context
         .typed_command
         .filter(|typed| typed.domus.contains(domu))?;
@@ -28,13 +28,20 @@ pub(crate) fn redirect_to_right_host(context: Context<'_>, domu: &DomuName) -> O
     if typed.intent != CommandIntent::Failover
         && let Some(note) = fleet.lost_entry_note(&fleet.here.host, domu)
     {
-        return Some(note);
+        return Some(Failure::of_note(Exit::Usage, note));
     }
     // The command may name several domUs. It can be repeated on another host only if all of them
     // belong there, so the advice depends on them all.
     let typed_domus = fleet.domus_including(&typed.domus);
     let wanted = typed_domus.iter().find(|found| found.name == *domu)?;
-    typed.redirection(wanted, &typed_domus)
+    let note = typed.redirection(wanted, &typed_domus)?;
+    let is_unanswered = |host: &&HostName| wanted.on(host).is_none();
+    let exit = if wanted.host_column().iter().any(is_unanswered) {
+        Exit::Unreachable
+    } else {
+        Exit::Usage
+    };
+    Some(Failure::of_note(exit, note))
 }
 
 /// The advice to type `command` at the home of a visiting domU, to bring the domU there. If the

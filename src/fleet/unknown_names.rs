@@ -88,8 +88,8 @@ pub(crate) fn domu_not_found(
     if let Some(host) = as_host(host_state, domu) {
         return host_instead_of_domu(&host);
     }
-    if let Some(note) = redirect_to_right_host(context, domu) {
-        return Failure::of_note(Exit::Usage, note);
+    if let Some(failure) = redirect_to_right_host(context, domu) {
+        return failure;
     }
     if let Some(note) = note_if_renamed(context, host_state, domu) {
         return Failure::of_note(Exit::Usage, note);

@@ -3,6 +3,7 @@
 //!
 //! This file has what they share, above all [`LockedDomu`], which locks a domU and inspects it.
 
+mod config;
 pub(crate) mod forget;
 pub(crate) mod marks;
 pub(crate) mod replace_config;

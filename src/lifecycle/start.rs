@@ -5,7 +5,7 @@
 //! other hosts whether the domU runs there, and records on the domU's hosts that it should run.
 
 use crate::cli::lifecycle::StartArgs;
-use crate::core::fleet::{Domu, Trait};
+use crate::core::fleet::{Domu, Fleet, Trait};
 use crate::core::lifecycle::events::{PlacementEvent, changes};
 use crate::core::report::advice::Advice;
 use crate::core::report::command::OwnCommand;
@@ -18,8 +18,8 @@ use crate::host::act::login_scope;
 use crate::host::context::Context;
 use crate::host::store::domu_lists;
 use crate::host::{old_copies, placement};
-use crate::lifecycle::LockedDomu;
 use crate::lifecycle::marks::{self, MarkingCommand};
+use crate::lifecycle::{LockedDomu, config};
 use crate::start::single;
 use crate::system::To;
 use crate::{fleet, msg};
@@ -32,8 +32,7 @@ pub(crate) fn run(context: Context<'_>, args: &StartArgs) -> CommandResult {
 /// Makes sure that the domU runs, and records that it should. It is no error if it runs already,
 /// here or on another host.
 fn start(context: Context<'_>, name: &DomuName) -> CommandResult {
-    let locked = LockedDomu::lock_for_start(context, name)?;
-    let fleet = fleet::ask_for_snapshots(context, &locked.host_state, &locked.here)?;
+    let (locked, fleet) = lock_with_current_config(context, name)?;
     // This is not read again, so all steps below see the domU as it was before the start.
     let domu = fleet.domu(name);
     // A domU that was created by hand has its processes in the operator's login session, and they
@@ -53,9 +52,14 @@ fn start(context: Context<'_>, name: &DomuName) -> CommandResult {
             ));
         }
     } else {
-        if let Some(note) = domu.running_namesake_note() {
+        let refusal = domu
+            .running_namesake_note()
+            .or_else(|| config::stale_copy(&domu))
+            .or_else(|| config::mac_in_use(context, &locked));
+        if let Some(note) = refusal {
             return Err(single::not_started_for(name, Exit::Refused, note));
         }
+        config::warn_of_ignored_files(context, &locked);
         remove_entries_of_ended_visit(context, &domu)?;
         // The start takes the lock itself, and decides again under it.
         drop(locked);
@@ -70,6 +74,26 @@ fn start(context: Context<'_>, name: &DomuName) -> CommandResult {
     // This comes last, so that a start that was refused leaves the domU off.
     record_that_it_should_run(context, &domu)?;
     Ok(Exit::Done)
+}
+
+/// Locks the domU and asks its hosts, after its home has sent an edit that the copy here lacks.
+fn lock_with_current_config(
+    context: Context<'_>,
+    name: &DomuName,
+) -> CommandResult<(LockedDomu, Fleet)> {
+    let lock_and_ask = || -> CommandResult<(LockedDomu, Fleet)> {
+        let locked = LockedDomu::lock_for_start(context, name)?;
+        let fleet = fleet::ask_for_snapshots(context, &locked.host_state, &locked.here)?;
+        Ok((locked, fleet))
+    };
+    let (locked, fleet) = lock_and_ask()?;
+    if config::stale_copy(&fleet.domu(name)).is_none() {
+        return Ok((locked, fleet));
+    }
+    drop(locked);
+    let overview = fleet::locate(context, name)?;
+    config::ask_home_to_send(context, &overview, &overview.domu(name));
+    lock_and_ask()
 }
 
 /// The host of a domU for which no start is tried: it is rebooting, on any host, or it runs on

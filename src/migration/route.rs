@@ -73,7 +73,7 @@ fn no_entry_objection(context: Context<'_>, here: &HostState, domu: &DomuName) -
     // An objection has room for one piece of advice, so it gets the last of the note.
     if !here.has_domain(domu)
         && here.table.faulty_line(domu).is_none()
-        && let Some(mut note) = fleet::redirect_to_right_host(context, domu)
+        && let Some(mut note) = fleet::redirect_to_right_host(context, domu).map(|it| it.to_note())
         && let Some(advice) = note.advice.pop()
     {
         return Objection::new(Check::Domu, note.what, advice);

@@ -94,8 +94,8 @@ fn no_decisions_failure(context: Context<'_>, boot_state: &BootState, domu: &Dom
         return Failure::new(Exit::Usage, text).with_advice(start);
     }
     // The other hosts may know where the domU is, and so where to type this command.
-    if let Some(note) = fleet::redirect_to_right_host(context, domu) {
-        return Failure::of_note(Exit::Usage, note);
+    if let Some(failure) = fleet::redirect_to_right_host(context, domu) {
+        return failure;
     }
     let note: Note = if has_run_since_boot(boot_state) {
         msg!("no config for {} in {}", domu, FOLDER).into()

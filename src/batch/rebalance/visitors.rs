@@ -10,7 +10,7 @@
 use crate::batch::forecast::Visitor;
 use crate::cli::xen_migrate::RebalanceArgs;
 use crate::core::fleet::{AnswerStatus, Domu, Fleet, Location, Problem, Trait};
-use crate::core::report::advice::Note;
+use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::Exit;
 use crate::core::report::names::{DomuName, HostName};
@@ -57,6 +57,7 @@ pub(super) fn select_visitors(
             held_back.push(Exit::Usage);
             continue;
         }
+        report_if_without_home(context, &domu);
         visitors.extend(announce_visitor(context, managed_domus, &domu));
         // Only Pacemaker or libvirt may start a domU that they manage, so it is not reported.
         if !managed_domus.contains(&domu.name) {
@@ -90,6 +91,21 @@ fn lost_entry_at_home(fleet: &Fleet, domu: &Domu<'_>) -> Option<Note> {
         return None;
     }
     fleet.lost_entry_note(home, &domu.name)
+}
+
+/// Names a domU that a failover has started, and that has no home to return to.
+fn report_if_without_home(context: Context<'_>, domu: &Domu<'_>) {
+    if let Some(runner) = domu.current_host()
+        && domu.is_taken_over()
+        && domu.home().is_none()
+    {
+        let what = msg!(
+            "stays on {}, because no table has an entry for it",
+            runner.host
+        );
+        let advice = msg!("Add one on its home, and repeat this.");
+        session::print_note(context, &domu.name, &Note::new(what, [Advice::Do(advice)]));
+    }
 }
 
 /// Prints the problems for which `reverse` would refuse the domU, and returns their exit codes.

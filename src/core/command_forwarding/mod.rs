@@ -21,7 +21,6 @@ mod through_home;
 pub(crate) use passing::{CommandPlace, GuestVerb, LocalTraces};
 pub(crate) use through_home::WayThroughHome;
 
-use crate::core::domu_config::CONFIG_COPIES_FOLDER;
 use crate::core::fleet::{Domu, DomuOnHost, Location};
 use crate::core::placement::Keeper;
 use crate::core::report::advice::{Advice, Note};
@@ -184,10 +183,7 @@ pub(crate) fn future_home<'d>(domu: &'d Domu<'_>) -> Option<&'d HostName> {
     if domu.home().is_some() {
         return None;
     }
-    let mut with_own_config = domu.hosts.iter().filter(|on| {
-        on.config_path
-            .is_some_and(|path| !path.starts_with(CONFIG_COPIES_FOLDER))
-    });
+    let mut with_own_config = domu.hosts.iter().filter(|on| on.has_own_config());
     let first = with_own_config.next()?;
     with_own_config.next().is_none().then_some(first.host)
 }

@@ -73,6 +73,8 @@ impl GuestVerb {
         match self {
             // It goes by way of the home, whose config may have been edited.
             GuestVerb::Restart => false,
+            // Only the home can fetch it, and this host has no entry that makes it the home.
+            GuestVerb::Reverse => false,
             _ if traces.has_domain => true,
             // A standby may start a domU. But `init` would then make it the home of a new one.
             GuestVerb::Start => traces.is_known && !traces.is_new_elsewhere,
@@ -80,10 +82,7 @@ impl GuestVerb {
             GuestVerb::Status | GuestVerb::Recover => traces.is_known,
             // Any of its hosts may repeat a `stop`.
             GuestVerb::Stop => traces.is_known && traces.is_off,
-            GuestVerb::Migrate { .. }
-            | GuestVerb::Reverse
-            | GuestVerb::Check
-            | GuestVerb::History => false,
+            GuestVerb::Migrate { .. } | GuestVerb::Check | GuestVerb::History => false,
         }
     }
 

@@ -84,10 +84,10 @@ impl Choices {
             .iter()
             .flat_map(|resource| &resource.volumes);
         let used = Vec::from_iter(volumes.filter_map(|volume| VolumeName::of_path(&volume.disk)));
+        prefer(&mut groups, |group| former == Some(*group));
         prefer(&mut groups, |group| {
             used.iter().any(|it| it.group == *group)
         });
-        prefer(&mut groups, |group| former == Some(*group));
         match groups[..] {
             [only] => Ok(only.to_string()),
             [] if host.groups.is_empty() => Err(msg!("{} has no volume group.", host.host).into()),

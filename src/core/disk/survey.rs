@@ -594,13 +594,15 @@ impl Survey {
         job.domus = unique(job.domus.iter().cloned().chain(present));
     }
 
-    /// The disk of that name, or else those of the domU of that name.
+    /// The disks of the domU of that name, or else the disk of that name. An unfinished job on that
+    /// disk comes first, because only its own command ends it.
     pub(crate) fn disks_called(&self, name: &ResourceName) -> Vec<ResourceName> {
+        let of_domu = self.disks_of_namesake(name);
         let mut jobs = self.hosts.iter().flat_map(|host| &host.jobs);
-        if jobs.any(|it| it.resource == *name) || self.disks().iter().any(|it| it.name == *name) {
+        if of_domu.is_empty() || (!of_domu.contains(&name) && jobs.any(|it| it.resource == *name)) {
             return vec![name.clone()];
         }
-        self.disks_of_namesake(name).into_iter().cloned().collect()
+        of_domu.into_iter().cloned().collect()
     }
 
     /// Whether a domU's config has the disk. A standby's copy of it may lag behind the home's.
@@ -616,7 +618,11 @@ impl Survey {
 
     /// The disks of the domU that is called like this resource.
     pub(crate) fn disks_of_namesake(&self, name: &ResourceName) -> Vec<&ResourceName> {
-        let configs = self.hosts.iter().flat_map(|host| &host.configs);
+        let mut hosts = Vec::from_iter(&self.hosts);
+        prefer(&mut hosts, |host| {
+            host.kept_domus.iter().any(|it| *it == *name.as_str())
+        });
+        let configs = hosts.into_iter().flat_map(|host| &host.configs);
         let namesakes = configs.filter(|config| config.domu.as_str() == name.as_str());
         unique(namesakes.flat_map(|config| &config.resources))
     }

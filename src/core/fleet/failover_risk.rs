@@ -105,6 +105,8 @@ pub(crate) struct MemoryShortage {
     pub needed_mib: u64,
     /// Their standbys, each with the MiB that the other domUs would leave.
     pub remaining_mib: Vec<(HostName, u64)>,
+    /// Gives one of the domUs a standby with more room, if there is such a host.
+    pub(super) new_standby: Option<Advice>,
 }
 
 impl FailoverObstacle {
@@ -324,6 +326,7 @@ impl MemoryShortage {
                 .collect(),
             needed_mib: needed.fold(0, u64::saturating_add),
             remaining_mib,
+            new_standby: None,
         })
     }
 
@@ -337,6 +340,7 @@ impl MemoryShortage {
             self.needed_mib,
             Message::join(remaining, ", ")
         );
-        Note::new(what, [advice_to_accept(ACCEPT_LOW_MEMORY)])
+        let accept = advice_to_accept(ACCEPT_LOW_MEMORY);
+        Note::new(what, self.new_standby.clone().into_iter().chain([accept]))
     }
 }

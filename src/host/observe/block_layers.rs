@@ -98,19 +98,38 @@ pub(super) fn has_cluster_tools(system: &dyn System) -> bool {
 
 /// Whether a volume on this DRBD device is active, or a file system on it is mounted.
 pub(super) fn has_active_volume_or_mount(system: &dyn System, minor: u32) -> bool {
+    is_held_or_mounted(system, &format!("drbd{minor}"))
+}
+
+fn is_held_or_mounted(system: &dyn System, name: &str) -> bool {
     let is_on_it = |mount: &Mount| {
         let device = mount
             .device()
-            .and_then(|device| system.resolve(Path::new(device)).ok());
-        device.is_some_and(|device| device == format!("/dev/drbd{minor}"))
+            .and_then(|it| system.resolve(Path::new(it)).ok());
+        device.is_some_and(|it| device_name(system, &it).as_deref() == Some(name))
     };
-    !holders(system, minor).is_empty() || mounts(system).iter().any(is_on_it)
+    !holders(system, name).is_empty() || mounts(system).iter().any(is_on_it)
+}
+
+/// Whether this host may write to the block device, or to one of its partitions. A peer can write
+/// to a device on DRBD at any time.
+pub(crate) fn is_claimed(system: &dyn System, path: &str) -> bool {
+    let device = system.resolve(Path::new(path)).ok();
+    let Some(name) = device.and_then(|it| device_name(system, &it)) else {
+        return true;
+    };
+    let mut parts = system
+        .list(&Path::new(BLOCK).join(&name))
+        .unwrap_or_default();
+    parts.retain(|entry| entry.starts_with(&name));
+    parts.push(name);
+    lies_on_drbd(system, path) || parts.iter().any(|it| is_held_or_mounted(system, it))
 }
 
 /// The uuid and the name of each logical volume that is active on this DRBD device.
 pub(super) fn logical_volumes_on(system: &dyn System, minor: u32) -> Vec<(String, String)> {
     let mut volumes = Vec::new();
-    for holder in holders(system, minor) {
+    for holder in holders(system, &format!("drbd{minor}")) {
         if let Some(uuid) = device_layer(system, &holder, 0).lvm_uuid() {
             let name = attribute(system, &holder, "dm/name");
             volumes.push((uuid.to_string(), name.unwrap_or(holder)));
@@ -119,9 +138,9 @@ pub(super) fn logical_volumes_on(system: &dyn System, minor: u32) -> Vec<(String
     volumes
 }
 
-/// The kernel's names of the devices that lie directly on this DRBD device.
-fn holders(system: &dyn System, minor: u32) -> Vec<String> {
-    let folder = format!("{BLOCK}/drbd{minor}/holders");
+/// The kernel's names of the devices that lie directly on this one.
+fn holders(system: &dyn System, name: &str) -> Vec<String> {
+    let folder = format!("{BLOCK}/{name}/holders");
     system.list(Path::new(&folder)).unwrap_or_default()
 }
 
@@ -511,5 +530,22 @@ mod tests {
         fs::write(root.path().join("srv/web.img"), bytes).unwrap();
         assert!(is_swap(&system, "/srv/web.img"));
         assert!(!is_swap(&system, "/srv"));
+    }
+
+    #[test]
+    fn a_device_is_claimed_by_a_holder_of_its_partition() {
+        let root = tempfile::tempdir().unwrap();
+        let system = RealSystem::new(Some(root.path().to_path_buf()));
+        let add = |name: &str| {
+            let path = root.path().join(name);
+            fs::create_dir_all(path.parent().unwrap()).unwrap();
+            fs::write(path, "8\n").unwrap();
+        };
+        add("dev/zd0");
+        add("sys/class/block/zd0/size");
+        add("sys/class/block/zd0/zd0p1/size");
+        assert!(!is_claimed(&system, "/dev/zd0"));
+        add("sys/class/block/zd0p1/holders/dm-7");
+        assert!(is_claimed(&system, "/dev/zd0"));
     }
 }

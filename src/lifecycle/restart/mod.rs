@@ -15,7 +15,7 @@ use crate::core::drbd::Role;
 use crate::core::fleet::{Domu, DomuOnHost, Fleet};
 use crate::core::lifecycle::configs::lost_at_next_start;
 use crate::core::protocol::lifecycle::DEFAULT_TIMEOUT;
-use crate::core::report::advice::Note;
+use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::report::message::{Message, ToMessage};
@@ -115,6 +115,7 @@ fn restart_here(
     }
     let planned = &single::find_config(context, &locked.host_state, name)?;
     check_config_is_current(context, &locked, &domu)?;
+    super::config::warn_of_ignored_files(context, &locked);
     let has_our_script = hotplug_script::is_from_xen_drbd(context.system) == Some(true);
     let wanted = WantedStart::new(planned, cause(&locked.here, &planned.disks, has_our_script));
     let obstacle = config_obstacle(overview, &locked.here)
@@ -221,6 +222,7 @@ fn shut_down_and_start(
 ) -> CommandResult {
     let (here, name) = (&locked.here, &locked.here.domu);
     let start = OwnCommand::Start(name);
+    let destroy = format!("{} destroy {name}; {start}", here.toolstack);
     let still_running = |why: Message| {
         failed(msg!(
             "{} may still be running on {}: {}",
@@ -228,6 +230,7 @@ fn shut_down_and_start(
             here.host,
             why
         ))
+        .with_advice(Advice::If(msg!("it hangs"), destroy.clone()))
         .with_advice(start.as_fix_if(msg!("it ends after all")))
     };
     let started = if wanted.cause == StartCause::Reboot {

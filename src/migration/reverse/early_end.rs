@@ -84,13 +84,15 @@ pub(super) fn exit_if_already_here(
         let advice = fleet::advice_at_home(context, domu, home, OwnCommand::Reverse(domu).as_fix());
         return Err(Failure::new(Exit::Refused, text).with_advice(advice));
     }
-    context.out(msg!("{} is already running on {}.", domu, here.host));
-    if let Some(note) = running_twice_warning(here) {
-        session::print_note(context, domu, &note);
-    } else if let Home::On(home) = Placement::resolve(&[HostRecords::of(here)]).home {
+    let twice = running_twice_warning(here);
+    if let (None, Home::On(home)) = (&twice, Placement::resolve(&[HostRecords::of(here)]).home) {
         // No migration has brought it here, so only its home can fetch it.
         let reverse = fleet::advice_at_home(context, domu, &home, Advice::bring_home(domu));
         let note = Note::new(msg!("its home is {}", home), [reverse]);
+        return Err(Failure::with_subject(Exit::Refused, domu, note));
+    }
+    context.out(msg!("{} is already running on {}.", domu, here.host));
+    if let Some(note) = twice {
         session::print_note(context, domu, &note);
     }
     Ok(Some(Exit::Done))

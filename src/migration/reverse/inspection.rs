@@ -101,8 +101,8 @@ pub(super) fn hosts_to_ask(
 /// The failure for a domU whose table entry names this host. Only the other hosts can tell whether
 /// the entry is a copy or a mistake.
 fn failure_with_copied_entry(context: Context<'_>, domu: &DomuName) -> Failure {
-    if let Some(note) = fleet::redirect_to_right_host(context, domu) {
-        return Failure::of_note(Exit::Usage, note);
+    if let Some(failure) = fleet::redirect_to_right_host(context, domu) {
+        return failure;
     }
     let text = msg!(
         "The entry of {} names this host, so its home is not here.",
@@ -128,7 +128,7 @@ fn failure_without_entries(
         return fleet::domu_not_found(context, host_state, domu);
     }
     match fleet::redirect_to_right_host(context, domu) {
-        Some(note) => Failure::of_note(Exit::Usage, note),
+        Some(failure) => failure,
         None => migrate::no_entry_failure(context.system, host_state, domu),
     }
 }

@@ -76,8 +76,9 @@ impl Standby<'_> {
         let (system, host_state) = (self.system, self.host_state);
         let placement = host_state.placement(system, domu, None);
         let mut lists = host_state.received_lists(system).iter();
+        let own = host_state.own_list(system).current_record(domu);
         // This host keeps the domU, or a takeover of it is recorded.
-        host_state.own_list(system).current_record(domu).is_some()
+        own.is_some_and(|record| !record.is_visitor)
             || placement.is_taken_over()
             // The domU is here, or this host takes part in its migration.
             || host_state.has_domain(domu)

@@ -2,6 +2,7 @@
 //! that this host still has.
 
 use super::RestorationPlanner;
+use crate::core::fleet::Location;
 use crate::core::placement::{AtBoot, Home};
 use crate::core::protocol;
 use crate::core::report::advice::Advice;
@@ -89,10 +90,12 @@ impl RestorationPlanner<'_> {
                 continue;
             };
             // An entry in the table does not prove that this host is the home: a visitor can have
-            // one too. So the other hosts must agree, and this one must be keeping the domU.
-            let by_all_hosts = self.fleet.domu(domu).placement;
-            let is_kept_here =
-                host_state.own_list(system).has_entry(domu) || host_state.has_domain(domu);
+            // one too. So the other hosts must agree, and none of them may run the domU.
+            let in_fleet = self.fleet.domu(domu);
+            let is_kept_here = host_state.own_list(system).has_entry(domu)
+                || host_state.has_domain(domu)
+                || in_fleet.location == Location::Stopped;
+            let by_all_hosts = in_fleet.placement;
             if by_all_hosts.home != Home::Here
                 || by_all_hosts.is_claimed_by_unseen_host
                 || !is_kept_here

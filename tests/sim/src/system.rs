@@ -477,6 +477,14 @@ impl System for SimSystem<'_> {
         }
         let bytes = match self.lab.with(|f| f.first_blocks(&self.host, &name)) {
             Some(blocks) => blocks.into_bytes(),
+            // A device has zeros wherever nothing was written.
+            None if name.starts_with("/dev/") => {
+                self.resolve(path)?;
+                let written = self.read(path).unwrap_or_default();
+                let mut part = written.get(offset as usize..).unwrap_or_default().to_vec();
+                part.resize(length, 0);
+                return Ok(part);
+            }
             None => self.read(path)?,
         };
         let part = bytes.get(offset as usize..offset as usize + length);

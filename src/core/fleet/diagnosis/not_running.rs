@@ -107,13 +107,19 @@ impl<'a> Domu<'a> {
     pub(in crate::core::fleet) fn first_host_that_wants_it(&self) -> Option<&DomuOnHost<'a>> {
         // If a disk is missing, it is only a guess that the domU is on DRBD.
         let is_surely_on_drbd = self.hosts.iter().all(|on| on.missing_disk.is_none());
-        self.hosts.iter().find(|on| {
+        let by_files = self.hosts.iter().find(|on| {
             let has_table_entry = on.table_hosts.is_some();
             let starts_at_boot =
                 on.awaits_autostart || (on.has_config_for_boot && is_surely_on_drbd);
             // A host takes a snapshot only of the domUs that it lists, or that it is asked about.
             let is_listed_or_asked_about = on.snapshot.is_some();
             has_table_entry || starts_at_boot || is_listed_or_asked_about
+        });
+        by_files.or_else(|| {
+            let is_started = self.stop_mark().is_some_and(|mark| !mark.off);
+            self.hosts
+                .iter()
+                .find(|on| is_started && on.has_own_config())
         })
     }
 

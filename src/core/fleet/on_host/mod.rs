@@ -22,6 +22,7 @@ pub(crate) use disk::{DiskOnHost, DiskSharing};
 pub(crate) use migration::is_useless_migration_domain;
 pub(super) use migration::{has_never_run, is_migrated_away_domain};
 
+use crate::core::domu_config::CONFIG_COPIES_FOLDER;
 use crate::core::drbd::links::DrbdLink;
 use crate::core::host_facts::network::Bridges;
 use crate::core::report::names::{HostName, ResourceName};
@@ -112,6 +113,12 @@ impl Activity {
 }
 
 impl<'a> DomuOnHost<'a> {
+    /// Whether its config here is a file of the operator, and not a copy from a peer.
+    pub(crate) fn has_own_config(&self) -> bool {
+        self.config_path
+            .is_some_and(|path| !path.starts_with(CONFIG_COPIES_FOLDER))
+    }
+
     /// The domU as a snapshot shows it. What only an inventory has, such as `awaits_autostart`,
     /// stays empty; `listing/` builds the view from inventories.
     pub fn of(snapshot: &'a DomuSnapshot) -> DomuOnHost<'a> {

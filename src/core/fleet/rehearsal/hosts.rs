@@ -2,12 +2,16 @@
 
 use crate::core::drbd::links::DrbdLink;
 use crate::core::drbd::{Connection, Disk, Replica, Replication, ResourceConfig, Role};
+use crate::core::fleet::RoomPlan;
 use crate::core::fleet::hosts::{Fleet, HostAnswer};
 use crate::core::fleet::location::Domu;
 use crate::core::fleet::on_host::{DiskOnHost, DomuOnHost};
 use crate::core::inventory::capacity::StartCapacity;
 use crate::core::inventory::{ConfigSummary, Inventory};
+use crate::core::report::advice::Advice;
+use crate::core::report::command::OwnCommand;
 use crate::core::report::names::{DomuName, HostName, ResourceName};
+use crate::msg;
 use std::collections::{BTreeMap, HashMap};
 
 /// The hosts that have answered.
@@ -83,6 +87,34 @@ impl<'a> RehearsedHosts<'a> {
         // rehearsed, whatever its config says.
         let stays_by_config = needs.is_some_and(|needs| needs.stays_on_its_host);
         has_no_drbd_disk || (stays_by_config && !domu.on(host).is_some_and(has_primary))
+    }
+
+    /// The move that replaces the only standby of a domU without room by a host that has room.
+    pub(super) fn advice_for_larger_standby(
+        &self,
+        plan: &RoomPlan,
+        guests: &[&Domu<'_>],
+    ) -> Option<Advice> {
+        let request = plan.without_room.first()?;
+        let [(from, needed)] = &request.hosts[..] else {
+            return None;
+        };
+        let domu = guests
+            .iter()
+            .find(|it| it.name == request.domu && !it.disks().any(DiskOnHost::is_shared))?;
+        let mut free = self.fleet.free_memory();
+        free.retain(|host, _| domu.on(host).is_none_or(|on| on.disks.is_empty()));
+        for (host, left) in &plan.left_free {
+            free.entry(host.clone()).and_modify(|mib| *mib = *left);
+        }
+        free.retain(|_, mib| *mib >= *needed);
+        let (to, _) = free.iter().max_by_key(|(_, mib)| **mib)?;
+        let command = OwnCommand::MoveDisk {
+            name: domu.name.as_str(),
+            from,
+            to: Some(to),
+        };
+        Some(command.as_fix_if(msg!("{} is to be its standby", to)))
     }
 
     pub(super) fn inventory(&self, host: &HostName) -> Option<&Inventory> {

@@ -162,7 +162,10 @@ impl Rehearsal {
             .map(Fleet::free_memory)
             .unwrap_or_default();
         let plan = RoomPlan::new(requests, &free);
-        self.shortages.extend(MemoryShortage::of(dead, &plan));
+        if let Some(mut shortage) = MemoryShortage::of(dead, &plan) {
+            shortage.new_standby = hosts.advice_for_larger_standby(&plan, guests);
+            self.shortages.push(shortage);
+        }
         self.planned_hosts.extend(plan.starts);
     }
 

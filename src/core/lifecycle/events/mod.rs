@@ -243,7 +243,10 @@ fn writes_after_start(domu: &Domu<'_>, command: &OperatorCommand) -> Vec<HostWri
     let is_stop_ruled_out = domu.placement.desired_state == DesiredState::Running
         && domu.relevant_unanswered_hosts().is_empty()
         && !misses_unnamed_host;
-    if !is_stop_ruled_out {
+    // Without an entry or a start at boot, only the mark says that the domU should run.
+    let is_unrecorded =
+        domu.stop_mark().is_none() && domu.home().is_none() && !domu.here().has_config_for_boot;
+    if !is_stop_ruled_out || is_unrecorded {
         let off = false;
         return mark_everywhere(domu, &new_mark(domu, command, off));
     }

@@ -137,6 +137,12 @@ impl HostState {
         used.filter(|disks| !disks.is_empty()).collect()
     }
 
+    /// Whether a list shows that the domU has run on any host.
+    pub(crate) fn has_ever_run(&self, system: &dyn System, domu: &DomuName) -> bool {
+        let mut records = self.list_records(system, domu).into_iter();
+        records.any(|record| !record.last_used_disks().is_empty())
+    }
+
     /// The domU in this host's own list, and in those of the others.
     fn list_records(&self, system: &dyn System, domu: &DomuName) -> Vec<&ListedDomu> {
         self.all_lists(system)
