@@ -29,6 +29,10 @@ pub(crate) fn run(context: Context<'_>, verb: &XenMigrateVerb) -> CommandResult<
         XenMigrateVerb::Check(args) if args.replace_config => {
             lifecycle::replace_config::run(context, &args.domus)
         }
+        XenMigrateVerb::Check(args) if args.send_list => {
+            standby::send::sync_after_command(context);
+            Ok(Exit::Done)
+        }
         XenMigrateVerb::Check(args) if args.sync_only => {
             let synced = standby::send::sync_by_timer(context);
             replicas::resync_missed_writes(context);

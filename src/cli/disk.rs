@@ -57,6 +57,9 @@ pub enum DiskVerb {
         /// The DRBD resource, a domU for its disks, or ALL for those of that host
         #[arg(value_name = "ALL|NAME", value_parser = all_or_resource)]
         which: DiskArgument,
+        /// NAME is the DRBD resource, even if a domU has that name
+        #[arg(long, hide_short_help = true)]
+        only_disk: bool,
         /// The host that gives up its replica; it may count as dead
         #[arg(long, value_name = "HOST", value_parser = host)]
         from: HostName,

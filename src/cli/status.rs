@@ -161,9 +161,9 @@ pub struct CheckArgs {
     /// Bring the peers up to date: send configs, and tell them of stop and start
     #[arg(long)]
     pub sync: bool,
-    /// With --sync: do not confirm a config of which a standby has a newer one
-    #[arg(long, hide = true, requires = "sync")]
-    pub keep_newer: bool,
+    /// Only send the list, whose configs a standby takes only if they are sound and newer
+    #[arg(long, hide = true, conflicts_with_all = ["sync", "sync_only", "replace_config"], requires = "domus")]
+    pub send_list: bool,
     /// Only send the list of domUs to the standbys that lack it; for a timer or cron
     #[arg(long, conflicts_with_all = ["domus", "peer", "sync", "json", "output", "replace_config"])]
     pub sync_only: bool,

@@ -79,12 +79,17 @@ pub(super) fn command_line(verb: &DiskVerb, us: &HostName) -> String {
             NewSize::More(size) => format!("grow {name} --size +{}", size.exactly()),
         },
         DiskVerb::Move {
-            which, from, to, ..
+            which,
+            from,
+            to,
+            only_disk,
+            ..
         } => {
+            let only = if *only_disk { " --only-disk" } else { "" };
             let to = to
                 .as_ref()
                 .map_or(String::new(), |to| format!(" --to {to}"));
-            format!("move {} --from {from}{to}", word_of(which))
+            format!("move {} --from {from}{to}{only}", word_of(which))
         }
         DiskVerb::Cancel { which, .. } => format!("cancel {}", word_of(which)),
         DiskVerb::Remove { name, .. } => format!("remove {name}"),
@@ -140,9 +145,18 @@ pub(super) fn read(verb: &DiskVerb, hosts: &DiskHosts<'_>) -> CommandResult<Disk
         }
     };
     let mut disks_of_domu = None;
-    if let (Some(name), DiskWish::Move { .. } | DiskWish::Rebuild(_)) = (&resource, &wish) {
-        let disks = hosts.survey.disks_called(name);
-        if disks != [name.clone()] {
+    if let (Some(name), DiskWish::Move { from: host, .. } | DiskWish::Rebuild(host)) =
+        (&resource, &wish)
+        && !matches!(
+            verb,
+            DiskVerb::Move {
+                only_disk: true,
+                ..
+            }
+        )
+    {
+        let disks = hosts.survey.disks_to_relocate(name, host);
+        if !disks.is_empty() && disks != [name.clone()] {
             (resource, disks_of_domu) = (None, Some(disks));
         }
     }

@@ -96,14 +96,12 @@ pub(super) fn failed_configs(
     let mut paths = Vec::new();
     for file in autostart_files::config_file_names(system).unwrap_or_default() {
         let path = format!("{}/{file}", autostart_files::FOLDER);
-        // A config with an error has a warning of its own, until `xen-drbd-auto` has tried it.
-        let is_due = || {
-            boot_state.last_entry(&file).is_some()
-                || host_state
-                    .all_configs(system)
-                    .iter()
-                    .any(|it| it.path == path)
+        // A mistyped resource is reported at once, and all else when `xen-drbd-auto` has tried it.
+        let is_mistyped = || {
+            let mut valid = host_state.all_configs(system).iter();
+            valid.any(|it| it.path == path) && system.read_text_or_empty(&path).contains("drbd")
         };
+        let is_due = || boot_state.last_entry(&file).is_some() || is_mistyped();
         // A config with an error is not among `all_configs`, so only its file name tells its domU.
         let is_accounted_for = || accounted_for.iter().any(|domu| is_named_after(&path, domu));
         if !harmless_paths.contains(&path) && is_due() && !is_accounted_for() {

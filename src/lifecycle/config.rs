@@ -19,19 +19,20 @@ pub(super) fn stale_copy(domu: &Domu<'_>) -> Option<Note> {
     differing_config(domu).filter(|_| follows_home && domu.current_host().is_none())
 }
 
-/// Has the home send its config now, as its timer would within a minute. The caller looks again.
-pub(super) fn ask_home_to_send(context: Context<'_>, fleet: &Fleet, domu: &Domu<'_>) {
+/// Has the home send its list now, as its timer would within a minute. Returns whether it was told.
+pub(super) fn ask_home_to_send(context: Context<'_>, fleet: &Fleet, domu: &Domu<'_>) -> bool {
     let Some(home) = domu.home().filter(|home| fleet.accepts_commands(home)) else {
-        return;
+        return false;
     };
     let peer = RemoteHost::new(
         context.system,
         &fleet.here.host,
         fleet.contact_name_of(home),
     );
-    let words = ["check", "--sync", "--keep-newer", domu.name.as_str()].map(String::from);
+    let words = ["check", "--send-list", domu.name.as_str()].map(String::from);
     let silent = RedirectedConsole::new(context.console, &|_, _| {});
-    let _ = peer.run_command(&silent, words.into(), history::requester(context));
+    let ended = peer.run_command(&silent, words.into(), history::requester(context));
+    ended.is_ok_and(|code| code == 0)
 }
 
 /// Warns of the files in later folders that define the domU in another way. One may have an edit.
@@ -61,11 +62,15 @@ pub(super) fn mac_in_use(context: Context<'_>, locked: &LockedDomu) -> Option<No
         return None;
     }
     let is_running = |domu: &DomuName| {
-        host_state.has_domain(domu) || host_state.is_written_elsewhere(system, domu)
+        host_state.has_domain(domu)
+            || (host_state.has_ever_run(system, domu)
+                && host_state.is_written_elsewhere(system, domu))
     };
     for other in host_state.all_configs(system) {
         // A config with the same disks is that of the same guest, as after a rename.
-        let is_same_guest = here.resources().any(|it| other.resources.contains(it));
+        let is_same_guest = here
+            .resources()
+            .any(|it| other.resources.contains(it) && !other.read_only.contains(it));
         if other.domu == here.domu || is_same_guest || !is_running(&other.domu) {
             continue;
         }

@@ -54,7 +54,6 @@ fn start(context: Context<'_>, name: &DomuName) -> CommandResult {
     } else {
         let refusal = domu
             .running_namesake_note()
-            .or_else(|| config::stale_copy(&domu))
             .or_else(|| config::mac_in_use(context, &locked));
         if let Some(note) = refusal {
             return Err(single::not_started_for(name, Exit::Refused, note));
@@ -87,13 +86,21 @@ fn lock_with_current_config(
         Ok((locked, fleet))
     };
     let (locked, fleet) = lock_and_ask()?;
-    if config::stale_copy(&fleet.domu(name)).is_none() {
+    let Some(difference) = config::stale_copy(&fleet.domu(name)) else {
         return Ok((locked, fleet));
-    }
+    };
     drop(locked);
     let overview = fleet::locate(context, name)?;
-    config::ask_home_to_send(context, &overview, &overview.domu(name));
-    lock_and_ask()
+    if !config::ask_home_to_send(context, &overview, &overview.domu(name)) {
+        return Err(single::not_started_for(name, Exit::Refused, difference));
+    }
+    let (locked, fleet) = lock_and_ask()?;
+    // This host has kept its copy: the home's config has an error, or is from a backup.
+    if let Some(difference) = config::stale_copy(&fleet.domu(name)) {
+        let see = OwnCommand::StatusOfFleet.as_see();
+        context.print_with_advice(To::Warning, &msg!("Warning: {}", difference.what), &[see]);
+    }
+    Ok((locked, fleet))
 }
 
 /// The host of a domU for which no start is tried: it is rebooting, on any host, or it runs on

@@ -594,15 +594,50 @@ impl Survey {
         job.domus = unique(job.domus.iter().cloned().chain(present));
     }
 
-    /// The disks of the domU of that name, or else the disk of that name. An unfinished job on that
-    /// disk comes first, because only its own command ends it.
+    /// The disk of that name, or else those of the domU of that name.
     pub(crate) fn disks_called(&self, name: &ResourceName) -> Vec<ResourceName> {
-        let of_domu = self.disks_of_namesake(name);
-        let mut jobs = self.hosts.iter().flat_map(|host| &host.jobs);
-        if of_domu.is_empty() || (!of_domu.contains(&name) && jobs.any(|it| it.resource == *name)) {
+        if self.has_job_on(name) || self.disks().iter().any(|it| it.name == *name) {
             return vec![name.clone()];
         }
+        self.disks_of_namesake(name).into_iter().cloned().collect()
+    }
+
+    /// For a move or a rebuild: the disks of the domU of that name. Advice names one disk by the same
+    /// word, so that disk is meant if it has an old copy on `host`, is another domU's, or has other
+    /// hosts than the rest.
+    pub(crate) fn disks_to_relocate(
+        &self,
+        name: &ResourceName,
+        host: &HostName,
+    ) -> Vec<ResourceName> {
+        let of_domu = self.disks_of_namesake(name);
+        let mut former = self.hosts.iter().flat_map(|it| &it.former_replicas);
+        let mut configs = self.hosts.iter().flat_map(|it| &it.configs);
+        let means_disk = if former.any(|it| it.is_old_copy(name, host)) {
+            true
+        } else if of_domu.contains(&name) {
+            !self.have_same_hosts(&of_domu)
+        } else {
+            self.has_job_on(name)
+                || configs.any(|it| it.domu != *name.as_str() && it.resources.contains(name))
+        };
+        let is_under_way = of_domu.iter().any(|it| *it != name && self.has_job_on(it));
+        if of_domu.is_empty() || (means_disk && !is_under_way) {
+            return self.disks_called(name);
+        }
         of_domu.into_iter().cloned().collect()
+    }
+
+    fn have_same_hosts(&self, names: &[&ResourceName]) -> bool {
+        let mut disks = self.disks();
+        disks.retain(|disk| names.contains(&&disk.name));
+        let mut sites = disks.iter().flat_map(|disk| disk.sites_with_disks());
+        sites.all(|site| disks.iter().all(|disk| disk.has_host(&site.host)))
+    }
+
+    fn has_job_on(&self, name: &ResourceName) -> bool {
+        let mut jobs = self.hosts.iter().flat_map(|host| &host.jobs);
+        jobs.any(|it| it.resource == *name)
     }
 
     /// Whether a domU's config has the disk. A standby's copy of it may lag behind the home's.

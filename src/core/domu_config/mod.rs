@@ -39,12 +39,6 @@ pub struct DomuConfig {
     pub needs: Needs,
 }
 
-const REFUSED_EXTENSIONS: &[&str] = &[
-    "bak", "backup", "bck", "bkp", "orig", "old", "prev", "copy", "new", "rej", "save", "sav",
-    "swp", "swo", "swn", "swx", "tmp", "temp", "part", "disabled", "disable", "hidden", "off",
-    "sxp", "xml", "lock", "pid", "gz", "bz2", "xz", "zst", "zip", "tar",
-];
-
 /// Whether a file in a directory of configs is a config, by its name.
 ///
 /// Editors and package managers leave copies next to the original, and such a copy would start an
@@ -56,6 +50,11 @@ const REFUSED_EXTENSIONS: &[&str] = &[
 /// xendomains takes every file of its directory, so a domU is disabled there by moving its file
 /// away. Here renaming it is enough.
 pub(crate) fn is_config_file_name(name: &str) -> bool {
+    const REFUSED_EXTENSIONS: &[&str] = &[
+        "bak", "backup", "bck", "bkp", "orig", "old", "prev", "copy", "new", "rej", "save", "sav",
+        "swp", "swo", "swn", "swx", "tmp", "temp", "part", "disabled", "disable", "hidden", "off",
+        "sxp", "xml", "lock", "pid", "gz", "bz2", "xz", "zst", "zip", "tar",
+    ];
     let lower = name.to_ascii_lowercase();
     let is_plain_name = !name.is_empty()
         && !name.starts_with(['.', '#', '~'])
@@ -83,20 +82,18 @@ fn is_left_by_package_manager(name: &str) -> bool {
 }
 
 /// Whether the name continues after `.cfg` or `.conf`, as `web.cfg.1` does. A longer word
-/// (`web.config`) does not count, and neither does a guest's full name (`web.conf.example.org.cfg`).
+/// (`web.config`) does not count, and neither does a second extension (`web.conf.cfg`), or a label of
+/// the guest's full name (`meet.conf.example.org.cfg`).
 fn continues_after_extension(name: &str) -> bool {
     const EXTENSIONS: [&str; 2] = [".cfg", ".conf"];
-    let is_label =
-        |word: &str| word.starts_with(char::is_alphabetic) && !REFUSED_EXTENSIONS.contains(&word);
-    let has_extension = EXTENSIONS.iter().any(|it| name.ends_with(it));
     for extension in EXTENSIONS {
         for (at, _) in name.match_indices(extension) {
             let rest = &name[at + extension.len()..];
-            let is_full_name = has_extension
-                && rest
-                    .strip_prefix('.')
-                    .is_some_and(|it| it.split('.').all(is_label));
-            if rest.starts_with(|c: char| !c.is_alphanumeric()) && !is_full_name {
+            let is_label = extension == ".conf" && rest.starts_with('.') && rest.ends_with(".cfg");
+            if rest.starts_with(|c: char| !c.is_alphanumeric())
+                && !EXTENSIONS.contains(&rest)
+                && !is_label
+            {
                 return true;
             }
         }
@@ -171,8 +168,7 @@ mod tests {
             "web.cfg (copy)",
             "web.conf.x",
             "web.cfg.cfg.old",
-            "web.cfg.old.cfg",
-            "web.cfg.2026.cfg",
+            "web.cfg.before-upgrade.cfg",
             "web.hidden",
             "web.copy",
             "web.tar.gz",

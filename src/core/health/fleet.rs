@@ -76,6 +76,18 @@ impl HostFacts<'_> {
     }
 }
 
+/// Warns of each host that cannot read its record, and so could start no domU.
+pub(super) fn check_records(facts: &HostFacts<'_>, findings: &mut Vec<Finding>) {
+    for (inventory, health) in facts.answered_hosts() {
+        if let Some(lost) = &health.record_fault {
+            let (host, why) = (&inventory.host, lost.to_note());
+            let advice = why.advice.into_iter().map(|it| it.on(host));
+            let what = msg!("no domU starts here: {}", why.what);
+            findings.push(Finding::warning(host, "failover", Note::new(what, advice)));
+        }
+    }
+}
+
 impl Finding {
     /// The warning for a host that has lost files which `init` would restore. Its advice is worded
     /// for an operator on `this_host`.

@@ -131,6 +131,7 @@ pub(crate) fn findings(facts: &HostFacts<'_>) -> Vec<Finding> {
     for answer in facts.peer_answers {
         host::check_peer(facts, answer, &mut found);
     }
+    fleet::check_records(facts, &mut found);
     disks::check_drbd_options(facts, &mut found);
     domus::check_domus(facts, &mut found);
     evacuation::check_deadline(facts, &mut found);

@@ -19,7 +19,9 @@ pub(crate) fn take_back(context: Context<'_>, fleet: &Fleet) -> Result<(), Messa
             add_missing(record, &fleet.here, there);
         }
     })?;
-    context.out(msg!("The record has what the other hosts know."));
+    if fleet.others.iter().any(|it| it.answer.is_ok()) {
+        context.out(msg!("The record has what the other hosts know."));
+    }
     for silent in fleet.others.iter().filter(|it| it.answer.is_err()) {
         context.warn(msg!(
             "Warning: {} has not answered. Stops and disk moves that only it knows of are missing, and so is a failover from it.",

@@ -123,9 +123,8 @@ pub(super) fn sync_configs_and_marks(
 
 /// Sends this host's list of domUs to its standbys.
 pub(super) fn send_lists(context: Context<'_>, args: &CheckArgs, domus: &[CheckedDomu]) {
-    let confirmed = domus.iter().filter(|_| !args.keep_newer);
     let cause = SyncCause::Operator {
-        domus: confirmed.map(|checked| checked.domu.clone()).collect(),
+        domus: domus.iter().map(|checked| checked.domu.clone()).collect(),
         peer: args.peer.clone(),
     };
     if let Err(why) = standby::send::sync(context, &cause) {
