@@ -145,17 +145,16 @@ pub(super) fn read(verb: &DiskVerb, hosts: &DiskHosts<'_>) -> CommandResult<Disk
         }
     };
     let mut disks_of_domu = None;
-    if let (Some(name), DiskWish::Move { from: host, .. } | DiskWish::Rebuild(host)) =
-        (&resource, &wish)
-        && !matches!(
-            verb,
+    if let Some(name) = &resource {
+        let disks = match verb {
             DiskVerb::Move {
-                only_disk: true,
+                from,
+                only_disk: false,
                 ..
-            }
-        )
-    {
-        let disks = hosts.survey.disks_to_relocate(name, host);
+            } => hosts.survey.disks_to_move(name, from),
+            DiskVerb::Rebuild { .. } => hosts.survey.disks_to_rebuild(name),
+            _ => Vec::new(),
+        };
         if !disks.is_empty() && disks != [name.clone()] {
             (resource, disks_of_domu) = (None, Some(disks));
         }

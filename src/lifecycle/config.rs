@@ -19,10 +19,10 @@ pub(super) fn stale_copy(domu: &Domu<'_>) -> Option<Note> {
     differing_config(domu).filter(|_| follows_home && domu.current_host().is_none())
 }
 
-/// Has the home send its list now, as its timer would within a minute. Returns whether it was told.
-pub(super) fn ask_home_to_send(context: Context<'_>, fleet: &Fleet, domu: &Domu<'_>) -> bool {
+/// Has the home send its list now, as its timer would within a minute. The caller looks again.
+pub(super) fn ask_home_to_send(context: Context<'_>, fleet: &Fleet, domu: &Domu<'_>) {
     let Some(home) = domu.home().filter(|home| fleet.accepts_commands(home)) else {
-        return false;
+        return;
     };
     let peer = RemoteHost::new(
         context.system,
@@ -31,8 +31,7 @@ pub(super) fn ask_home_to_send(context: Context<'_>, fleet: &Fleet, domu: &Domu<
     );
     let words = ["check", "--send-list", domu.name.as_str()].map(String::from);
     let silent = RedirectedConsole::new(context.console, &|_, _| {});
-    let ended = peer.run_command(&silent, words.into(), history::requester(context));
-    ended.is_ok_and(|code| code == 0)
+    let _ = peer.run_command(&silent, words.into(), history::requester(context));
 }
 
 /// Warns of the files in later folders that define the domU in another way. One may have an edit.

@@ -86,16 +86,14 @@ fn lock_with_current_config(
         Ok((locked, fleet))
     };
     let (locked, fleet) = lock_and_ask()?;
-    let Some(difference) = config::stale_copy(&fleet.domu(name)) else {
+    if config::stale_copy(&fleet.domu(name)).is_none() {
         return Ok((locked, fleet));
-    };
+    }
     drop(locked);
     let overview = fleet::locate(context, name)?;
-    if !config::ask_home_to_send(context, &overview, &overview.domu(name)) {
-        return Err(single::not_started_for(name, Exit::Refused, difference));
-    }
+    config::ask_home_to_send(context, &overview, &overview.domu(name));
     let (locked, fleet) = lock_and_ask()?;
-    // This host has kept its copy: the home's config has an error, or is from a backup.
+    // The copy may be the better one: the home's config may have an error, or be from a backup.
     if let Some(difference) = config::stale_copy(&fleet.domu(name)) {
         let see = OwnCommand::StatusOfFleet.as_see();
         context.print_with_advice(To::Warning, &msg!("Warning: {}", difference.what), &[see]);

@@ -119,10 +119,11 @@ impl Language {
             text += &match part {
                 MessagePart::Plain(plain) => marking.plain(plain),
                 MessagePart::Command(command) => marking.command(command),
-                MessagePart::Advice(advice) => match &self.remote_host {
-                    Some(host) => self.render(&advice.clone().on(host).sentence(), marking),
-                    None => self.render(&advice.sentence(), marking),
+                MessagePart::ByReader { here, elsewhere } => match self.remote_host {
+                    Some(_) => self.render(elsewhere, marking),
+                    None => self.render(here, marking),
                 },
+                MessagePart::ThisHost => self.remote_host.iter().map(HostName::as_str).collect(),
                 MessagePart::Sentence(sentence, values) => {
                     let values = values.iter().map(|value| self.render(value, marking));
                     fill_placeholders(&self.translate_sentence(sentence), values.collect())

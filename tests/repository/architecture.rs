@@ -274,7 +274,9 @@ const CHANGING_CALLS: [&str; 11] = [
 fn changing_functions() -> BTreeSet<(String, String)> {
     let mut functions = Vec::new();
     for (file, text) in sources() {
-        if !file.starts_with("src/host/") || file.ends_with("tests.rs") {
+        // The probe of a file system leaves nothing behind.
+        let is_probe = file.ends_with("write_probe.rs");
+        if !file.starts_with("src/host/") || file.ends_with("tests.rs") || is_probe {
             continue;
         }
         for item in tests_cut(&text).split("\n}\n") {
@@ -314,7 +316,10 @@ fn changes_something(line: &str, module: &str, changing: &BTreeSet<(String, Stri
         }
         let path = format!("{owner}::{name}");
         let is_bare = words.contains(&name.as_str());
-        let is_own = owner == module && line.contains(&format!("{name}("));
+        let is_own = owner == module
+            && [' ', '(']
+                .iter()
+                .any(|it| line.contains(&format!("{it}{name}(")));
         let is_imported = line.starts_with("use ") && line.contains(&format!("{owner}::{{"));
         words.iter().any(|word| word.ends_with(&path)) || (is_bare && (is_own || is_imported))
     };

@@ -20,6 +20,7 @@ pub(crate) mod grow;
 pub(crate) mod job;
 pub(crate) mod left_volumes;
 pub(crate) mod listing;
+mod named;
 mod new_replica;
 pub(crate) mod overlap;
 mod permit;

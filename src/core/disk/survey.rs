@@ -594,52 +594,6 @@ impl Survey {
         job.domus = unique(job.domus.iter().cloned().chain(present));
     }
 
-    /// The disk of that name, or else those of the domU of that name.
-    pub(crate) fn disks_called(&self, name: &ResourceName) -> Vec<ResourceName> {
-        if self.has_job_on(name) || self.disks().iter().any(|it| it.name == *name) {
-            return vec![name.clone()];
-        }
-        self.disks_of_namesake(name).into_iter().cloned().collect()
-    }
-
-    /// For a move or a rebuild: the disks of the domU of that name. Advice names one disk by the same
-    /// word, so that disk is meant if it has an old copy on `host`, is another domU's, or has other
-    /// hosts than the rest.
-    pub(crate) fn disks_to_relocate(
-        &self,
-        name: &ResourceName,
-        host: &HostName,
-    ) -> Vec<ResourceName> {
-        let of_domu = self.disks_of_namesake(name);
-        let mut former = self.hosts.iter().flat_map(|it| &it.former_replicas);
-        let mut configs = self.hosts.iter().flat_map(|it| &it.configs);
-        let means_disk = if former.any(|it| it.is_old_copy(name, host)) {
-            true
-        } else if of_domu.contains(&name) {
-            !self.have_same_hosts(&of_domu)
-        } else {
-            self.has_job_on(name)
-                || configs.any(|it| it.domu != *name.as_str() && it.resources.contains(name))
-        };
-        let is_under_way = of_domu.iter().any(|it| *it != name && self.has_job_on(it));
-        if of_domu.is_empty() || (means_disk && !is_under_way) {
-            return self.disks_called(name);
-        }
-        of_domu.into_iter().cloned().collect()
-    }
-
-    fn have_same_hosts(&self, names: &[&ResourceName]) -> bool {
-        let mut disks = self.disks();
-        disks.retain(|disk| names.contains(&&disk.name));
-        let mut sites = disks.iter().flat_map(|disk| disk.sites_with_disks());
-        sites.all(|site| disks.iter().all(|disk| disk.has_host(&site.host)))
-    }
-
-    fn has_job_on(&self, name: &ResourceName) -> bool {
-        let mut jobs = self.hosts.iter().flat_map(|host| &host.jobs);
-        jobs.any(|it| it.resource == *name)
-    }
-
     /// Whether a domU's config has the disk. A standby's copy of it may lag behind the home's.
     pub(crate) fn is_in_use(&self, job: &DiskJob) -> bool {
         job.domus.iter().any(|domu| {
@@ -649,17 +603,6 @@ impl Survey {
             let mut configs = hosts.iter().flat_map(|host| &host.configs);
             configs.any(|it| it.domu == *domu && it.all_resources().any(|it| *it == job.resource))
         })
-    }
-
-    /// The disks of the domU that is called like this resource.
-    pub(crate) fn disks_of_namesake(&self, name: &ResourceName) -> Vec<&ResourceName> {
-        let mut hosts = Vec::from_iter(&self.hosts);
-        prefer(&mut hosts, |host| {
-            host.kept_domus.iter().any(|it| *it == *name.as_str())
-        });
-        let configs = hosts.into_iter().flat_map(|host| &host.configs);
-        let namesakes = configs.filter(|config| config.domu.as_str() == name.as_str());
-        unique(namesakes.flat_map(|config| &config.resources))
     }
 
     /// The size that guests see of a volume.

@@ -308,31 +308,32 @@ impl Advice {
         }
     }
 
-    pub(crate) fn sentence(&self) -> Message {
+    /// The words for typing it on `host`.
+    fn sentence_for(&self, host: Message) -> Message {
         let command = Message::command(self.command().unwrap_or_default());
         match self {
-            Advice::Fix(_) => msg!("Fix: {}", command),
-            Advice::See(_) => msg!("See: {}", command),
-            Advice::If(condition, _) => msg!("If {}: {}", condition, command),
-            Advice::Then(_) => msg!("Then: {}", command),
-            Advice::On(host, advice) => match &**advice {
-                Advice::Fix(_) => msg!("Fix (on {}): {}", host, command),
-                Advice::See(_) => msg!("See (on {}): {}", host, command),
-                Advice::If(condition, _) => msg!("If {} (on {}): {}", condition, host, command),
-                Advice::Then(_) => msg!("Then (on {}): {}", host, command),
-                advice => advice.sentence(),
-            },
-            Advice::Do(sentence) => sentence.clone(),
+            Advice::Fix(_) => msg!("Fix (on {}): {}", host, command),
+            Advice::See(_) => msg!("See (on {}): {}", host, command),
+            Advice::If(condition, _) => msg!("If {} (on {}): {}", condition, host, command),
+            Advice::Then(_) => msg!("Then (on {}): {}", host, command),
+            Advice::On(..) | Advice::Do(_) => self.to_message(),
         }
     }
 }
 
 impl ToMessage for Advice {
     fn to_message(&self) -> Message {
-        match self {
-            Advice::Do(sentence) => sentence.clone(),
-            _ => Message::of_parts(vec![MessagePart::Advice(Box::new(self.clone()))]),
-        }
+        let command = Message::command(self.command().unwrap_or_default());
+        let here = match self {
+            Advice::Fix(_) => msg!("Fix: {}", command),
+            Advice::See(_) => msg!("See: {}", command),
+            Advice::If(condition, _) => msg!("If {}: {}", condition, command),
+            Advice::Then(_) => msg!("Then: {}", command),
+            Advice::On(host, advice) => return advice.sentence_for(host.to_message()),
+            Advice::Do(sentence) => return sentence.clone(),
+        };
+        let elsewhere = self.sentence_for(Message::of_parts(vec![MessagePart::ThisHost]));
+        Message::of_parts(vec![MessagePart::ByReader { here, elsewhere }])
     }
 }
 

@@ -5,7 +5,6 @@
 //! English ([`Message::english`]) for logs, files, JSON and other hosts.
 //! [`crate::core::report::stored_note`] stores and sends its parts beside that text.
 
-use crate::core::report::advice::Advice;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::borrow::Cow;
 use std::fmt::{self, Display};
@@ -58,8 +57,10 @@ pub enum MessagePart {
     /// An English sentence, as it stands in the catalog, with `{}` for each placeholder, and the
     /// values that fill them.
     Sentence(Cow<'static, str>, Vec<Message>),
-    /// It gets its words only when it is printed, because they depend on the reader's host.
-    Advice(Box<Advice>),
+    /// Has other words for a person who reads it on another host, as advice does.
+    ByReader { here: Message, elsewhere: Message },
+    /// Within `elsewhere`: the name of the host that prints it.
+    ThisHost,
 }
 
 /// Makes a [`Message`] of a sentence with `{}` placeholders, and their values: names, numbers or
@@ -163,7 +164,8 @@ impl Message {
                     text +=
                         &fill_placeholders(sentence, values.iter().map(Message::english).collect());
                 }
-                MessagePart::Advice(advice) => text += &advice.sentence().english(),
+                MessagePart::ByReader { here, .. } => text += &here.english(),
+                MessagePart::ThisHost => {}
             }
         }
         text

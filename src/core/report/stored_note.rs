@@ -86,9 +86,12 @@ enum StoredPart {
     Sentence {
         sentence: String,
         values: Vec<StoredMessage>,
-        /// What the sentence stands for, if it is advice.
+        /// The words for a reader on another host, if they differ.
         #[serde(default, skip_serializing_if = "Option::is_none")]
-        advice: Option<StoredAdvice>,
+        elsewhere: Option<StoredMessage>,
+    },
+    ThisHost {
+        this_host: bool,
     },
     /// Another form of `Plain`, which is only read.
     English {
@@ -122,13 +125,14 @@ impl StoredPart {
             MessagePart::Sentence(sentence, values) => StoredPart::Sentence {
                 sentence: sentence.to_string(),
                 values: values.iter().map(StoredMessage::of).collect(),
-                advice: None,
+                elsewhere: None,
             },
-            MessagePart::Advice(advice) => StoredPart::Sentence {
+            MessagePart::ByReader { here, elsewhere } => StoredPart::Sentence {
                 sentence: "{}".to_string(),
-                values: vec![StoredMessage::of(&advice.sentence())],
-                advice: Some(StoredAdvice::of(advice)),
+                values: vec![StoredMessage::of(here)],
+                elsewhere: Some(StoredMessage::of(elsewhere)),
             },
+            MessagePart::ThisHost => StoredPart::ThisHost { this_host: true },
         }
     }
 
@@ -139,14 +143,19 @@ impl StoredPart {
             StoredPart::Sentence {
                 sentence,
                 values,
-                advice,
+                elsewhere,
             } => {
-                if let Some(advice) = advice.as_ref().and_then(StoredAdvice::to_advice) {
-                    return MessagePart::Advice(Box::new(advice));
-                }
                 let values = values.iter().map(StoredMessage::to_message).collect();
-                MessagePart::Sentence(sentence.clone().into(), values)
+                let part = MessagePart::Sentence(sentence.clone().into(), values);
+                match elsewhere {
+                    None => part,
+                    Some(elsewhere) => MessagePart::ByReader {
+                        here: Message::of_parts(vec![part]),
+                        elsewhere: elsewhere.to_message(),
+                    },
+                }
             }
+            StoredPart::ThisHost { .. } => MessagePart::ThisHost,
             StoredPart::English { english } => MessagePart::Plain(english.clone()),
             StoredPart::Unknown(value) => MessagePart::Plain(value.to_string()),
         }

@@ -14,7 +14,7 @@ use crate::core::stored::state_file::MigrationState;
 use crate::fleet;
 use crate::host::context::Context;
 use crate::host::observe::hostname;
-use crate::host::store::maintenance;
+use crate::host::store::{dead_hosts, maintenance};
 use crate::migration::session;
 use crate::msg;
 
@@ -84,15 +84,22 @@ pub(super) fn exit_if_already_here(
         let advice = fleet::advice_at_home(context, domu, home, OwnCommand::Reverse(domu).as_fix());
         return Err(Failure::new(Exit::Refused, text).with_advice(advice));
     }
-    let twice = running_twice_warning(here);
-    if let (None, Home::On(home)) = (&twice, Placement::resolve(&[HostRecords::of(here)]).home) {
+    let mut remark = running_twice_warning(here);
+    if let (None, Home::On(home)) = (&remark, Placement::resolve(&[HostRecords::of(here)]).home) {
         // No migration has brought it here, so only its home can fetch it.
         let reverse = fleet::advice_at_home(context, domu, &home, Advice::bring_home(domu));
         let note = Note::new(msg!("its home is {}", home), [reverse]);
-        return Err(Failure::with_subject(Exit::Refused, domu, note));
+        // While the home is dead, this is where the domU belongs.
+        if !dead_hosts::read(context.system)
+            .iter()
+            .any(|it| it.host.same_host(&home))
+        {
+            return Err(Failure::with_subject(Exit::Refused, domu, note));
+        }
+        remark = Some(note);
     }
     context.out(msg!("{} is already running on {}.", domu, here.host));
-    if let Some(note) = twice {
+    if let Some(note) = remark {
         session::print_note(context, domu, &note);
     }
     Ok(Some(Exit::Done))

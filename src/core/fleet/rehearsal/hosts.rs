@@ -10,7 +10,7 @@ use crate::core::inventory::capacity::StartCapacity;
 use crate::core::inventory::{ConfigSummary, Inventory};
 use crate::core::report::advice::Advice;
 use crate::core::report::command::OwnCommand;
-use crate::core::report::names::{DomuName, HostName, ResourceName};
+use crate::core::report::names::{DomuName, HostName, ResourceName, join, unique};
 use crate::msg;
 use std::collections::{BTreeMap, HashMap};
 
@@ -109,12 +109,17 @@ impl<'a> RehearsedHosts<'a> {
         }
         free.retain(|_, mib| *mib >= *needed);
         let (to, _) = free.iter().max_by_key(|(_, mib)| **mib)?;
-        let command = OwnCommand::MoveDisk {
-            name: domu.name.as_str(),
+        // The domU's name may be that of another one's disk.
+        let moves = unique(domu.disks().map(DiskOnHost::name)).into_iter();
+        let moves = moves.map(|name| OwnCommand::MoveDisk {
+            name: name.as_str(),
             from,
             to: Some(to),
-        };
-        Some(command.as_fix_if(msg!("{} is to be its standby", to)))
+        });
+        Some(Advice::If(
+            msg!("{} is to be its standby", to),
+            join(moves, " && "),
+        ))
     }
 
     pub(super) fn inventory(&self, host: &HostName) -> Option<&Inventory> {
