@@ -39,6 +39,12 @@ fn a_domu_on_a_new_resource_migrates_to_a_renamed_host() {
         ("resource mail alpha alpha", false),
         ("run alpha cp etc/xen/web.cfg etc/xen/shop.cfg", true),
         ("run alpha sed -i s/web/shop/ etc/xen/shop.cfg", true),
+        // It still has the MAC address of web.
+        ("run alpha xen-migrate start shop", false),
+        (
+            "run alpha sed -i s/00:16:3e/02:16:3e/ etc/xen/shop.cfg",
+            true,
+        ),
         ("run alpha xen-migrate start shop", true),
         ("run alpha xen-migrate init --write", true),
         // The file with the keys may be a link.

@@ -22,7 +22,7 @@
 //! ```no_run
 //! # use sim::processes::{Folder, Programs};
 //! # use sim::{DiskForm, Lab};
-//! # use xen_drbd::core::{drbd::DrbdVersion, words::xen::Toolstack};
+//! # use xen_drbd::core::{drbd::DrbdVersion, report::xen::Toolstack};
 //! # let temp = std::env::temp_dir();
 //! let tool = "target/debug/xen-drbd".into(); // in a test: env!("CARGO_BIN_EXE_xen-drbd")
 //! let programs = Programs { lab: Programs::lab_beside_test().unwrap(), tool };
