@@ -207,11 +207,17 @@ fn is_saved(system: &dyn System, job: &DiskJob) -> bool {
 
 fn save(system: &dyn System, jobs: &[DiskJob]) -> Result<(), Message> {
     let _lock = brief_lock(system, STEP_LOCK, "xen-migrate disk", STEP_LOCK_WAIT)?;
-    // The record would take the job on a full disk, but its steps need room for copies of files.
-    if let Some(why) = write_probe::why_unwritable(system, steps::COPIES_FOLDER) {
+    let (us, others) = (
+        hostname::host(system)?,
+        disk_jobs::read_all::<DiskJob>(system),
+    );
+    // The record would take a job on a full disk, where only one that has begun should go on.
+    let is_new = |job: &DiskJob| others.iter().all(|it| it.id != job.id);
+    if jobs.iter().any(is_new)
+        && let Some(why) = write_probe::why_unwritable(system, steps::COPIES_FOLDER)
+    {
         return Err(msg!("{}: {}", steps::COPIES_FOLDER, why));
     }
-    let (us, others) = (hostname::host(system)?, disk_jobs::read_all(system));
     for job in jobs {
         if let Some(other) = clashing_job(job, &us, &others) {
             return Err(msg!(

@@ -305,8 +305,12 @@ impl JobOnHost<'_> {
     /// A job may change a file twice, or two files of one name.
     fn keep_copy(&self, path: &str, text: &[u8]) -> Result<(), Message> {
         let name = path.rsplit('/').next().unwrap_or_default();
-        let copy = format!("{COPIES_FOLDER}/{name}.{:08x}", self.job.id);
-        crate::host::act::services::keep_copy(self.system, copy, text).map(drop)
+        let keep = |prefix: &str| {
+            let copy = format!("{prefix}{name}.{:08x}", self.job.id);
+            crate::host::act::services::keep_copy(self.system, copy, text).map(drop)
+        };
+        // The guest cannot start in the middle of a move, so a full /var must not hold that up.
+        keep(&format!("{COPIES_FOLDER}/")).or_else(|_| keep("/etc/xen/.replaced-"))
     }
 
     /// Takes the change back unless `drbdadm` reads it as it was meant.
