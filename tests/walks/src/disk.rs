@@ -178,7 +178,7 @@ fn events_around_steps(lab: &Lab, whole: &Ran) -> BTreeSet<u64> {
     for event in whole.events.clone() {
         let line = journal
             .lines()
-            .find(|line| line.contains(&format!(" #{event} ")));
+            .find(|line| line.contains(&format!(" #{event} ")) && line.contains("] "));
         let (_, what) = line.unwrap().split_once("] ").unwrap();
         if !looks.iter().any(|look| what.starts_with(look)) {
             events.extend([event, event + 1]);

@@ -201,6 +201,7 @@ fn inventory(away_on: Option<usize>, host: usize, view: View) -> Inventory {
         "domains": Vec::from_iter(view.runs.then_some(domain)),
         "working": Vec::from_iter(view.is_locked.then_some("web")),
         "listed": Vec::from_iter((host == 0).then_some(entry)),
+        "listed_domus": Vec::from_iter((host == 0 || view.runs).then_some("web")),
         "rows": Vec::from_iter(state_entry),
         "configs": [{"domu": "web", "path": "/etc/xen/web.cfg", "resources": ["web"]}],
         "replicas": [{

@@ -95,6 +95,7 @@ fn snapshot(host: &str, answer: Answer, is_cold_move: bool) -> DomuSnapshot {
         "protocol": 1, "version": "0.5.0", "host": host, "fqdn": host, "domu": "web",
         "toolstack": "xl", "xen": "4.17", "free_memory": 0, "nameless": 0, "copies": copies,
         "disks": [], "replicas": [], "bridges_used": [], "interfaces": [], "unseen": [],
+        "wire": {"frames": true, "aes": false, "zstd": true}, "notes": {},
         "busy": busy, "receiving": receiving, "is_rebooting": answer.is_rebooting,
     }))
     .unwrap()
