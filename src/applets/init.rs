@@ -29,6 +29,7 @@ use crate::host::store::record;
 use crate::msg;
 use crate::peer::ssh;
 use crate::standby::restore::{self, Restoration};
+use crate::standby::send::sync_after_command;
 use crate::system::{System, To};
 
 const TABLE_HEADER: &str =
@@ -38,6 +39,15 @@ const NEW_ENTRY_OPTIONS: &str = "--live";
 
 /// Prints the entries that the table lacks, and adds them with `--write`.
 pub(crate) fn run(context: Context<'_>, args: &InitArgs) -> CommandResult {
+    let exit = restore_and_propose(context, args)?;
+    // After a success the caller sends the list. What was restored belongs into it here too.
+    if exit == Exit::Undecided {
+        sync_after_command(context);
+    }
+    Ok(exit)
+}
+
+fn restore_and_propose(context: Context<'_>, args: &InitArgs) -> CommandResult {
     let (system, console) = (context.system, context.console);
     if args.write {
         record::begin_anew_if_lost(system).map_err(failed)?;
@@ -53,9 +63,10 @@ pub(crate) fn run(context: Context<'_>, args: &InitArgs) -> CommandResult {
     let request = FleetRequest::about(&here, &[], WithoutKey::AskNobody);
     let mut fleet = fleet::ask(system, here, &request, &[]);
     find_lost_replicas(system, &mut fleet);
+    let mut exit = Exit::Done;
     if args.write {
         restore::save_lost_replicas(system, &fleet).map_err(failed)?;
-        restore::lost_record::take_back(context, &fleet).map_err(failed)?;
+        exit = restore::lost_record::take_back(context, &fleet).map_err(failed)?;
     }
     let us = host_state.host.clone();
     let host_state = host_state.prefetch_for_many_domus(system);
@@ -76,7 +87,7 @@ pub(crate) fn run(context: Context<'_>, args: &InitArgs) -> CommandResult {
         };
         lines.push(table_line(domu, &hosts, NEW_ENTRY_OPTIONS));
     }
-    let exit = restore_configs(context, args, &restoration)?;
+    let exit = exit.combined_with(restore_configs(context, args, &restoration)?);
     for warning in unrestored(&restoration) {
         context.err(warning);
     }

@@ -5,7 +5,7 @@ use crate::core::drbd::{Disk, Replica, Replication, ResourceConfig, Role};
 use crate::core::report::message::Message;
 use crate::drbd::{get_gi, replica_of};
 use crate::host::observe::{cluster_drbd, hostname};
-use crate::host::store::record;
+use crate::host::store::record::{self, LOCK_WAIT_IN_HANDLER};
 use crate::peer::ssh;
 use crate::system::System;
 
@@ -32,7 +32,7 @@ pub(super) fn note(system: &dyn System, operand: &str) -> Result<(), Message> {
                 continue;
             }
             for host in &link.hosts {
-                record::note(system, |record| {
+                record::note_within(system, LOCK_WAIT_IN_HANDLER, |record| {
                     record.filled_peers.insert((name.clone(), host.clone()));
                 })?;
             }

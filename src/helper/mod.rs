@@ -1,7 +1,7 @@
 //! DRBD's `usermode_helper`: the kernel runs it for each event, in place of `drbdadm`.
 //!
 //! It guards the disks of guests, and then becomes `drbdadm`, which runs the handlers of drbd.conf.
-//! So DRBD gets the same answers as without it, unless [`overwrites`] refuses a resync. What takes
+//! So DRBD gets the same answers as without it, unless a resync has to be refused. What takes
 //! time goes on in the background, because DRBD waits for the answer.
 
 mod blank_peers;
@@ -12,6 +12,7 @@ use crate::cli::drbd_helper::{DrbdHelperCli, NAME};
 use crate::core::report::exit::{CommandResult, failed};
 use crate::core::report::message::Message;
 use crate::host::context::Context;
+use crate::host::store::record;
 use crate::system::Call;
 use overwrites::EventLink;
 
@@ -20,7 +21,7 @@ const TELL_STANDBYS: &str = "tell-standbys";
 const LEAVE_THIRDS: &str = "leave-thirds";
 const FORCE_DISCONNECT: &str = "force-disconnect";
 
-/// DRBD drops the connection if `before-resync-target` ends with any code but 0.
+/// DRBD drops the connection if the handler before a resync ends with this code.
 const REFUSED: i32 = 1;
 
 pub(crate) fn run(context: Context<'_>, cli: &DrbdHelperCli) -> CommandResult<i32> {
@@ -46,7 +47,13 @@ pub(crate) fn run(context: Context<'_>, cli: &DrbdHelperCli) -> CommandResult<i3
         "before-resync-source" => {
             connection.forget_resync_to_here();
             connection.forget_split_brain();
-            system.log_error(blank_peers::note(system, operand));
+            if let Err(why) = blank_peers::note(system, operand) {
+                system.log(&why.english());
+                // Unless a mark of the loss prevents all starts, the filled disk would count as current.
+                if record::read(system).is_ok() {
+                    return Ok(REFUSED);
+                }
+            }
         }
         // A verify has found differences, and its marks have no direction.
         "out-of-sync" => connection.forget_resync_to_here(),

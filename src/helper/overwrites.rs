@@ -9,12 +9,14 @@ use crate::core::report::message::Message;
 use crate::core::report::names::{HostName, ResourceName};
 use crate::core::snapshot::ResourceSnapshot;
 use crate::core::stored::left_behind::{Entry, EntryCause};
+use crate::core::stored::state_file::Moment;
 use crate::drbd::{PeerConnection, get_gi, replica_of};
 use crate::host::act::services::{delete, exists, write};
 use crate::host::context::Context;
-use crate::host::left_behind::{self, own_notes};
+use crate::host::left_behind;
 use crate::host::observe::inspect::{DrbdState, host_state_without_domains};
 use crate::host::observe::{cluster_drbd, hostname};
+use crate::host::store::record::{self, LOCK_WAIT_IN_HANDLER};
 use crate::host::store::resync_sources;
 use crate::host::store::{domu_lists, refused_resyncs};
 use crate::msg;
@@ -74,14 +76,13 @@ impl<'a> EventLink<'a> {
             Ok(it) if !self.is_at_risk(it) => ResyncAnswer::Allow,
             _ => ResyncAnswer::Refuse,
         };
-        self.system
-            .log_error(write(self.system, &self.path_of(answer), b""));
+        let saved = write(self.system, &self.path_of(answer), b"");
         // DRBD 8 replaces the generations before it asks about the resync. It would then take the
-        // disk for a half-written copy.
+        // disk for a half-written copy. And DRBD 9 would get no refusal without the file.
+        let cannot_refuse_later = self.peer_node_id.is_none() || saved.is_err();
+        self.system.log_error(saved);
         match inspected {
-            Ok(it) if answer == ResyncAnswer::Refuse && self.peer_node_id.is_none() => {
-                self.disconnect(&it);
-            }
+            Ok(it) if answer == ResyncAnswer::Refuse && cannot_refuse_later => self.disconnect(&it),
             other => self.system.log_error(other.map(drop)),
         }
     }
@@ -156,7 +157,11 @@ impl<'a> EventLink<'a> {
                 .of_failovers()
                 .any(|it| it.resource == current.resource)
         {
-            own_notes::note_all(self.system, vec![Entry::new(EntryCause::Accepted, current)])?;
+            let accepted = Entry::new(EntryCause::Accepted, current);
+            let now = Moment::from(self.system.now());
+            record::note_within(self.system, LOCK_WAIT_IN_HANDLER, |record| {
+                record.left_behind.note(accepted.clone(), now);
+            })?;
         }
         Ok(())
     }

@@ -24,7 +24,7 @@ use crate::host::observe::inspect::HostState;
 use crate::host::peers::before_joining;
 use crate::host::peers::signs_of_life;
 use crate::host::store::autostart_files::{self, PlannedStart};
-use crate::host::store::{dead_hosts, disk_jobs, domu_lock, maintenance};
+use crate::host::store::{disk_jobs, domu_lock, maintenance};
 use crate::msg;
 use crate::system::{LockHolder, System};
 
@@ -125,10 +125,11 @@ impl<'a> WantedStart<'a> {
         let host_state = without_leftover_domain.as_ref().unwrap_or(host_state);
 
         let drbd = &host_state.drbd;
-        if matches!(occasion, Occasion::Start(_)) {
-            signs_of_life::declarations_in_force(system, drbd);
-        }
-        let declarations = self.dead_host_declarations(system, host_state, answers);
+        let declared_here = match occasion {
+            Occasion::Start(_) => signs_of_life::declarations_in_force(system, drbd),
+            Occasion::Forecast => drbd.declared_dead_hosts(system),
+        };
+        let declarations = self.dead_host_declarations(declared_here, answers);
         let resources = all_resources_of(&self.planned.disks);
         let mut dead_peers = drbd.dead_peers(system, &declarations, &resources);
         for there in &answers.snapshots {
@@ -328,12 +329,9 @@ impl<'a> WantedStart<'a> {
     /// The declarations of dead hosts that count for this start, whether made here or on a peer.
     fn dead_host_declarations(
         self,
-        system: &dyn System,
-        host_state: &HostState,
+        made_here: Vec<DeadHost>,
         answers: &PeerAnswers,
     ) -> Vec<DeadHost> {
-        let mut made_here = dead_hosts::read(system);
-        made_here.retain(|dead| host_state.drbd.sign_of_life(system, dead).is_none());
         // The answers have only those whose host does not respond to this host either.
         let made_on_peers = answers.declared_dead.clone();
         let mut declarations = [made_here, made_on_peers].concat();

@@ -56,7 +56,7 @@ impl<'a> LockedResource<'a> {
             _ => inspect::drbd_state(system, &hostname::host(system)?),
         };
         drbd.check_was_read()?;
-        owed_resyncs::forget_spent(system, &drbd.replicas);
+        owed_resyncs::forget_spent(system, drbd.kernel_replica(name));
         let Some(snapshot) = drbd.resource_without_options(name) else {
             let used = DrbdUse::Resource(name.clone());
             return Err(

@@ -11,6 +11,7 @@ use crate::host::observe::cluster_status;
 use crate::host::observe::inspect::DrbdState;
 use crate::host::peers::signs_of_life;
 use crate::host::store::json_file::{JsonFile, Rules};
+use crate::host::store::record::LOCK_WAIT_IN_HANDLER;
 use crate::peer::RemoteHost;
 use crate::system::{LockError, SleepEnd, System};
 use serde::{Deserialize, Serialize};
@@ -88,7 +89,8 @@ fn watch(
             return result;
         }
         if let Some(output) = running.try_result() {
-            if signs_of_life::record_if_responded(system, peer, &remote.parse_pong(output)) {
+            let answer = remote.parse_pong(output);
+            if signs_of_life::record_if_responded(system, LOCK_WAIT_IN_HANDLER, peer, &answer) {
                 return WatchResult::default();
             }
             result.is_peer_silent = true;

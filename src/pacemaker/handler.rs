@@ -21,6 +21,7 @@ use crate::host::context::{Context, Environment};
 use crate::host::observe::hostname;
 use crate::host::observe::{cluster_drbd, cluster_status};
 use crate::host::peers::signs_of_life;
+use crate::host::store::record::LOCK_WAIT_IN_HANDLER;
 use crate::host::store::{heard_peers, last_probes};
 use crate::msg;
 use crate::pacemaker::{fence_watch, old_data};
@@ -254,7 +255,9 @@ fn ask_peer(
     };
     // The start has not taken a blank host for dead, so its answer must not end the promotion.
     let is_blank = matches!(answer, Ok(DataState::Blank { .. }));
-    if signs_of_life::record_if_responded(system, peer, &answer) && !is_blank && !is_primary {
+    let has_responded =
+        signs_of_life::record_if_responded(system, LOCK_WAIT_IN_HANDLER, peer, &answer);
+    if has_responded && !is_blank && !is_primary {
         system.log_error(heard_peers::save(system, resource, peer));
     }
     if let Err(why) = &answer {

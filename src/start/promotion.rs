@@ -137,7 +137,9 @@ fn make_primary(
     may_force: bool,
 ) -> Result<PromotionMethod, Message> {
     // What the handler has heard at an earlier promotion is older than the proof.
-    let _ = heard_peers::take(system, name);
+    if may_force {
+        let _ = heard_peers::take(system, name);
+    }
     match (drbd::promote(system, name), drbd.major_version) {
         // `DataMayBeOld` is the kind of refusal that an absent peer causes: no UpToDate disk, no
         // quorum, or fencing. Any other stands. It may come from a connected peer, which may see a

@@ -8,7 +8,7 @@ use std::collections::HashSet;
 
 use crate::core::fleet::{Dependent, Fleet};
 use crate::core::health::{HostFacts, Level};
-use crate::core::inventory::HostProblem;
+use crate::core::inventory::{HostProblem, ProblemKind};
 use crate::core::report::advice::Note;
 use crate::core::report::finding::{Finding, Subject};
 use crate::core::report::names::{DomuName, HostName};
@@ -78,12 +78,14 @@ impl HostFacts<'_> {
 
 /// Warns of each host that cannot read its record, and so could start no domU.
 pub(super) fn check_records(facts: &HostFacts<'_>, findings: &mut Vec<Finding>) {
-    for (inventory, health) in facts.answered_hosts() {
-        if let Some(lost) = &health.record_fault {
-            let (host, why) = (&inventory.host, lost.to_note());
-            let advice = why.advice.into_iter().map(|it| it.on(host));
-            let what = msg!("no domU starts here: {}", why.what);
-            findings.push(Finding::warning(host, "failover", Note::new(what, advice)));
+    for (inventory, _) in facts.answered_hosts() {
+        for problem in inventory
+            .problems
+            .iter()
+            .filter(|it| it.kind == ProblemKind::RecordLost)
+        {
+            let note = problem.finding(&inventory.host, &facts.here.host).note;
+            findings.push(Finding::warning(&inventory.host, "failover", note));
         }
     }
 }
@@ -96,10 +98,7 @@ impl Finding {
         problem: &HostProblem,
         this_host: &HostName,
     ) -> Finding {
-        let advice = problem
-            .advice()
-            .map(|advice| advice.on(host).as_seen_from(this_host));
-        Finding::warning(host, "table", Note::new(problem.what.clone(), advice))
+        Finding::warning(host, "table", problem.finding(host, this_host).note)
     }
 
     /// The warning for one of [`Fleet::gaps_here`].

@@ -304,9 +304,6 @@ pub struct InventoryTableEntry {
 /// domUs in question" are those of the [`InventoryScope`].
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Health {
-    /// Why the host cannot read its record.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub record_fault: Option<StoredNote>,
     /// The addresses of DRBD that would go with their carrier.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub carrier_problems: Vec<Message>,

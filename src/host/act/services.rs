@@ -76,3 +76,10 @@ pub(crate) fn write_unit_file(system: &dyn System, path: &str, text: &str) -> Re
     write(system, path, text.as_bytes())?;
     run(system, "chmod", &["644", &system.real_path(path)])
 }
+
+/// Removes a file, if that is possible.
+pub(crate) fn discard(system: &dyn System, path: &str) {
+    if exists(system, path) {
+        let _ = delete(system, path);
+    }
+}

@@ -4,7 +4,6 @@
 use crate::core::inventory::{ConfigSummary, Health, InventoryScope, SectorSize};
 use crate::core::login::{self, AUTHORIZED_KEYS};
 use crate::core::report::names::{HostName, ResourceName, unique};
-use crate::core::report::stored_note::StoredNote;
 use crate::core::report::xen::Toolstack;
 use crate::drbd;
 use crate::host::context::Context;
@@ -16,7 +15,6 @@ use crate::host::observe::xendomains::Xendomains;
 use crate::host::observe::{carrier, conflicts, hotplug_script, login_sessions};
 use crate::host::store::audit;
 use crate::host::store::autostart_files;
-use crate::host::store::record;
 use crate::peer::{PeerError, RemoteHost, ssh};
 use crate::system::{Call, System};
 use std::path::Path;
@@ -94,7 +92,6 @@ pub(super) fn inspect(
     config_problems.extend(host_state.rival_config_problems(system, |_| true));
     Ok(Health {
         config_problems,
-        record_fault: record::read(system).err().as_ref().map(StoredNote::of),
         carrier_problems: carrier::carrier_problems(system, &drbd.conf),
         is_etc_xen_read_only: is_read_only(system, "/etc/xen"),
         is_etc_xen_full: is_full(system, "/etc/xen"),

@@ -10,6 +10,7 @@ use crate::core::fleet::ProbeResult;
 use crate::core::inventory::{ANSWERS_PING, Reachability};
 use crate::core::report::names::HostName;
 use crate::host::observe::inspect;
+use crate::host::store::record::LOCK_WAIT;
 use crate::peer::other_addresses::OtherAddressProbes;
 use crate::peer::ssh::SshFailure;
 use crate::peer::{PeerError, PeerFault, Pong, RemoteHost, printable, retry};
@@ -18,7 +19,7 @@ use crate::system::{CallError, Output, System};
 /// Pings a host that may be dead. Any response is recorded as a sign of life.
 pub(crate) fn ping(system: &dyn System, us: &HostName, host: &HostName) -> Result<Pong, PeerError> {
     let answer = RemoteHost::new(system, us, host).ping();
-    signs_of_life::record_if_responded(system, host, &answer);
+    signs_of_life::record_if_responded(system, LOCK_WAIT, host, &answer);
     answer
 }
 

@@ -7,21 +7,28 @@ use super::PeerState;
 use crate::core::report::names::HostName;
 use crate::core::stored::dead_host::DeadHost;
 use crate::host::observe::inspect::DrbdState;
+use crate::host::store::record::LOCK_WAIT;
 use crate::host::store::{dead_hosts, last_probes, remembered_fleet};
 use crate::peer::ssh::SshFailure;
 use crate::peer::{PeerError, PeerFault, RemoteHost};
 use crate::system::System;
+use std::time::Duration;
 
 /// Saves that a host no longer counts as dead here, and tells a running `failover ALL` that it has
 /// responded. `sign` says how it did, for the log.
 pub(crate) fn record(system: &dyn System, host: &HostName, sign: &str) {
+    record_within(system, LOCK_WAIT, host, sign);
+}
+
+fn record_within(system: &dyn System, lock_wait: Duration, host: &HostName, sign: &str) {
     last_probes::note_response(system, host);
-    system.log_error(dead_hosts::remove(system, host, sign).map(drop));
+    system.log_error(dead_hosts::remove_within(system, lock_wait, host, sign).map(drop));
 }
 
 /// Records the outcome of any request if it shows life, and returns whether it does.
 pub(crate) fn record_if_responded<T>(
     system: &dyn System,
+    lock_wait: Duration,
     host: &HostName,
     answer: &Result<T, PeerError>,
 ) -> bool {
@@ -32,7 +39,7 @@ pub(crate) fn record_if_responded<T>(
     let Some(sign) = sign else {
         return false;
     };
-    record(system, host, sign);
+    record_within(system, lock_wait, host, sign);
     true
 }
 
@@ -43,9 +50,8 @@ pub(super) fn may_only_have_new_key(
     host: &HostName,
     error: &PeerError,
 ) -> bool {
-    let is_about_it = |dead: &DeadHost| dead.host.same_host(host);
     error.fault == PeerFault::Unreachable(SshFailure::HostKeyChanged)
-        && !dead_hosts::read(system).iter().any(is_about_it)
+        && !dead_hosts::is_declared(system, host)
         && !remembered_fleet::read(system).is_called_dead(host)
 }
 

@@ -19,13 +19,13 @@ use crate::core::lifecycle::events::{
 };
 use crate::core::protocol::lifecycle::LifecycleRequest;
 use crate::core::report::exit::{Failure, failed};
-use crate::core::report::message::Message;
+use crate::core::report::message::{Message, ToMessage};
 use crate::core::report::names::{DomuName, HostName};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::stored::domu_record::StopMark;
 use crate::core::stored::state_file::{Moment, StateEntry};
 use crate::host::context::Context;
-use crate::host::store::{domu_records, history, state_file};
+use crate::host::store::{domu_records, history, record, state_file};
 use crate::msg;
 use crate::peer::{PeerError, RemoteHost};
 use crate::system::System;
@@ -86,7 +86,9 @@ pub(crate) fn save(
     for host_write in &change.writes {
         // `us` and the host of a write for this one come from the same name, so `==` is enough.
         let saved = if host_write.host == change.us {
-            save_here(system, &change.domu, &host_write.write).map_err(SaveError::Here)
+            save_here(system, &change.domu, &host_write.write).map_err(|why| {
+                SaveError::Here(record::damage(system).map_or(why, |it| it.to_message()))
+            })
         } else {
             save_on_peer(system, change, host_write).map_err(SaveError::OnPeer)
         };

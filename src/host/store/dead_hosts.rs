@@ -8,10 +8,15 @@ use crate::core::stored::dead_host::DeadHost;
 use crate::host::store::record;
 use crate::host::store::record::HostRecord;
 use crate::system::System;
+use std::time::Duration;
 
 /// Reads the declarations. If the record cannot be read, no host counts as dead.
 pub(crate) fn read(system: &dyn System) -> Vec<DeadHost> {
     record::known(system).dead_hosts.clone()
+}
+
+pub(crate) fn is_declared(system: &dyn System, host: &HostName) -> bool {
+    read(system).iter().any(|dead| dead.host.same_host(host))
 }
 
 /// Saves a declaration. If there is one about that host already, its time and reason stay on
@@ -44,10 +49,20 @@ pub(crate) fn add(system: &dyn System, new: DeadHost, is_in_cluster: bool) -> Re
 
 /// Ends the declaration about a host, and returns whether there was one. `why` is for the log.
 pub(crate) fn remove(system: &dyn System, host: &HostName, why: &str) -> Result<bool, Message> {
-    if !read(system).iter().any(|dead| dead.host.same_host(host)) {
+    remove_within(system, record::LOCK_WAIT, host, why)
+}
+
+/// Like [`remove`], with another wait for the record's lock.
+pub(crate) fn remove_within(
+    system: &dyn System,
+    lock_wait: Duration,
+    host: &HostName,
+    why: &str,
+) -> Result<bool, Message> {
+    if !is_declared(system, host) {
         return Ok(false);
     }
-    record::note(system, |record| {
+    record::note_within(system, lock_wait, |record| {
         record.dead_hosts.retain(|dead| !dead.host.same_host(host))
     })?;
     system.log(&format!("{host} no longer counts as dead: {why}"));

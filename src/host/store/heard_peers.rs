@@ -3,7 +3,7 @@
 
 use crate::core::report::message::Message;
 use crate::core::report::names::{HostName, ResourceName};
-use crate::host::act::services::{delete, read, write};
+use crate::host::act::services::{delete, write};
 use crate::msg;
 use crate::system::System;
 
@@ -16,31 +16,28 @@ pub(crate) fn save(
     resource: &ResourceName,
     peer: &HostName,
 ) -> Result<(), Message> {
-    let saved = write(system, &path(resource), peer.as_str().as_bytes());
-    if saved.is_err() {
-        // A full disk still takes an empty file, and that prevents the promotion too.
-        write(system, &path(resource), b"")?;
-    }
-    saved
+    // Even a full disk lets the file be deleted, and that prevents the promotion too.
+    let path = path(resource);
+    write(system, &path, peer.as_str().as_bytes()).or_else(|_| delete(system, &path))
 }
 
-/// Returns the peer that was heard since the last call. An unreadable file tells of one too.
+/// Returns the peer that was heard since the last call. Only the empty file that such a call has
+/// left shows that there was none, and only if the handler could have changed it.
 pub(crate) fn take(
     system: &dyn System,
     resource: &ResourceName,
 ) -> Result<Option<HostName>, Message> {
     let path = path(resource);
-    let Some(name) = read(system, &path).transpose() else {
+    let name = system.read_text(&path).ok();
+    write(system, &path, b"")?;
+    if name.as_deref() == Some("") {
         return Ok(None);
-    };
-    // If the file stays, it can only prevent a promotion.
-    let _ = delete(system, &path);
-    let peer = String::from_utf8_lossy(&name?).parse::<HostName>();
+    }
     let unnamed = msg!(
         "a host that was called dead has responded, and {} could not take its name",
         path
     );
-    peer.map(Some).map_err(|_| unnamed)
+    name.and_then(|it| it.parse().ok()).map(Some).ok_or(unnamed)
 }
 
 #[cfg(test)]
@@ -49,11 +46,10 @@ mod tests {
     use crate::system::real::RealSystem;
 
     #[test]
-    fn a_damaged_file_prevents_one_promotion() {
+    fn a_missing_file_prevents_one_promotion() {
         let root = tempfile::tempdir().unwrap();
         let system = RealSystem::new(Some(root.path().to_path_buf()));
         let web = "web".parse().unwrap();
-        write(&system, &path(&web), b"").unwrap();
         assert!(take(&system, &web).is_err());
         assert_eq!(take(&system, &web), Ok(None));
     }

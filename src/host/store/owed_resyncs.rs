@@ -44,8 +44,11 @@ pub(crate) fn apply(system: &dyn System, replicas: &mut [Replica]) {
 }
 
 /// Ends the notes that [`apply`] has passed over. A later resync would discard good data.
-pub(crate) fn forget_spent(system: &dyn System, replicas: &[Replica]) {
-    for replica in replicas.iter().filter(|it| !it.owes_full_resync) {
+pub(crate) fn forget_spent<'a>(
+    system: &dyn System,
+    replicas: impl IntoIterator<Item = &'a Replica>,
+) {
+    for replica in replicas.into_iter().filter(|it| !it.owes_full_resync) {
         if replica.role == Role::Primary || is_inconsistent(replica) {
             forget(system, &replica.resource);
         }

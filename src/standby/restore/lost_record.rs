@@ -3,22 +3,30 @@
 
 use crate::core::fleet::Fleet;
 use crate::core::inventory::Inventory;
+use crate::core::lifecycle::events::PlacementEvent;
+use crate::core::report::exit::Exit;
 use crate::core::report::message::Message;
 use crate::core::stored::former_replica::FormerReplica;
 use crate::host::context::Context;
+use crate::host::placement;
 use crate::host::store::record::{self, HostRecord};
 use crate::msg;
+use std::slice;
 
-pub(crate) fn take_back(context: Context<'_>, fleet: &Fleet) -> Result<(), Message> {
+/// The result is [`Exit::Undecided`] until the operator accepts that the rest is lost.
+pub(crate) fn take_back(context: Context<'_>, fleet: &Fleet) -> Result<Exit, Message> {
     let system = context.system;
     if !record::has_lost_a_change(system) {
-        return Ok(());
+        return Ok(Exit::Done);
     }
     record::update(system, |record| {
         for there in fleet.others.iter().flat_map(|other| &other.answer) {
             add_missing(record, &fleet.here, there);
         }
     })?;
+    if record::is_begun_anew(system) {
+        restore_takeovers(context, fleet);
+    }
     if fleet.others.iter().any(|it| it.answer.is_ok()) {
         context.out(msg!("The record has what the other hosts know."));
     }
@@ -28,10 +36,26 @@ pub(crate) fn take_back(context: Context<'_>, fleet: &Fleet) -> Result<(), Messa
             silent.host
         ));
     }
-    if let Err(why) = record::read(system) {
-        context.err(msg!("no domU starts here: {}", why.to_message()));
+    context.err(msg!(
+        "no domU starts here: {}",
+        record::loss_note("").to_message()
+    ));
+    Ok(Exit::Undecided)
+}
+
+/// No other host stores a takeover. But a guest that runs here without a visit has one, unless this
+/// is its home.
+fn restore_takeovers(context: Context<'_>, fleet: &Fleet) {
+    for domu in fleet.domus_including(&[]) {
+        let here = domu.here();
+        if here.running_domain().is_some()
+            && here.state_entry.is_none()
+            && let Some(home) = domu.home()
+        {
+            let (host, lost_hosts) = (here.host, slice::from_ref(home));
+            placement::record(context, &domu, PlacementEvent::RunsOn { host, lost_hosts });
+        }
     }
-    Ok(())
 }
 
 fn add_missing(record: &mut HostRecord, here: &Inventory, there: &Inventory) {

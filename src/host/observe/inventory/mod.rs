@@ -210,6 +210,7 @@ pub(crate) fn take_inventory(
         maintenance: maintenance::description(system),
         may_go_down: shutdown_mark::may_go_down(system),
         configs,
+        problems: Vec::from_iter(health.as_ref().and_then(|_| record::problem(system))),
         health: health.map(Box::new),
         host: host_state.host,
         remembered,
@@ -222,7 +223,6 @@ pub(crate) fn take_inventory(
         unmanaged_domains: vec![],
         disk_users: vec![],
         snapshots: vec![],
-        problems: vec![],
         capacity: None,
     })
 }

@@ -7,7 +7,7 @@
 use super::HostRecord;
 use crate::core::protocol::hex;
 use crate::core::report::message::Message;
-use crate::host::act::services::{delete, exists, file_error, read, write};
+use crate::host::act::services::{discard, file_error, read, write};
 use crate::msg;
 use crate::system::System;
 use crate::system::files::MAX_FILE_SIZE;
@@ -188,13 +188,6 @@ impl Copies {
         }
         discard(system, IN_MEMORY);
         Ok(())
-    }
-}
-
-/// Removes a file that does no harm if it stays.
-pub(super) fn discard(system: &dyn System, path: &str) {
-    if exists(system, path) {
-        let _ = delete(system, path);
     }
 }
 

@@ -5,7 +5,6 @@
 //! interruption loses nothing. A process of such a release may still write one later, so the record
 //! knows by their digests which of them it has.
 
-use super::copies::discard;
 use super::{HostRecord, advice_to_accept_loss};
 use crate::core::protocol::hex;
 use crate::core::report::advice::Note;
@@ -13,7 +12,7 @@ use crate::core::report::message::Message;
 use crate::core::report::names::DomuName;
 use crate::core::stored::domu_record::DomuRecord;
 use crate::core::stored::left_behind::{Entry, EntryCause};
-use crate::host::act::services::{self, delete, file_error, keep_copy, write};
+use crate::host::act::services::{self, delete, discard, file_error, keep_copy, write};
 use crate::msg;
 use crate::system::System;
 use serde::de::DeserializeOwned;

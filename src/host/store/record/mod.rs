@@ -14,12 +14,12 @@ use crate::core::inventory::{HostProblem, ProblemKind};
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;
 use crate::core::report::message::Message;
-use crate::host::act::services::{exists, file_error, keep_copy, write};
+use crate::host::act::services::{discard, exists, file_error, keep_copy, write};
 use crate::host::store::brief_lock::brief_lock;
 use crate::msg;
 use crate::system::{LockError, LockGuard, System};
 pub(crate) use content::{HostRecord, LastNotify};
-use copies::{Copies, IN_MEMORY, SLOTS, discard};
+use copies::{Copies, IN_MEMORY, SLOTS};
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::rc::Rc;
@@ -32,7 +32,10 @@ const LOSS_MARK: &str = "/etc/xen/.unsaved-host.json.lost";
 const LOSS_IS_PENDING: &str = "/run/xen-migrate/unsaved-host.pending";
 
 /// A holder only writes, but the starts of a failover queue for the lock while the disks are busy.
-const LOCK_WAIT: Duration = Duration::from_secs(30);
+pub(crate) const LOCK_WAIT: Duration = Duration::from_secs(30);
+
+/// DRBD stands still until its handler has ended, and so may the writes of a guest.
+pub(crate) const LOCK_WAIT_IN_HANDLER: Duration = Duration::from_secs(2);
 
 /// The record at one moment.
 struct Loaded {
@@ -117,6 +120,13 @@ fn advice_to_accept_loss(command: String) -> Advice {
     Advice::If(msg!("the disks there have the newest data"), command)
 }
 
+/// Says how to accept the loss that the mark tells of, after `first_step`.
+pub(crate) fn loss_note(first_step: &str) -> Note {
+    let what = msg!("{} tells that notes were lost", LOSS_MARK);
+    let command = format!("{first_step}rm -f {LOSS_MARK}");
+    Note::new(what, [advice_to_accept_loss(command)])
+}
+
 /// As much of the record as can be read. No permission may rest on an entry that it lacks.
 pub(crate) fn known(system: &dyn System) -> Rc<HostRecord> {
     Loaded::current(system).record
@@ -127,15 +137,23 @@ pub(crate) fn read(system: &dyn System) -> Result<Rc<HostRecord>, Note> {
     let loaded = Loaded::current(system);
     loaded.check_is_readable()?;
     if has_lost_a_change(system) {
-        let what = msg!("{} tells that notes were lost", LOSS_MARK);
-        let command = format!("{}; rm -f {LOSS_MARK}", OwnCommand::InitWrite);
-        return Err(Note::new(what, [advice_to_accept_loss(command)]));
+        return Err(loss_note(&format!("{}; ", OwnCommand::InitWrite)));
     }
     Ok(loaded.record)
 }
 
+/// Why no copy is sound, so that nothing can be saved either, and what to do.
+pub(crate) fn damage(system: &dyn System) -> Option<Note> {
+    Loaded::current(system).damage
+}
+
 pub(crate) fn has_lost_a_change(system: &dyn System) -> bool {
     exists(system, LOSS_MARK) && !exists(system, LOSS_IS_PENDING)
+}
+
+/// Whether the loss that [`has_lost_a_change`] tells of is that of the whole record.
+pub(crate) fn is_begun_anew(system: &dyn System) -> bool {
+    !system.read_text(LOSS_MARK).is_ok_and(|it| it.is_empty())
 }
 
 fn mark_loss(system: &dyn System) {
@@ -148,7 +166,7 @@ fn mark_loss(system: &dyn System) {
 /// For a caller that sees all disks in use and in order, which ends whatever a [`note`] was about.
 /// That says nothing of the stop marks of a record that was lost as a whole.
 pub(crate) fn forget_lost_change(system: &dyn System) {
-    if has_lost_a_change(system) && system.read_text(LOSS_MARK).is_ok_and(|it| it.is_empty()) {
+    if has_lost_a_change(system) && !is_begun_anew(system) {
         discard(system, LOSS_MARK);
     }
 }
@@ -163,7 +181,7 @@ pub(crate) fn begin_anew_if_lost(system: &dyn System) -> Result<(), Message> {
     if !is_lost(&Copies::current(system)) {
         return Ok(());
     }
-    let _lock = lock(system)?;
+    let _lock = lock(system, LOCK_WAIT)?;
     let copies = Copies::read(system);
     if !is_lost(&copies) {
         return Ok(());
@@ -179,8 +197,8 @@ pub(crate) fn begin_anew_if_lost(system: &dyn System) -> Result<(), Message> {
     copies.save(system, &copies.next_text(&rest)?)
 }
 
-fn lock(system: &dyn System) -> Result<Box<dyn LockGuard + '_>, LockError> {
-    brief_lock(system, "host-record", "a writer of host.json", LOCK_WAIT)
+fn lock(system: &dyn System, limit: Duration) -> Result<Box<dyn LockGuard + '_>, LockError> {
+    brief_lock(system, "host-record", "a writer of host.json", limit)
 }
 
 /// Makes a change for good, or fails without any.
@@ -191,7 +209,7 @@ pub(crate) fn update(
     system: &dyn System,
     change: impl FnMut(&mut HostRecord),
 ) -> Result<(), Message> {
-    match prepare(system, change, ChangeKind::Optional)? {
+    match prepare(system, change, ChangeKind::Optional, LOCK_WAIT)? {
         Some(it) => it.before.replace_by(system, &it.after),
         None => Ok(()),
     }
@@ -203,7 +221,16 @@ pub(crate) fn note(
     system: &dyn System,
     change: impl FnMut(&mut HostRecord),
 ) -> Result<(), Message> {
-    let Some(it) = prepare(system, change, ChangeKind::Fact)? else {
+    note_within(system, LOCK_WAIT, change)
+}
+
+/// Like [`note`], with another wait for the lock. Without the lock, the change is marked as lost.
+pub(crate) fn note_within(
+    system: &dyn System,
+    lock_wait: Duration,
+    change: impl FnMut(&mut HostRecord),
+) -> Result<(), Message> {
+    let Some(it) = prepare(system, change, ChangeKind::Fact, lock_wait)? else {
         return Ok(());
     };
     let saved = it.before.replace_by(system, &it.after);
@@ -238,6 +265,7 @@ fn prepare(
     system: &dyn System,
     mut change: impl FnMut(&mut HostRecord),
     kind: ChangeKind,
+    lock_wait: Duration,
 ) -> Result<Option<PreparedChange<'_>>, Message> {
     let mut apply = |loaded: &Loaded| -> Result<HostRecord, Message> {
         loaded.check_is_readable().map_err(|why| why.what)?;
@@ -245,31 +273,40 @@ fn prepare(
         change(&mut record);
         Ok(record)
     };
+    let is_due = |before: &Loaded, after: &HostRecord| match kind {
+        ChangeKind::Optional => *after != *before.record,
+        ChangeKind::Fact => *after != *before.record || before.is_unsaved(),
+        ChangeKind::Rewrite => true,
+    };
     let seen = Loaded::current(system);
     let mut after = apply(&seen)?;
-    let is_due = kind == ChangeKind::Rewrite || (kind == ChangeKind::Fact && seen.is_unsaved());
-    if after == *seen.record && !is_due {
+    if !is_due(&seen, &after) {
         return Ok(None);
     }
-    let lock = lock(system).inspect_err(|_| {
-        if kind == ChangeKind::Fact && !after.has_safeguards_of(&seen.record) {
-            mark_loss(system);
-        }
-    })?;
+    let lock = lock(system, lock_wait);
+    // Another process may have made the same change meanwhile, as the handlers of all disks do.
     let before = Loaded::of(system, Rc::new(Copies::read(system)));
     if before.record != seen.record || before.damage.is_some() {
         after = apply(&before)?;
     }
+    if !is_due(&before, &after) {
+        return Ok(None);
+    }
+    if lock.is_err() && kind == ChangeKind::Fact && !after.has_safeguards_of(&before.record) {
+        mark_loss(system);
+    }
     Ok(Some(PreparedChange {
         before,
         after,
-        _lock: lock,
+        _lock: lock?,
     }))
 }
 
 /// Whether a change would outlast a reboot. Only a write shows that.
 pub(crate) fn is_writable(system: &dyn System) -> bool {
-    let prepared = prepare(system, |_| {}, ChangeKind::Rewrite).ok().flatten();
+    let prepared = prepare(system, |_| {}, ChangeKind::Rewrite, LOCK_WAIT)
+        .ok()
+        .flatten();
     prepared.is_some_and(|it| it.before.replace_by(system, &it.after).is_ok())
 }
 

@@ -129,6 +129,19 @@ fn a_record_without_a_sound_copy_is_neither_trusted_nor_replaced() {
 }
 
 #[test]
+fn a_note_that_cannot_wait_for_the_lock_permits_no_start() {
+    let host = TestHost::new();
+    host.add(1).unwrap();
+    let _lock = lock(&host.system, LOCK_WAIT).unwrap();
+    let began = host.system.clock();
+    let noted = note_within(&host.system, LOCK_WAIT_IN_HANDLER, |record| {
+        record.cancelled_disk_jobs.push(2);
+    });
+    assert!(host.system.clock() - began < LOCK_WAIT / 2);
+    assert!(noted.is_err() && read(&host.system).is_err());
+}
+
+#[test]
 fn a_record_that_shrinks_stays_json() {
     let host = TestHost::new();
     let system = &host.system;
