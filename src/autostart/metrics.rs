@@ -17,7 +17,8 @@ use crate::fleet::LocalStatus;
 use crate::host::context::Context;
 use crate::host::observe::{cluster_status, hostname};
 use crate::host::remember::inspect_host;
-use crate::host::store::last_migration::{self, LastMigration};
+use crate::host::store::boot_record;
+use crate::host::store::last_migration::LastMigration;
 use crate::host::store::{autostart_files, state_file};
 use crate::system::{LockHolder, LockHolderState, To};
 use std::collections::BTreeSet;
@@ -33,7 +34,7 @@ pub(crate) fn print(context: Context<'_>) -> CommandResult<i32> {
         state_file: hostname::host(system)
             .ok()
             .and_then(|us| state_file::read(system, &us).ok()),
-        latest_migration: last_migration::read(system),
+        latest_migration: boot_record::read(system).last_migration.clone(),
         domus: status.as_ref().map(domus),
         missing_domus: status.as_ref().map(missing_domus).unwrap_or_default(),
         rehearsal: status.as_ref().map(rehearse).unwrap_or_default(),

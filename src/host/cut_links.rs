@@ -15,12 +15,11 @@ use crate::core::stored::state_file::Moment;
 use crate::host::act::services::{delete, exists};
 use crate::host::left_behind::{Disks, own_notes};
 use crate::host::observe::inspect::{DrbdState, drbd_state};
+use crate::host::store::boot_record;
 use crate::host::store::brief_lock::brief_lock;
-use crate::host::store::json_file::{JsonFile, Rules};
 use crate::host::store::record;
 use crate::host::store::refused_resyncs;
 use crate::host::store::resyncs;
-use crate::host::store::run_files::WATCHED_PEERS;
 use crate::peer::RemoteHost;
 use crate::system::{LockGuard, System};
 use crate::{drbd, msg};
@@ -30,17 +29,6 @@ use std::time::Duration;
 
 /// So many fit into a request, with names of up to 55 characters.
 const RESOURCES_IN_A_REQUEST: usize = 40;
-
-/// The replicas here that a start has outdated, which has then written nothing. DRBD cannot take its
-/// mark back. This host would not hear of a start while it is off, so a reboot ends that.
-const UNWRITTEN: JsonFile<Vec<OldGeneration>> = JsonFile::new(
-    "/run/xen-migrate/unwritten.json",
-    Rules {
-        lock: Some("unwritten"),
-        must_be_current: true,
-        ..Rules::CACHE
-    },
-);
 
 /// Whether a host may have gone on alone while this one was off, although DRBD calls the replica
 /// UpToDate. It does so after a boot unless the link has fencing.
@@ -59,7 +47,7 @@ pub(crate) fn may_have_slept_through_writes(
     {
         return false;
     }
-    let watched = WATCHED_PEERS.known_entries(system);
+    let watched = &boot_record::read(system).watched_peers;
     let is_accounted_for = |host: &HostName| {
         watched.iter().any(|it| it.is_about(name, host))
             || here.bitmap_uuids(system, name, host).is_some()
@@ -75,8 +63,9 @@ pub(crate) fn is_unwritten(disks: Disks<'_>, record: &LeftBehind, name: &Resourc
         let mut old = record.old_generations(name).into_iter();
         disks.current(name).as_ref() == Some(own) && !old.any(|it| it.uuids.overlaps(&own.uuids))
     };
-    let mut all = UNWRITTEN.known_entries(disks.system).into_iter();
-    all.any(|own| own.resource == *name && is_current(&own))
+    let all = &boot_record::read(disks.system).unwritten;
+    all.iter()
+        .any(|own| own.resource == *name && is_current(own))
 }
 
 /// Forgets that of each replica that is not Outdated any more. The next mark may have another reason.
@@ -85,8 +74,10 @@ pub(crate) fn forget_lifted_marks(system: &dyn System, here: &DrbdState) {
         let volumes = here.kernel_replica(&own.resource).map(|it| &it.volumes);
         volumes.is_some_and(|all| all.iter().all(|it| it.disk == Disk::Outdated))
     };
-    if !UNWRITTEN.known_entries(system).iter().all(is_marked) {
-        system.log_error(UNWRITTEN.update(system, |all| all.retain(is_marked)));
+    if !boot_record::read(system).unwritten.is_empty() {
+        system.log_error(boot_record::update(system, |record| {
+            record.unwritten.retain(is_marked)
+        }));
     }
 }
 
@@ -133,13 +124,13 @@ pub(crate) fn answer(
         metadata: &metadata,
         ..before.disks(system, us)
     };
-    if !UNWRITTEN.known_entries(system).is_empty() {
-        UNWRITTEN.update(system, |all| all.retain(|it| !names.contains(&it.resource)))?;
-    }
+    boot_record::update(system, |record| {
+        record.unwritten.retain(|it| !names.contains(&it.resource));
+    })?;
     if request.kind == OutdateKind::Unwritten && due.is_empty() {
         for own in names.iter().filter_map(|name| disks.current(name)) {
             own_notes::take_back_outdated(system, &own)?;
-            UNWRITTEN.update(system, |all| all.push(own))?;
+            boot_record::update(system, |record| record.unwritten.push(own.clone()))?;
         }
         return Ok(());
     }

@@ -15,7 +15,7 @@ use crate::core::start::hotplug::DiskAccessMode;
 use crate::core::stored::state_file::Moment;
 use crate::host::act::hotplug_tasks;
 use crate::host::context::Context;
-use crate::host::store::json_file::{JsonFile, Rules};
+use crate::host::store::json_file::JsonFile;
 use crate::hotplug::caller::XlProcess;
 use crate::hotplug::resource::LockedResource;
 use crate::system::System;
@@ -85,13 +85,13 @@ impl Reservation {
 
 /// Its writers hold the lock of the resource.
 fn record(name: &ResourceName) -> JsonFile<Vec<Reservation>> {
-    JsonFile::at(format!("/run/xen-migrate/disk-{name}.json"), Rules::CACHE)
+    JsonFile::at(format!("/run/xen-migrate/disk-{name}.json"))
 }
 
 /// All reservations of a resource, also those that are no longer valid. A file that is missing or
 /// damaged counts as empty.
 pub(super) fn read(system: &dyn System, name: &ResourceName) -> Vec<Reservation> {
-    record(name).known_entries(system)
+    record(name).known(system).unwrap_or_default()
 }
 
 /// Replaces all reservations of a resource.

@@ -14,7 +14,7 @@ use crate::core::report::stored_note::StoredMessage;
 use crate::core::stored::state_file::Moment;
 use crate::host::context::Context;
 use crate::host::observe::{cluster_status, hostname};
-use crate::host::store::run_files::failed_fence;
+use crate::host::store::fences::failed_fence;
 use crate::host::store::switch_checks::SwitchChecks;
 use crate::msg;
 use crate::power::guard::{self, Guard};

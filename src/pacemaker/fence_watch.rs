@@ -10,7 +10,7 @@ use crate::host::context::Context;
 use crate::host::observe::cluster_status;
 use crate::host::observe::inspect::DrbdState;
 use crate::host::peers::signs_of_life;
-use crate::host::store::json_file::{JsonFile, Rules};
+use crate::host::store::json_file::JsonFile;
 use crate::host::store::record::LOCK_WAIT_IN_HANDLER;
 use crate::peer::RemoteHost;
 use crate::system::{LockError, SleepEnd, System};
@@ -39,7 +39,7 @@ pub(super) fn join(
 ) -> WatchResult {
     let system = context.system;
     let name = format!("fence-watch-{peer}");
-    let record = JsonFile::<WatchResult>::at(format!("/run/xen-migrate/{name}.json"), Rules::CACHE);
+    let record = JsonFile::<WatchResult>::at(format!("/run/xen-migrate/{name}.json"));
     // The result of an earlier fence must never be taken for a new one.
     let Ok(earlier) = record.read(system) else {
         let _ = record.remove(system);

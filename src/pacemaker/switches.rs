@@ -3,7 +3,7 @@
 use crate::core::cluster::status::{ClusterStatus, NodeState};
 use crate::core::report::names::HostName;
 use crate::host::context::Context;
-use crate::host::store::run_files::failed_fence;
+use crate::host::store::fences::failed_fence;
 use crate::power::checks;
 
 /// The action under which the switches are asked, in the background. Pacemaker never asks for it.

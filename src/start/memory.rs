@@ -2,13 +2,9 @@
 
 use crate::core::report::xen::{Domain, Toolstack};
 use crate::host::store::autostart_files::PlannedStart;
-use crate::host::store::json_file::{JsonFile, Rules};
+use crate::host::store::boot_record;
 use crate::system::System;
 use crate::xen;
-
-/// The ids of the domains that a start has waited for in vain. No later start waits for them.
-const STUCK_DOMAINS: JsonFile<Vec<u32>> =
-    JsonFile::new("/run/xen-migrate/stuck-domains.json", Rules::CACHE);
 
 /// Whether Xen is still freeing the memory of one of `domains`, and the domU may not fit beside it.
 pub(crate) fn must_wait(
@@ -18,7 +14,7 @@ pub(crate) fn must_wait(
     planned: &PlannedStart,
 ) -> bool {
     let is_worth_a_wait = |domain: &Domain| {
-        domain.is_being_freed() && !STUCK_DOMAINS.known_entries(system).contains(&domain.id)
+        domain.is_being_freed() && !boot_record::read(system).stuck_domains.contains(&domain.id)
     };
     if !domains.iter().any(is_worth_a_wait) {
         return false;
@@ -36,9 +32,11 @@ pub(crate) fn must_wait(
 /// Waits for that memory. Every claim does so if it must. But that can take minutes, so a command
 /// for one domU does it before it takes the lock for starts.
 pub(crate) fn wait(system: &dyn System, toolstack: Toolstack, is_cancelled: impl Fn() -> bool) {
-    let stuck = STUCK_DOMAINS.known_entries(system);
+    let stuck = &boot_record::read(system).stuck_domains;
     let should_wait_for = |domain: &Domain| !stuck.contains(&domain.id) && !is_cancelled();
     let left = xen::wait_until_freed(system, toolstack, should_wait_for);
     // Without the record, the next start only waits again.
-    let _ = STUCK_DOMAINS.update(system, |ids| ids.extend(left.iter().map(|it| it.id)));
+    let _ = boot_record::update(system, |record| {
+        record.stuck_domains.extend(left.iter().map(|it| it.id));
+    });
 }

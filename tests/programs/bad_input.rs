@@ -89,7 +89,8 @@ fn state_of(lab: &Lab) -> Vec<String> {
     // Whatever looks at a host may fill its caches.
     let caches = [
         "/run/xen-migrate/configs/",
-        "/run/xen-migrate/watched-peers.json",
+        "/run/xen-migrate/boot.json",
+        "/run/xen-migrate/boot-record.lock",
         "/run/xen-migrate/host-record.lock",
         "/var/lib/xen-migrate/host.json",
         "/var/lib/xen-migrate/outdated.json",

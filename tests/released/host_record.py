@@ -50,6 +50,18 @@ def as_file(root: str, path: str) -> list | str | None:
     return [value] if value else "no such file"
 
 
+def add_to_boot_record(root: str, path: str, source: str) -> bool:
+    """False: the host has no record in /run, or the file is no part of it."""
+    boot = root + "/run/xen-migrate/boot.json"
+    if path != "/run/xen-migrate/last-migration.json" or not os.path.exists(boot):
+        return False
+    with open(boot) as file, open(source) as part:
+        record = {**json.load(file), "last-migration": json.load(part)}
+    with open(boot, "w") as file:
+        json.dump(record, file)
+    return True
+
+
 def add_bid(root: str, path: str) -> bool:
     """False: the host has no record, or the file is no bid."""
     stored, name = load(root), os.path.basename(path)

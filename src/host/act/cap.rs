@@ -145,7 +145,7 @@ impl<'a> Throttle<'a> {
 /// The domain is found by its name, because it keeps the cap when it reboots under a new id. During
 /// a reboot there is no complete domain to check, so the cap file then stays for a later call.
 pub(crate) fn lift_leftover_cap(system: &dyn System, domu: &DomuName) -> Result<bool, Message> {
-    let Some(record) = caps::record(domu).read(system).map_err(|why| why.what)? else {
+    let Some(record) = caps::record(domu).read(system)? else {
         return Ok(false);
     };
     let mut was_left = false;

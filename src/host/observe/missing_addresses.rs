@@ -10,7 +10,7 @@ use super::inspect::DrbdState;
 use crate::core::drbd::{Connection, DrbdVersion, Replica};
 use crate::core::report::names::ResourceName;
 use crate::drbd::kernel_log;
-use crate::host::store::run_files::{GIVEN_UP, GivenUp};
+use crate::host::store::boot_record::{self, GivenUp};
 use crate::system::System;
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -55,7 +55,7 @@ impl DrbdState {
 
 fn mark_given_up(system: &dyn System, replicas: &mut [Replica]) {
     let logged = LazyCell::new(|| kernel_log::lacked_address(system));
-    let noted = LazyCell::new(|| GIVEN_UP.known_entries(system));
+    let noted = LazyCell::new(|| boot_record::read(system).given_up.clone());
     for replica in replicas.iter_mut().filter(|it| it.is_standalone()) {
         replica.has_given_up = match logged.get(&replica.resource) {
             Some(lacked_address) => *lacked_address,

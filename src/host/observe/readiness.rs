@@ -9,7 +9,7 @@ use crate::core::power::PowerTable;
 use crate::core::report::names::HostName;
 use crate::core::report::stored_note::StoredNote;
 use crate::core::stored::state_file::Moment;
-use crate::host::store::run_files::failed_fence;
+use crate::host::store::fences::failed_fence;
 use crate::host::store::switch_checks::SwitchChecks;
 use crate::host::store::{power_tab, settings};
 use crate::system::System;

@@ -10,8 +10,8 @@ use crate::core::stored::watched_peers;
 use crate::host::act::services::{delete, exists};
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::{DrbdState, HostState};
+use crate::host::store::boot_record;
 use crate::host::store::record;
-use crate::host::store::run_files::WATCHED_PEERS;
 use crate::host::store::{domu_lists, domu_records, owed_resyncs};
 use crate::system::System;
 use std::cell::LazyCell;
@@ -59,7 +59,8 @@ pub(crate) fn note_news_from(system: &dyn System, host: &HostName) {
         let records = &mut record.last_primaries;
         records.retain(|_, last| !last.has_let_go() || !last.host.same_host(host));
     });
-    let _ = WATCHED_PEERS.update(system, |all| {
+    let _ = boot_record::update(system, |record| {
+        let all = &mut record.watched_peers;
         all.retain(|it| it.lost_at.is_none() || !it.host.same_host(host));
     });
 }
@@ -79,7 +80,8 @@ fn note_with(system: &dyn System, drbd: &DrbdState, is_used_here: &dyn Fn(&Resou
         stops_on: &|name| stops.get(name).cloned().unwrap_or_default(),
     };
     let now = system.now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    let _ = WATCHED_PEERS.update(system, |all| {
+    let _ = boot_record::update(system, |record| {
+        let all = &mut record.watched_peers;
         *all = watched_peers::update(all, seen.replicas, seen.configured, now.as_secs());
     });
     let us = hostname::host(system);

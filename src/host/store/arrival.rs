@@ -9,7 +9,7 @@ use crate::core::drbd::{DrbdVersion, ResourceConfig};
 use crate::core::host_facts::lock_holder::LockHolderState;
 use crate::core::report::names::DomuName;
 use crate::host::store::domu_lock::receive_lock_name;
-use crate::host::store::json_file::{JsonFile, Rules};
+use crate::host::store::json_file::JsonFile;
 use crate::system::System;
 use serde::{Deserialize, Serialize};
 
@@ -37,10 +37,7 @@ struct ArrivalFile {
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 fn record(domu: &DomuName) -> JsonFile<ArrivalFile> {
-    JsonFile::at(
-        format!("/run/xen-migrate/arrival-{domu}.json"),
-        Rules::CACHE,
-    )
+    JsonFile::at(format!("/run/xen-migrate/arrival-{domu}.json"))
 }
 
 /// Identifies the process that receives the domU. `None` unless there is one and it is running.

@@ -1,10 +1,11 @@
 //! Reads the files that this host keeps beside its record, to find the damaged ones.
 //!
 //! Most code carries on without a damaged file, so that the damage prevents no failover. This
-//! module reports it. Each file with an `audit` in its rules must be named in [`damaged_files`].
+//! module reports it.
 
 use crate::core::inventory::damage::{DamagedFile, OwnFile};
 use crate::core::report::message::Message;
+use crate::core::report::names::DomuName;
 use crate::host::store::json_file::{JsonFile, owners};
 use crate::host::store::{
     autostart_files, caps, cluster_maintenance, domu_lists, history, maintenance, shutdown_list,
@@ -31,11 +32,14 @@ pub(crate) fn damaged_files(system: &dyn System) -> Vec<DamagedFile> {
         failed: Vec::new(),
     };
     autostart_files::audit(&mut audit);
-    for domu in owners(system, caps::FOLDER, ".cap") {
-        audit.check_json_file(caps::record(&domu));
+    for domu in owners::<DomuName>(system, caps::FOLDER, ".cap") {
+        audit.check_json_file(OwnFile::Cap(domu.clone()), caps::record(&domu));
     }
     for path in [cluster_maintenance::PATH, cluster_maintenance::RUNTIME_PATH] {
-        audit.check_json_file(cluster_maintenance::record(path));
+        audit.check_json_file(
+            OwnFile::ClusterMaintenance,
+            cluster_maintenance::record(path),
+        );
     }
     domu_lists::audit(&mut audit);
     history::audit(&mut audit);
@@ -100,10 +104,8 @@ impl FileAudit<'_> {
         }
     }
 
-    fn check_json_file<T: DeserializeOwned>(&mut self, file: JsonFile<T>) {
-        if let Some(kind) = file.rules.audit {
-            self.check_json::<T>(kind, &file.path);
-        }
+    fn check_json_file<T: DeserializeOwned>(&mut self, kind: OwnFile, file: JsonFile<T>) {
+        self.check_json::<T>(kind, &file.path);
     }
 }
 

@@ -2,10 +2,9 @@
 //! the cap is set, so that the domU's own cap can be restored whatever happens. It is in `/run`,
 //! because a reboot of the host ends the domain and its cap too.
 
-use crate::core::inventory::damage::OwnFile;
 use crate::core::pause::cap::CapRecord;
 use crate::core::report::names::DomuName;
-use crate::host::store::json_file::{JsonFile, Rules};
+use crate::host::store::json_file::JsonFile;
 use crate::system::System;
 use crate::xen::scheduler;
 
@@ -13,12 +12,7 @@ pub(super) const FOLDER: &str = "/run/xen-migrate";
 
 /// Its writers hold the domU's lock.
 pub(crate) fn record(domu: &DomuName) -> JsonFile<CapRecord> {
-    let rules = Rules {
-        lock: None,
-        must_be_current: false,
-        audit: Some(OwnFile::Cap(domu.clone())),
-    };
-    JsonFile::at(format!("{FOLDER}/{domu}.cap"), rules)
+    JsonFile::at(format!("{FOLDER}/{domu}.cap"))
 }
 
 /// Whether the domain `id` still has a cap that a migration has set. If there is a record and the

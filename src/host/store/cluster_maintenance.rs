@@ -1,9 +1,8 @@
 //! Stores the maintenance of the cluster. systemd does not start Pacemaker while this file exists.
 
 use crate::core::cluster::maintenance::ClusterMaintenance;
-use crate::core::inventory::damage::OwnFile;
 use crate::core::stored::state_file::Moment;
-use crate::host::store::json_file::{JsonFile, Rules};
+use crate::host::store::json_file::JsonFile;
 use crate::system::System;
 
 pub(crate) const PATH: &str = "/var/lib/xen-migrate/cluster-maintenance.json";
@@ -13,12 +12,7 @@ pub(crate) const RUNTIME_PATH: &str = "/run/xen-migrate/cluster-maintenance.json
 
 /// `path` is one of the two above. The caller chooses, because the timer must be in the same place.
 pub(crate) const fn record(path: &'static str) -> JsonFile<ClusterMaintenance> {
-    let rules = Rules {
-        lock: None,
-        must_be_current: false,
-        audit: Some(OwnFile::ClusterMaintenance),
-    };
-    JsonFile::new(path, rules)
+    JsonFile::new(path)
 }
 
 /// A damaged file counts as a maintenance without an end. The work may still be going on.

@@ -4,18 +4,20 @@
 //! A second file exists while Pacemaker has our resource started here, and a third once this host
 //! has joined the cluster.
 
+use crate::core::cluster::failed_fence::FailedFence;
 use crate::core::cluster::unattended::{FENCES_FILE, FenceRecord};
 use crate::core::report::message::Message;
+use crate::core::report::names::HostName;
 use crate::core::stored::state_file::Moment;
 use crate::host::act::services::write;
-use crate::host::store::json_file::{JsonFile, Rules};
+use crate::host::store::json_file::JsonFile;
 use crate::system::System;
 use std::path::Path;
 
-const RECORD: JsonFile<Vec<FenceRecord>> = JsonFile::new(FENCES_FILE, Rules::CACHE);
+const RECORD: JsonFile<Vec<FenceRecord>> = JsonFile::new(FENCES_FILE);
 
 /// Since when. The mark of an older release is empty, and counts as old.
-const WATCHING_MARK: JsonFile<u64> = JsonFile::new("/run/xen-migrate/watching-hosts", Rules::CACHE);
+const WATCHING_MARK: JsonFile<u64> = JsonFile::new("/run/xen-migrate/watching-hosts");
 
 /// sbd's unit reads it as settings. Its delay lets a fence end, so only a boot needs that.
 pub(crate) const JOINED_MARK: &str = "/run/xen-migrate/joined-cluster";
@@ -47,9 +49,21 @@ pub(crate) fn set_watching(system: &dyn System, is_watching: bool) -> Result<(),
 }
 
 pub(crate) fn read(system: &dyn System) -> Vec<FenceRecord> {
-    RECORD.known_entries(system)
+    RECORD.known(system).unwrap_or_default()
 }
 
 pub(crate) fn save(system: &dyn System, records: &[FenceRecord]) -> Result<(), Message> {
-    RECORD.update(system, |all| *all = records.to_vec())
+    if read(system) == records {
+        Ok(())
+    } else if records.is_empty() {
+        RECORD.remove(system)
+    } else {
+        RECORD.save(system, &records.to_vec())
+    }
+}
+
+/// Why this host's last attempt to fence another has failed. Each has a file of its own, because
+/// the agents for two hosts can run at once.
+pub(crate) fn failed_fence(host: &HostName) -> JsonFile<FailedFence> {
+    JsonFile::at(format!("/run/xen-migrate/failed-fence-{host}.json"))
 }

@@ -12,7 +12,7 @@ use crate::core::report::names::ResourceName;
 use crate::core::snapshot::verify_is_owed;
 use crate::core::stored::former_replica::FormerReplica;
 use crate::host::store::disk_jobs;
-use crate::host::store::json_file::{JsonFile, Rules, owners};
+use crate::host::store::json_file::{JsonFile, owners};
 use crate::system::System;
 use serde::{Deserialize, Serialize};
 
@@ -48,12 +48,7 @@ impl SignsOfAttach {
 
 /// [`problems`] reports a damaged one, as an owed verify.
 fn record(resource: &ResourceName) -> JsonFile<GrowingDisk> {
-    let rules = Rules {
-        lock: None,
-        must_be_current: false,
-        audit: None,
-    };
-    JsonFile::at(format!("{FOLDER}/{resource}.json"), rules)
+    JsonFile::at(format!("{FOLDER}/{resource}.json"))
 }
 
 pub(crate) fn is_growing(system: &dyn System, resource: &ResourceName) -> bool {

@@ -4,19 +4,11 @@ use crate::core::drbd::ResourceConfig;
 use crate::core::report::message::Message;
 use crate::core::report::names::ResourceName;
 use crate::drbd::ParsedDrbdConf;
-use crate::host::store::json_file::{JsonFile, Rules};
+use crate::host::store::json_file::JsonFile;
 use crate::system::System;
 use serde::{Deserialize, Serialize};
 
-/// An older version could name a peer that the resource no longer has.
-const RECORD: JsonFile<StoredConf> = JsonFile::new(
-    "/run/xen-migrate/last-drbd-conf.json",
-    Rules {
-        lock: None,
-        must_be_current: true,
-        audit: None,
-    },
-);
+const RECORD: JsonFile<StoredConf> = JsonFile::new("/run/xen-migrate/last-drbd-conf.json");
 
 #[derive(PartialEq, Serialize, Deserialize)]
 struct StoredConf {
@@ -41,5 +33,8 @@ pub(crate) fn save(system: &dyn System, conf: &ParsedDrbdConf) -> Result<(), Mes
     if RECORD.known(system).is_some_and(|before| before == stored) {
         return Ok(());
     }
-    RECORD.save(system, &stored)
+    // An older version could name a peer that the resource no longer has.
+    RECORD
+        .save(system, &stored)
+        .inspect_err(|_| drop(RECORD.remove(system)))
 }

@@ -1,16 +1,14 @@
 //! The progress of a running migration, and the duration of the last one, for `status` and the
-//! metrics. No decision depends on these files.
+//! metrics. No decision depends on them.
 
 use crate::core::pause::millis;
 use crate::core::report::names::{DomuName, HostName};
 use crate::core::stored::state_file::Moment;
-use crate::host::store::json_file::{JsonFile, Rules};
+use crate::host::store::boot_record;
+use crate::host::store::json_file::JsonFile;
 use crate::system::System;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
-
-const RECORD: JsonFile<LastMigration> =
-    JsonFile::new("/run/xen-migrate/last-migration.json", Rules::CACHE);
 
 /// A successful migration from this host.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -44,15 +42,12 @@ pub(crate) fn save(
         pause_ms: pause.map(millis),
         ended: Moment::from(system.now()),
     };
-    RECORD.save_or_log(system, &migration);
+    system.log_error(boot_record::update(system, |record| {
+        record.last_migration = Some(migration.clone());
+    }));
 }
 
 /// How much of a domU's memory has been copied, for `status` in another terminal.
 pub(crate) fn percent(domu: &DomuName) -> JsonFile<u64> {
-    JsonFile::at(format!("/run/xen-migrate/{domu}.percent"), Rules::CACHE)
-}
-
-/// The last migration since the boot.
-pub(crate) fn read(system: &dyn System) -> Option<LastMigration> {
-    RECORD.known(system)
+    JsonFile::at(format!("/run/xen-migrate/{domu}.percent"))
 }

@@ -1,28 +1,18 @@
 //! The last probe of each dead host, which a `failover ALL` shares with DRBD's handlers and other commands.
 //!
 //! `failover ALL` starts many domUs, and a dead host may come back meanwhile. So each start needs a
-//! recent probe that found the host silent. With this file a start can use the probe of another,
+//! recent probe that found the host silent. A start can use the probe of another,
 //! and learns of any sign of life.
 //!
-//! If a change fails, the error is logged and the whole file is removed. A process that finds no
-//! recent probe here makes its own.
+//! A process that finds no recent probe in the boot record makes its own.
 
 use crate::core::failover::LastProbe;
 use crate::core::report::names::{HostName, ResourceName, has_host};
-use crate::host::store::json_file::{JsonFile, Rules};
+use crate::host::store::boot_record;
 use crate::system::System;
 use std::time::SystemTime;
 
-const RECORD: JsonFile<Vec<LastProbe>> = JsonFile::new(
-    "/run/xen-migrate/last-probes.json",
-    Rules {
-        lock: Some("last-probes"),
-        must_be_current: true,
-        audit: None,
-    },
-);
-
-/// Held by the `failover ALL` that uses the file.
+/// Held by the `failover ALL` that uses the probes.
 pub(crate) const LOCK: &str = "shared-probes";
 
 /// Whether a `failover ALL` is starting domUs here.
@@ -37,10 +27,11 @@ pub(crate) fn of_running_failover(system: &dyn System, host: &HostName) -> Optio
 }
 
 pub(crate) fn find(system: &dyn System, host: &HostName) -> Option<LastProbe> {
-    RECORD
-        .known_entries(system)
-        .into_iter()
+    let probes = &boot_record::read(system).last_probes;
+    probes
+        .iter()
         .find(|probe| probe.host.same_host(host))
+        .cloned()
 }
 
 /// Starts an empty record for each of these hosts, in place of any earlier one. Probes and signs of
@@ -82,7 +73,7 @@ pub(crate) fn note_silence(system: &dyn System, hosts: &[HostName], ended: Syste
 
 /// Notes a sign of life, if a `failover ALL` relies on the silence of the host.
 pub(crate) fn note_response(system: &dyn System, host: &HostName) {
-    if find(system, host).is_none_or(|probe| probe.has_responded) {
+    if find(system, host).is_none() {
         return;
     }
     update(system, |probes| {
@@ -100,10 +91,8 @@ pub(crate) fn note_silence_to_handler(system: &dyn System, host: &HostName) {
     });
 }
 
-fn update(system: &dyn System, change: impl FnOnce(&mut Vec<LastProbe>)) {
-    if let Err(why) = RECORD.update(system, change) {
-        system.log(&why.english());
-        // Even if only the lock has failed: the change may have been a sign of life.
-        let _ = RECORD.remove(system);
-    }
+fn update(system: &dyn System, change: impl Fn(&mut Vec<LastProbe>)) {
+    system.log_error(boot_record::update(system, |record| {
+        change(&mut record.last_probes)
+    }));
 }

@@ -1,11 +1,12 @@
 //! The files and locks that this host keeps, and the table that it reads.
 //!
-//! What it must remember across a reboot is in its [`record`]. "Data model" in
-//! `docs/architecture.md` names the other files.
+//! What it must remember across a reboot is in its [`record`], and what ends with a boot in its
+//! [`boot_record`]. "Stored files" in `docs/architecture.md` names the other files.
 
 pub(crate) mod arrival;
 pub(crate) mod audit;
 pub(crate) mod autostart_files;
+pub(crate) mod boot_record;
 pub(crate) mod brief_lock;
 pub(crate) mod caps;
 pub(crate) mod cluster_maintenance;

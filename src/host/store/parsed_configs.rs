@@ -10,7 +10,7 @@ use sha2::{Digest, Sha256};
 
 use crate::core::domu_config::DomuConfig;
 use crate::core::protocol::hex;
-use crate::host::store::json_file::{JsonFile, Rules};
+use crate::host::store::json_file::JsonFile;
 use crate::system::System;
 
 const FOLDER: &str = "/run/xen-migrate/configs";
@@ -48,6 +48,6 @@ impl<'a> ParsedConfigs<'a> {
 
     fn record(&self, digest: &str) -> JsonFile<DomuConfig> {
         let key = self.circumstances.clone().chain_update(digest).finalize();
-        JsonFile::at(format!("{FOLDER}/{}.json", hex(&key)), Rules::CACHE)
+        JsonFile::at(format!("{FOLDER}/{}.json", hex(&key)))
     }
 }

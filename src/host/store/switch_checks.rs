@@ -5,13 +5,13 @@ use crate::core::power::agent::Order;
 use crate::core::power::{FencingLevel, PowerTable};
 use crate::core::protocol::hex;
 use crate::core::report::message::Message;
-use crate::host::store::json_file::{JsonFile, Rules};
+use crate::host::store::json_file::JsonFile;
 use crate::system::System;
 use sha2::{Digest, Sha256};
 use std::collections::BTreeMap;
 
 const RECORD: JsonFile<BTreeMap<String, LevelCheck>> =
-    JsonFile::new("/run/xen-migrate/switches.json", Rules::CACHE);
+    JsonFile::new("/run/xen-migrate/switches.json");
 
 /// By the [`digest`] of each way.
 pub(crate) struct SwitchChecks(BTreeMap<String, LevelCheck>);

@@ -9,8 +9,8 @@ use crate::drbd;
 use crate::host::act::actions::ActionContext;
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::{DrbdState, drbd_state};
+use crate::host::store::boot_record::{self, GivenUp};
 use crate::host::store::disk_jobs;
-use crate::host::store::run_files::{GIVEN_UP, GivenUp};
 use crate::system::System;
 use crate::system::poll::{Poll, with_retries};
 use std::collections::BTreeMap;
@@ -35,9 +35,9 @@ fn resume_all(system: &dyn System) -> Result<Vec<ResourceName>, Message> {
             }
         }
     }
-    if GIVEN_UP.known_entries(system) != given_up {
-        GIVEN_UP.save_or_log(system, &given_up);
-    }
+    system.log_error(boot_record::update(system, |record| {
+        record.given_up.clone_from(&given_up)
+    }));
     Ok(resumed)
 }
 
