@@ -27,7 +27,7 @@ use crate::host::peers::Peers;
 use crate::host::store::domu_lists;
 use crate::migration::session::{self, Session};
 use crate::msg;
-use crate::system::{SleepEnd, System, To};
+use crate::system::{System, To};
 use std::time::Duration;
 
 /// How long a command waits for resyncs.
@@ -367,7 +367,11 @@ fn wait_for_resync(
     deadline: Duration,
 ) -> CommandResult<()> {
     let system = context.system;
-    while system.clock() < deadline && context.sleep(Duration::from_secs(2)) == SleepEnd::Elapsed {
+    let poll = context.poll(
+        deadline.saturating_sub(system.clock()),
+        Duration::from_secs(2),
+    );
+    while poll.pause() {
         let drbd = inspect::drbd_state(system, &here.host);
         let Some(replica) = drbd
             .kernel_replica(resource)

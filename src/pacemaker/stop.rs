@@ -19,7 +19,7 @@ use crate::host::store::{autostart_files, state_file};
 use crate::msg;
 use crate::pacemaker::{AgentParameters, monitor};
 use crate::system::poll::with_retries;
-use crate::system::{LockGuard, LockHolderState, LockSignal, SleepEnd, System};
+use crate::system::{LockGuard, LockHolderState, LockSignal, System};
 use crate::xen;
 use std::time::Duration;
 
@@ -187,7 +187,8 @@ fn shut_down(
     latest: Duration,
 ) -> CommandResult<()> {
     let system = context.system;
-    let until = latest.min(system.clock() + parameters.shutdown_timeout);
+    let time_left = latest.saturating_sub(system.clock());
+    let poll = context.poll(parameters.shutdown_timeout.min(time_left), SECOND);
     let mut asked = false;
     loop {
         let domains = domains_of_domu(context, &parameters.domu)?;
@@ -204,7 +205,7 @@ fn shut_down(
                 system.log(&format!("{}: {why}", parameters.domu));
             }
         }
-        if system.clock() > until || context.sleep(SECOND) == SleepEnd::Interrupted {
+        if !poll.pause() {
             let text = msg!("{} does not shut down, destroying it", parameters.domu);
             system.log(&text.english());
             return Ok(());

@@ -32,7 +32,7 @@ use crate::host::observe::inspect::{HostState, InspectError, SnapshotPurpose};
 use crate::host::old_copies;
 use crate::host::remember::inspect_host;
 use crate::msg;
-use crate::system::{SleepEnd, System};
+use crate::system::System;
 use domus::default_listed_domus;
 use std::rc::Rc;
 use std::time::Duration;
@@ -202,16 +202,14 @@ fn inspect_when_settled(
     context: Context<'_>,
     status_of: impl Fn(HostState) -> Result<LocalStatus, InspectError>,
 ) -> Result<LocalStatus, InspectError> {
-    let mut status = status_of(inspect_host(context)?)?;
-    for _ in 0..3 {
-        let looks_interrupted = status.fleet.here.snapshots.iter().any(|snapshot| {
-            let state = snapshot.state_entry.as_ref().map(|entry| entry.state);
-            state == Some(MigrationState::Arriving) && snapshot.active_lock_holder().is_none()
-        });
-        if !looks_interrupted || context.sleep(Duration::from_secs(1)) == SleepEnd::Interrupted {
-            break;
-        }
-        status = status_of(inspect_host(context)?)?;
-    }
-    Ok(status)
+    let looks_interrupted = |snapshot: &DomuSnapshot| {
+        let state = snapshot.state_entry.as_ref().map(|entry| entry.state);
+        state == Some(MigrationState::Arriving) && snapshot.active_lock_holder().is_none()
+    };
+    let is_unsettled = |it: &LocalStatus| it.fleet.here.snapshots.iter().any(looks_interrupted);
+    let poll = context.poll(Duration::from_secs(3), Duration::from_secs(1));
+    poll.wait_until(
+        || status_of(inspect_host(context)?),
+        |status| !status.as_ref().is_ok_and(is_unsettled),
+    )
 }

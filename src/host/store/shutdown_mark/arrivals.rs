@@ -6,7 +6,7 @@ use crate::host::context::Context;
 use crate::host::store::domu_lock::{lock_name, receive_lock_name};
 use crate::host::store::state_file;
 use crate::msg;
-use crate::system::{LockHolder, SleepEnd, To};
+use crate::system::{LockHolder, To};
 use std::time::Duration;
 
 /// How long to wait for incoming migrations without `--deadline`.
@@ -23,7 +23,8 @@ const CONFIRMATION_TIME: Duration = Duration::from_secs(45);
 /// domUs for [`CONFIRMATION_TIME`].
 pub(crate) fn wait_for_arrivals(context: Context<'_>, us: &HostName, until: Option<Duration>) {
     let system = context.system;
-    let until = until.unwrap_or_else(|| system.clock() + DEFAULT_ARRIVAL_WAIT);
+    let limit = until.map_or(DEFAULT_ARRIVAL_WAIT, |it| it.saturating_sub(system.clock()));
+    let poll = context.poll(limit, Duration::from_secs(1));
     // When a process was last seen working on one of the arriving domUs.
     let mut last_busy = system.clock();
     let mut has_announced_wait = false;
@@ -43,7 +44,7 @@ pub(crate) fn wait_for_arrivals(context: Context<'_>, us: &HostName, until: Opti
         {
             last_busy = now;
         }
-        if entries.is_empty() || now - last_busy >= CONFIRMATION_TIME || now >= until {
+        if entries.is_empty() || now - last_busy >= CONFIRMATION_TIME || poll.is_over() {
             return;
         }
         if !has_announced_wait {
@@ -54,7 +55,7 @@ pub(crate) fn wait_for_arrivals(context: Context<'_>, us: &HostName, until: Opti
             let text = msg!("Waiting for incoming migrations: {}", join(names, ", "));
             context.console.print_message(To::Err, &text);
         }
-        if context.sleep(Duration::from_secs(1)) == SleepEnd::Interrupted {
+        if !poll.pause() {
             return;
         }
     }
