@@ -157,8 +157,8 @@ impl Fleet {
         let mut unclaimed = Vec::new();
         for (name, last) in &standby.last_primaries {
             let host = &last.host;
-            let may_still_use_it = !last.has_let_go() && self.sign_of_life(host).is_some();
-            if self.has_answered(host) || may_still_use_it {
+            let may_still_use_it = || !last.has_let_go() && self.sign_of_life(host).is_some();
+            if self.has_answered(host) || may_still_use_it() {
                 continue;
             }
             // Another pair of hosts may have a resource of the same name.

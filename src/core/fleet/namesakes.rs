@@ -194,7 +194,9 @@ impl Domu<'_> {
 
     /// A host without an answer that has started a guest of this name on other disks than `on` has.
     pub(crate) fn silent_host_with_its_name(&self, on: &DomuOnHost<'_>) -> Option<&HostName> {
-        let fleet = self.fleet?;
+        let fleet = self
+            .fleet
+            .filter(|it| it.missing_hosts().next().is_some())?;
         let guest = OwnGuest {
             name: &self.name,
             resources: resources_of(on).into_iter().cloned().collect(),

@@ -128,19 +128,15 @@ impl HostName {
     /// Whether two names mean the same host: they are equal, or one of them is short and equals the
     /// other up to its first dot. An address equals only itself.
     pub fn same_host(&self, other: &HostName) -> bool {
-        let (a, b) = (self.0.to_ascii_lowercase(), other.0.to_ascii_lowercase());
-        if a == b {
-            return true;
-        }
-        if self.is_address() || other.is_address() {
-            return false;
-        }
-        match (a.split_once('.'), b.split_once('.')) {
-            (Some(_), Some(_)) => false,
-            (Some((short, _)), None) => short == b,
-            (None, Some((short, _))) => short == a,
-            (None, None) => false,
-        }
+        let is_short_for = |short: &HostName, full: &HostName| {
+            let first_label = full.0.split_once('.').map(|(label, _)| label);
+            first_label.is_some_and(|it| it.eq_ignore_ascii_case(&short.0))
+                && !short.is_address()
+                && !full.is_address()
+        };
+        self.0.eq_ignore_ascii_case(&other.0)
+            || is_short_for(self, other)
+            || is_short_for(other, self)
     }
 }
 
