@@ -26,8 +26,8 @@ use crate::host::observe::{cluster_status, hostname};
 use crate::host::old_copies;
 use crate::host::peers::roles;
 use crate::host::placement::replica_move;
+use crate::host::store::boot_record;
 use crate::host::store::record;
-use crate::host::store::run_files::WATCHED_PEERS;
 use crate::host::store::{
     dead_hosts, disk_jobs, domu_lists, domu_lock, growing_disks, remembered_fleet, state_file,
 };
@@ -359,7 +359,7 @@ fn data_of_disks(system: &dyn System, drbd: &DrbdState, host: &HostDisks) -> Dat
     let mut data = DataOfDisks {
         last_primaries: record::known(system).last_primaries.clone(),
         hosts_with_lists: domu_lists::all_received(system).into_keys().collect(),
-        watched_peers: WATCHED_PEERS.known_entries(system),
+        watched_peers: boot_record::read(system).watched_peers.clone(),
         abandoned: old_copies::abandoned_by_failovers(system, drbd),
         ..DataOfDisks::default()
     };

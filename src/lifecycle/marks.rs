@@ -48,7 +48,14 @@ pub(super) fn warn_of_unnotified(
         ));
     }
     for FailedPlacementWrite { host, error, .. } in failed_writes {
+        let lost_notes = domu
+            .on(host)
+            .and_then(|it| it.snapshot?.lost_notes.as_ref());
         let advice = match error {
+            // `init --write` there also takes back the mark.
+            _ if let Some(fix) = lost_notes.and_then(|it| it.to_note().advice.pop()) => {
+                fix.on(host)
+            }
             // The host is reachable, and has refused the mark from this one. So the advice is to
             // type the command there.
             SaveError::OnPeer(error) if error.fault == PeerFault::Refused => {

@@ -36,7 +36,6 @@ pub(crate) mod remembered_fleet;
 pub(crate) mod resync_sources;
 pub(crate) mod resyncs;
 pub(crate) mod rewritten_uuids;
-pub(crate) mod run_files;
 pub(crate) mod settings;
 pub(crate) mod shutdown_list;
 pub(crate) mod shutdown_mark;
