@@ -12,6 +12,7 @@ mod helper;
 mod link;
 mod migration;
 mod plan;
+mod snapshots;
 mod start;
 mod status;
 mod stream;
@@ -25,7 +26,7 @@ use table::Row;
 type Measure = fn() -> Vec<Row>;
 
 /// The comparisons by name, in the order of the table.
-const GROUPS: [(&str, Measure); 13] = [
+const GROUPS: [(&str, Measure); 14] = [
     ("migration", migration::one),
     ("stream", stream::rows),
     ("link", link::rows),
@@ -36,6 +37,7 @@ const GROUPS: [(&str, Measure); 13] = [
     ("fleet", fleet::rows),
     ("plan", plan::rows),
     ("disk", disk::rows),
+    ("snapshots", snapshots::rows),
     ("start", start::rows),
     ("daemon", daemon::rows),
     ("helper", helper::rows),

@@ -11,6 +11,7 @@ use crate::core::config::settings::SettingsFile;
 use crate::core::report::exit::{CommandResult, Exit};
 use crate::host::context::Context;
 use crate::host::store::settings;
+use crate::host::write_hold;
 use crate::lifecycle;
 use crate::migration::{recover, replicas};
 use crate::status::nagios::{self, PluginOutput};
@@ -34,6 +35,8 @@ pub(crate) fn run(context: Context<'_>, verb: &XenMigrateVerb) -> CommandResult<
             Ok(Exit::Done)
         }
         XenMigrateVerb::Check(args) if args.sync_only => {
+            // The process that watches a hold may have been killed with its command.
+            write_hold::end_if_overdue(context.system);
             let synced = standby::send::sync_by_timer(context);
             replicas::resync_missed_writes(context);
             autostart::service::replace_older_daemon(context).and(synced)
@@ -79,6 +82,8 @@ pub(crate) fn run(context: Context<'_>, verb: &XenMigrateVerb) -> CommandResult<
             recovered
         }
         XenMigrateVerb::Disk(args) => disk::run(context, args),
+        XenMigrateVerb::Snapshot(args) => disk::snapshots::run(context, args),
+        XenMigrateVerb::Rollback(args) => disk::snapshots::rollback(context, args),
         XenMigrateVerb::Ping { host } => ping::run(context, host),
         XenMigrateVerb::Setup(args) => setup::run(context, args),
         XenMigrateVerb::Migrate2(args) => return Ok(migrate2::serve(context, args)),

@@ -11,6 +11,7 @@ pub(crate) mod migrate;
 pub mod power;
 pub(crate) mod resource_agent;
 pub mod send_stream;
+pub mod snapshot;
 pub(crate) mod status;
 pub(crate) mod verb_groups;
 pub mod xen_drbd_auto;

@@ -10,6 +10,7 @@ const XEN_MIGRATE: &[VerbGroup] = &[
         &["migrate", "reverse", "rebalance", "maintenance"],
     ),
     ("Start and stop:", &["start", "stop", "restart", "forget"]),
+    ("Snapshots:", &["snapshot", "rollback"]),
     ("After a failure:", &["recover", "failover", "power"]),
     ("Set up:", &["init", "setup", "disk", "ping"]),
     ("Internal:", &["migrate2"]),

@@ -14,6 +14,7 @@ use crate::cli::lifecycle::{
 };
 use crate::cli::migrate::{self, DomuArgument};
 use crate::cli::power::{POWER_HELP, PowerArgs};
+use crate::cli::snapshot::{ROLLBACK_HELP, RollbackArgs, SNAPSHOT_HELP, SnapshotArgs};
 use crate::cli::status::{CHECK_HELP, CheckArgs, STATUS_HELP, StatusArgs, WHERE_HELP, WhereArgs};
 use crate::core::command_forwarding::GuestVerb;
 use crate::core::report::exit::Failure;
@@ -339,6 +340,12 @@ pub enum XenMigrateVerb {
     /// List, add, grow, move, rebuild or remove the disks of domUs
     #[command(after_help = DISK_HELP)]
     Disk(DiskArgs),
+    /// Take, list or delete snapshots of a domU
+    #[command(after_help = SNAPSHOT_HELP)]
+    Snapshot(SnapshotArgs),
+    /// Put a domU back to a snapshot
+    #[command(after_help = ROLLBACK_HELP)]
+    Rollback(RollbackArgs),
 }
 
 impl XenMigrateVerb {

@@ -18,7 +18,7 @@ use std::mem;
 /// The most hosts that are followed.
 const MAX_HOSTS: usize = 100;
 
-pub(super) struct DiskHosts<'a> {
+pub(crate) struct DiskHosts<'a> {
     pub context: Context<'a>,
     pub survey: Survey,
     /// The command needs all that the hosts have of their domUs.
@@ -95,6 +95,12 @@ impl<'a> DiskHosts<'a> {
         self.logins
             .push((found.host.clone(), contact.login, contact.program));
         Ok(found)
+    }
+
+    pub(super) fn share_connections(&mut self) {
+        for (_, login, _) in &mut self.logins {
+            login.share_connection();
+        }
     }
 
     pub(super) fn us(&self) -> &HostName {

@@ -26,6 +26,7 @@ use crate::host::observe::{cluster_status, hostname};
 use crate::host::old_copies;
 use crate::host::peers::roles;
 use crate::host::placement::replica_move;
+use crate::host::snapshots::half_written_disks;
 use crate::host::store::boot_record;
 use crate::host::store::record;
 use crate::host::store::{
@@ -64,6 +65,8 @@ pub(super) fn inspect(
         |job: &DiskJob| Some((job.id, added_space(system, job, &us, &in_kernel)?.data));
     let added_spaces = jobs.iter().filter_map(with_space).collect();
     let mut host = HostDisks {
+        snapshots: record::known(system).snapshots.clone(),
+        half_written: half_written_disks(system, &drbd),
         groups: lvm::groups(system, &below_drbd)?,
         sector_sizes: below_drbd.iter().filter_map(with_sectors).collect(),
         owed_verifies: names

@@ -18,6 +18,7 @@ mod progress;
 mod request;
 mod resync_rate;
 mod serve;
+pub(crate) mod snapshots;
 mod standby_check;
 mod steps;
 mod take_out;
@@ -74,6 +75,27 @@ fn change(context: Context<'_>, args: &DiskArgs, verb: &DiskVerb) -> CommandResu
         DiskVerb::Remove { name, .. } => take_out::remove(&mut hosts, name, consent),
         _ => do_jobs(&mut hosts, verb, consent),
     }
+}
+
+/// Does the work under the command lock, with all that the hosts have of their domUs.
+fn with_hosts(
+    context: Context<'_>,
+    command: &str,
+    program: Option<&String>,
+    work: impl FnOnce(&mut DiskHosts<'_>) -> CommandResult,
+) -> CommandResult {
+    let us = hostname::host(context.system)?;
+    let _lock = match context.system.lock(COMMAND_LOCK, command) {
+        Err(LockError::Held(holder)) => return Err(unchanged(other_command(&us, &holder.purpose))),
+        lock => lock.map_err(failed)?,
+    };
+    let mut hosts = DiskHosts::find(context, &[], program, true)?;
+    for host in &hosts.survey.hosts[1..] {
+        if let Some(command) = &host.running_command {
+            return Err(unchanged(other_command(&host.host, command)));
+        }
+    }
+    work(&mut hosts)
 }
 
 fn do_jobs(hosts: &mut DiskHosts<'_>, verb: &DiskVerb, consent: DiskConsent) -> CommandResult {

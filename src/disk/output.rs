@@ -8,6 +8,7 @@ use crate::core::disk::job::{DiskJob, DiskStep, DiskTask, DiskWork, Relocation};
 use crate::core::disk::left_volumes::{LeftVolume, LeftVolumes};
 use crate::core::disk::overlap::Overlap;
 use crate::core::disk::plan::{DiskPlan, PlannedJob};
+use crate::core::disk::snapshots::{effect_of_leaving, with_resource};
 use crate::core::disk::survey::Survey;
 use crate::core::drbd::Replica;
 use crate::core::lifecycle::events::replica_move::MoveWrite;
@@ -38,6 +39,9 @@ pub(super) fn print_plan(context: Context<'_>, plan: &DiskPlan, survey: &Survey)
         print_volumes(context, planned, survey);
         for remark in remarks(job, survey) {
             context.out(msg!("  {}", remark));
+        }
+        for line in effect_on_snapshots(job, survey) {
+            context.out(msg!("  {}", line));
         }
         print_files(context, &planned.file_changes);
         if let DiskWork::Move(relocation) = &job.work {
@@ -99,6 +103,19 @@ pub(super) fn print_plan(context: Context<'_>, plan: &DiskPlan, survey: &Survey)
     for (resource, why) in &plan.skipped {
         let what = msg!("{} is left out: {}", resource, why.what);
         context.print_with_advice(To::Err, &what, &why.advice);
+    }
+}
+
+fn effect_on_snapshots(job: &DiskJob, survey: &Survey) -> Vec<Message> {
+    let resource = &job.resource;
+    match &job.work {
+        DiskWork::Add(_) => Vec::new(),
+        DiskWork::Grow(_) if with_resource(survey, resource).is_empty() => Vec::new(),
+        DiskWork::Grow(_) => vec![msg!(
+            "Its snapshots stay. A rollback to one of them leaves the added space as it is."
+        )],
+        DiskWork::Move(relocation) => effect_of_leaving(survey, resource, &relocation.from.host),
+        DiskWork::Rebuild(host) => effect_of_leaving(survey, resource, host),
     }
 }
 

@@ -1,6 +1,7 @@
 //! What a host does for the one on which `disk` was typed. The order comes as `disk --step`, over
 //! root's own ssh.
 
+use super::snapshots::{self, serve::SnapshotOrder};
 use super::standby_check::{self, Hardware, Trial};
 use super::{dry_run, image, inspect, old_hosts, resync_rate, steps, verify};
 use crate::core::disk::checks::clashing_job;
@@ -20,7 +21,7 @@ use crate::host::store::json_file::refusal;
 use crate::host::store::write_probe;
 use crate::host::store::{disk_jobs, growing_disks, record};
 use crate::peer::root_program::{RootStep, is_silence};
-use crate::system::{Call, System, To};
+use crate::system::{Call, LockError, LockGuard, System, To};
 use crate::{msg, standby};
 use serde::{Deserialize, Serialize};
 use std::net::{IpAddr, SocketAddr};
@@ -68,6 +69,7 @@ pub(super) enum DiskOrder {
         job: Box<DiskJob>,
         has_old_host_left: bool,
     },
+    Snapshot(SnapshotOrder),
 }
 
 impl DiskOrder {
@@ -99,6 +101,11 @@ pub(super) enum DiskAnswer {
         version: Option<String>,
     },
     Hardware(Hardware),
+    /// How far a step of a rollback has come, and how many bytes it has written.
+    WrittenBack {
+        reached: u64,
+        written: u64,
+    },
     Obstacles(Vec<(DomuName, StoredMessage)>),
     Failed(StoredMessage),
 }
@@ -147,6 +154,7 @@ pub(super) fn perform(context: Context<'_>, order: &DiskOrder) -> Result<DiskAns
                 resolved_path: system.resolve(Path::new(path)).unwrap_or(path.clone()),
             });
         }
+        DiskOrder::Snapshot(order) => return snapshots::serve::perform(context, order),
         DiskOrder::Probe { own, others } => probe(system, *own, others)?,
         DiskOrder::Rehearse(job, steps) => {
             for step in steps {
@@ -170,7 +178,7 @@ pub(super) fn perform(context: Context<'_>, order: &DiskOrder) -> Result<DiskAns
             }
         }
         DiskOrder::Steps(job, steps) | DiskOrder::TakeOut(job, steps) => {
-            let _lock = brief_lock(system, STEP_LOCK, &job.command, STEP_LOCK_WAIT)?;
+            let _lock = step_lock(system, &job.command)?;
             if matches!(order, DiskOrder::Steps(..)) && !is_saved(system, job) {
                 return Err(msg!(
                     "another command has taken over the work on {}",
@@ -200,13 +208,20 @@ pub(super) fn perform(context: Context<'_>, order: &DiskOrder) -> Result<DiskAns
     Ok(DiskAnswer::Done)
 }
 
+pub(super) fn step_lock<'a>(
+    system: &'a dyn System,
+    purpose: &str,
+) -> Result<Box<dyn LockGuard + 'a>, LockError> {
+    brief_lock(system, STEP_LOCK, purpose, STEP_LOCK_WAIT)
+}
+
 fn is_saved(system: &dyn System, job: &DiskJob) -> bool {
     let saved = disk_jobs::read::<DiskJob>(system, &job.name());
     saved.is_some_and(|saved| (saved.id, saved.run) == (job.id, job.run))
 }
 
 fn save(system: &dyn System, jobs: &[DiskJob]) -> Result<(), Message> {
-    let _lock = brief_lock(system, STEP_LOCK, "xen-migrate disk", STEP_LOCK_WAIT)?;
+    let _lock = step_lock(system, "xen-migrate disk")?;
     let (us, others) = (
         hostname::host(system)?,
         disk_jobs::read_all::<DiskJob>(system),

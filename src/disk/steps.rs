@@ -22,12 +22,12 @@ use crate::core::storage::superblock::AddedSpace;
 use crate::drbd::{self, DrbdFailureKind};
 use crate::host::act::services::{delete, read, write};
 use crate::host::observe::hostname;
+pub(super) use crate::host::observe::programs::{output_of, query};
 use crate::host::placement::replica_move;
 use crate::host::store::growing_disks;
 use crate::msg;
-use crate::peer::printable;
 use crate::system::poll::Poll;
-use crate::system::{Call, Output, System, shortened};
+use crate::system::{Call, System};
 use std::time::Duration;
 
 /// Below the limit of root's login.
@@ -534,24 +534,4 @@ fn size_option(bytes: u64) -> String {
 
 fn has_changed(replica: &Replica) -> Message {
     msg!("DRBD has changed meanwhile: {}", replica.describe())
-}
-
-pub(super) fn query(system: &dyn System, program: &str, words: &[&str]) -> Result<String, Message> {
-    let call = Call::new(program, words.iter().copied());
-    output_of(&call, system.run(&call)?)
-}
-
-pub(super) fn output_of(call: &Call, output: Output) -> Result<String, Message> {
-    if output.is_success() {
-        return Ok(output.stdout);
-    }
-    let mut lines = drbd::messages::lines(&output.stderr);
-    // LVM warns of the locks that it inherits.
-    lines.retain(|line| !line.starts_with("File descriptor "));
-    Err(msg!(
-        "{}: {}: {}",
-        call.program,
-        output.status,
-        shortened(&printable(&lines.join(" ")), 400)
-    ))
 }

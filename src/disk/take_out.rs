@@ -7,10 +7,11 @@ use crate::cli::disk::DiskConsent;
 use crate::core::disk::job::{DiskJob, DiskStep, DiskTask};
 use crate::core::disk::left_volumes::LeftVolumes;
 use crate::core::disk::removal::{self, Removal};
+use crate::core::disk::snapshots::with_resource;
 use crate::core::disk::{cancel, plan};
 use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::{CommandResult, Exit, Failure, failed};
-use crate::core::report::message::ToMessage;
+use crate::core::report::message::{Message, ToMessage};
 use crate::core::report::names::{HostName, ResourceName, unique};
 use crate::msg;
 
@@ -147,6 +148,17 @@ fn print_plan(hosts: &DiskHosts<'_>, removal: &Removal) {
             if let DiskStep::LeaveBehind(name) = step {
                 context.out(msg!("  {}: keep the old {} under another name", host, name));
             }
+        }
+    }
+    for found in with_resource(&hosts.survey, &removal.job.resource) {
+        if removal.cancelled.is_none() {
+            let delete = Message::command(found.saved.command_to_delete());
+            let line = msg!(
+                "The snapshot {} stays until this: {}",
+                found.saved.label,
+                delete
+            );
+            context.out(msg!("  {}", line));
         }
     }
     output::print_files(context, &removal.file_changes());

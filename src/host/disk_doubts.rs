@@ -19,6 +19,7 @@ use crate::host::left_behind::own_notes::left_with;
 use crate::host::observe::inspect::HostState;
 use crate::host::observe::lvm::MappingCheck;
 use crate::host::old_copies;
+use crate::host::snapshots;
 use crate::host::store::autostart_files::PlannedStart;
 use crate::host::store::record;
 use crate::host::store::{dead_hosts, growing_disks};
@@ -62,6 +63,9 @@ pub(crate) fn old_data_doubt(
     let (system, (replica, file)) = (disks.system, disks.find(name)?);
     if let Some(doubt) = old_copies::doubt(system, replica, file) {
         return Some(doubt);
+    }
+    if snapshots::mark_below(system, replica, file).is_some() {
+        return Some(DiskDoubt::HalfWritten(name.clone()));
     }
     match disks.old_data(record, name) {
         Ok(old) => old.map(DiskDoubt::OldData),

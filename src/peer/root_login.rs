@@ -28,7 +28,9 @@ pub(crate) struct RootLogin<'a> {
 
 impl Drop for RootLogin<'_> {
     fn drop(&mut self) {
-        if let Some(socket) = &self.socket {
+        if let Some(socket) = &self.socket
+            && !std::thread::panicking()
+        {
             ssh::close(self.system, socket, &self.peer);
         }
     }
@@ -114,6 +116,18 @@ impl<'a> RootLogin<'a> {
             .system
             .run(&call.with_time_limit(Duration::from_mins(5)));
         ended.is_ok_and(|output| output.is_success())
+    }
+
+    /// Keeps the connection of the next call open for the later ones.
+    pub(crate) fn share_connection(&mut self) {
+        if self.socket.is_none()
+            && let Some(socket) = ssh::new_socket(self.system)
+        {
+            let path = format!("ControlPath=\"{}\"", self.system.real_path(&socket));
+            let options = ["ControlMaster=auto", "ControlPersist=1m", &path];
+            self.route.extend(options.map(String::from));
+            self.socket = Some(socket);
+        }
     }
 
     /// The host keys that root's own ssh has accepted for the peer.

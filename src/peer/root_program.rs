@@ -98,15 +98,18 @@ pub(crate) fn step_call_here<S: RootStep>(
     step: &S,
     options: Vec<String>,
 ) -> Call {
+    let mut call = own_call(system, &Vec::from_iter(S::ARGUMENTS.split(' ')), options);
+    call.stdin = Input::Bytes(serde_json::to_vec(step).unwrap_or_default());
+    call
+}
+
+/// A command of `xen-migrate` on this host.
+pub(crate) fn own_call(system: &dyn System, words: &[&str], options: Vec<String>) -> Call {
     let executable = system.own_executable();
     // It may be a copy or a hard link under that name.
     let applet = (!executable.ends_with("/xen-migrate")).then_some("xen-migrate");
-    let mut call = Call::new(
-        &executable,
-        applet.into_iter().chain(S::ARGUMENTS.split(' ')),
-    );
+    let mut call = Call::new(&executable, applet.iter().chain(words).copied());
     call.args.extend(options);
-    call.stdin = Input::Bytes(serde_json::to_vec(step).unwrap_or_default());
     call.with_time_limit(STEP_TIME_LIMIT)
 }
 

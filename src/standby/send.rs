@@ -31,6 +31,7 @@ use crate::host::act::routine_verify;
 use crate::host::context::Context;
 use crate::host::cut_links;
 use crate::host::left_behind::{self, Disks, own_notes};
+use crate::host::merged_volumes;
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::HostState;
 use crate::host::peers::{self};
@@ -140,6 +141,7 @@ fn derive_and_send(context: Context<'_>, cause: &SyncCause) -> Result<(), Messag
     if *cause == SyncCause::Timer {
         let told = sync_with_lost_peers(system, &host_state);
         stuck::end_where_writes_are_missed(context, &host_state);
+        merged_volumes::note(system, &host_state.drbd);
         system.log_error(routine_verify::go_on(system, &host_state));
         told?;
     }

@@ -22,6 +22,7 @@ use crate::core::start::claim::{
 use crate::core::stored::dead_host::DiskDeclaration;
 use crate::drbd::{self, DrbdFailureKind, get_gi};
 use crate::host::observe::inspect::DrbdState;
+use crate::host::snapshots;
 use crate::host::store::{heard_peers, last_probes};
 use crate::msg;
 use crate::start::dead_hosts;
@@ -211,6 +212,7 @@ pub(crate) fn check_promoted(
         }
     }
     check_after_promotion(replica, configured, proof)?;
+    snapshots::check_data_of_peers(system, replica, configured)?;
     // `DeclaredDeadEarlier` rests on the metadata at the decision. Since then, a dead host may have
     // come back, taken the domU, and been cut off again.
     if proof == Proof::DeclaredDeadEarlier {

@@ -16,6 +16,7 @@
 //! the stream to ssh. On the target, [`System::relay`] feeds the stream to the receiving `xl`.
 
 mod background;
+mod blocks;
 mod call;
 pub(crate) mod console;
 #[cfg(test)]
@@ -51,6 +52,7 @@ pub use call::{
 };
 pub use console::{Console, To};
 use std::io;
+use std::ops::Range;
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 pub use text::quoted;
@@ -252,6 +254,19 @@ pub trait System {
     /// Reads some bytes of a block device or a regular file.
     fn read_part(&self, path: &Path, offset: u64, length: usize) -> io::Result<Vec<u8>> {
         let _ = (path, offset, length);
+        Err(io::ErrorKind::Unsupported.into())
+    }
+
+    /// Writes whole blocks to a block device, and syncs it.
+    fn write_part(&self, path: &Path, offset: u64, bytes: &[u8]) -> io::Result<()> {
+        let _ = (path, offset, bytes);
+        Err(io::ErrorKind::Unsupported.into())
+    }
+
+    /// Makes a part of a block device equal to that of another, and syncs it. Only the blocks that
+    /// differ are written. Returns their bytes.
+    fn copy_differences(&self, source: &Path, target: &Path, part: Range<u64>) -> io::Result<u64> {
+        let _ = (source, target, part);
         Err(io::ErrorKind::Unsupported.into())
     }
 

@@ -1,6 +1,7 @@
 //! Runs `debian/examples/backup-domu`, and the restores of docs/backup.md. The script gets what
 //! `xen-migrate` prints on simulated hosts. The other tools are those of [`super::recipes`].
 
+use serde_json::Value;
 use sim::Lab;
 use sim::script::{perform, set_up};
 
@@ -37,34 +38,59 @@ fn type_at_home(lab: &Lab, command: &str) {
     perform(lab, &format!("h01$ xen-migrate {command}")).unwrap();
 }
 
+/// Answers with what the simulated hosts have printed. The file `taken` stands for the snapshot.
+const XEN_MIGRATE: &str = r#"
+xen-migrate() {
+    step xen-migrate "$@" || return 1
+    case $* in
+        'disk --json') cat disk.json ;;
+        *--json) if [[ -e taken ]]; then cat taken.json; else cat none.json; fi ;;
+        *--delete*) rm taken ;;
+        'snapshot web '*) [[ ! -s refusal ]] && touch taken || { cat refusal >&2; false; } ;;
+        *) false ;;
+    esac
+}
+export -f step xen-migrate dd gzip sync
+"#;
+
 /// The folder in which the script runs, as on the host `name`.
 fn host_of(lab: &Lab, name: &str) -> Host {
     let host = Host::new();
-    for verb in ["where", "status"] {
-        let json = lab.run(name, &["xen-migrate", verb, "web", "--json"]).out;
-        host.write(&format!("{verb}.json"), &json.replace("\"/", "\""));
-    }
-    for path in [
-        "/var/lib/xen-migrate/configs/web.cfg",
-        "/etc/xen/drbd-auto/web.cfg",
-    ] {
+    let run = |words: &str| {
+        let argv = Vec::from_iter(["xen-migrate"].into_iter().chain(words.split(' ')));
+        lab.run(name, &argv)
+    };
+    host.write("disk.json", &run("disk --json").out);
+    host.write("none.json", &run("snapshot --json").out);
+    let snapshot = format!("snapshot web backup-domu.{name}");
+    let taken = run(&format!("{snapshot} --yes"));
+    host.write("refusal", if taken.code == 0 { "" } else { &taken.err });
+    let json = run(&format!("{snapshot} --json")).out;
+    host.write("taken.json", &json.replace("\"/", "\""));
+
+    let json: Value = serde_json::from_str(&json).unwrap();
+    let items = |list: &Value| list.as_array().unwrap().clone();
+    for snapshot in items(&json["snapshots"]) {
+        let path = snapshot["config"].as_str().unwrap();
         if let Some(config) = lab.file(name, path) {
             host.write(&path[1..], &config);
         }
+        for disk in items(&snapshot["disks"]) {
+            let data = data_of(disk["resource"].as_str().unwrap()) + "metadata";
+            for copy in items(&disk["copies"]) {
+                host.write(&copy["device"].as_str().unwrap()[1..], &data);
+            }
+            let (bytes, small) = (disk["bytes"].to_string(), DISK_BYTES.to_string());
+            host.write(
+                "taken.json",
+                &host.read("taken.json").replace(&bytes, &small),
+            );
+        }
     }
-    host.write("events", &peer_device(0));
-    host.write("sys/block/drbd7/size", "1\n");
-    for disk in ["web", "web-data", "web2"] {
-        host.write(&format!("dev/vg0/{disk}"), &(data_of(disk) + "metadata"));
-    }
+    run(&format!("{snapshot} --delete --yes"));
+    host.write("backup-domu", &SCRIPT.replace("\"/run/", "\""));
     host.write(IMAGE, "old");
     host
-}
-
-fn peer_device(out_of_sync: u32) -> String {
-    format!(
-        "exists peer-device replication:Established peer-disk:UpToDate out-of-sync:{out_of_sync}\n"
-    )
 }
 
 fn data_of(disk: &str) -> String {
@@ -72,17 +98,11 @@ fn data_of(disk: &str) -> String {
 }
 
 fn backup() -> String {
-    let script = SCRIPT
-        .replace("\"/dev/", "\"dev/")
-        .replace("\"/var/", "\"var/")
-        .replace("\"/run/", "\"")
-        .replace("\"/sys/", "\"sys/");
-    format!("set -- web backup\n{script}")
+    format!("{XEN_MIGRATE}bash backup-domu web backup")
 }
 
 fn has_snapshot(host: &Host) -> bool {
-    let mut volumes = host.list("dev/vg0").into_iter();
-    volumes.any(|name| name.ends_with("-backup"))
+    host.list(".").contains(&"taken".to_string())
 }
 
 fn assert_fails_with(host: &Host, words: &str) {
@@ -109,8 +129,6 @@ fn a_backup_has_the_config_and_all_disks_and_can_be_restored() {
             .contains("drbd:web-data")
     );
     assert!(!has_snapshot(&host));
-    let calls = host.read("calls");
-    assert!(calls.rfind("lvcreate") < calls.find("\ndd"), "{calls}");
 
     assert!(host.succeeds(&recipe("backup.md", "disk add"), NO_STEP));
     assert_eq!(host.read("backup/web.img"), data_of("web"));
@@ -126,14 +144,9 @@ fn a_backup_has_the_config_and_all_disks_and_can_be_restored() {
 #[ignore = "needs jq"]
 fn a_failed_backup_keeps_the_last_one_and_leaves_no_snapshot() {
     let host = host_of(&fleet("8.4"), STANDBY);
-    let second_snapshot = "lvcreate web-data";
     for step in [
         "xen-migrate",
-        "drbdadm",
-        "drbdsetup",
-        "lvs",
-        "lvcreate",
-        second_snapshot,
+        "xen-migrate snapshot web",
         "dd",
         "gzip",
         "sync",
@@ -142,7 +155,18 @@ fn a_failed_backup_keeps_the_last_one_and_leaves_no_snapshot() {
         assert_eq!(host.read(IMAGE), "old", "{step}");
         assert!(!has_snapshot(&host), "{step}");
     }
-    assert!(!host.succeeds(&backup(), "lvremove"));
+    let deletion = "xen-migrate snapshot web backup-domu.h02 --delete";
+    assert!(!host.succeeds(&backup(), deletion));
+}
+
+#[test]
+#[ignore = "needs jq"]
+fn all_goes_on_after_a_guest_that_fails() {
+    let host = host_of(&fleet("8.4"), STANDBY);
+    assert!(!host.succeeds(&backup().replace("domu web", "domu ALL"), NO_STEP));
+    let errors = host.read("errors");
+    assert!(errors.contains("no new backup of g00"), "{errors}");
+    assert_ne!(host.read(IMAGE), "old");
 }
 
 #[test]
@@ -154,11 +178,6 @@ fn a_killed_backup_does_not_block_the_next_one() {
     assert!(has_snapshot(&host));
     assert!(host.succeeds(&backup(), NO_STEP));
     assert!(!has_snapshot(&host));
-
-    // A volume of that name which the script has not made stays.
-    host.write("dev/vg0/web-backup", "foreign");
-    assert!(!host.succeeds(&backup(), NO_STEP));
-    assert_eq!(host.read("dev/vg0/web-backup"), "foreign");
 }
 
 #[test]
@@ -180,26 +199,33 @@ fn a_backup_follows_a_restored_disk_and_a_stopped_guest() {
 fn a_host_without_a_current_replica_makes_no_backup() {
     for drbd in ["8.4", "9"] {
         let lab = fleet(drbd);
-        assert_fails_with(&host_of(&lab, "h03"), "h03 has no replica");
+        assert_fails_with(&host_of(&lab, "h03"), "h03 has no current replica");
 
         perform(&lab, "cut drbd h01 h02").unwrap();
         perform(&lab, "pass 60s").unwrap();
-        assert_fails_with(&host_of(&lab, STANDBY), "web is not ");
+        assert_fails_with(&host_of(&lab, STANDBY), "h02 has no current replica");
         assert!(host_of(&lab, "h01").succeeds(&backup(), NO_STEP));
     }
     let lab = fleet("8.4");
     type_at_home(&lab, "disk move web-data --from h02 --to h03 --yes");
-    assert_fails_with(&host_of(&lab, STANDBY), "h02 has no replica");
+    assert_fails_with(
+        &host_of(&lab, STANDBY),
+        "h02 has no current replica of web-data",
+    );
 }
 
 #[test]
 #[ignore = "needs jq"]
 fn a_standby_that_may_differ_makes_no_backup() {
-    let host = host_of(&fleet("8.4"), STANDBY);
-    host.write("events", &peer_device(4));
-    assert_fails_with(&host, "the replicas of web differ");
-    host.write("var/lib/xen-migrate/growing/web.json", "{}");
-    assert_fails_with(&host, "disk grow has not finished");
+    let lab = fleet("8.4");
+    for line in ["corrupt web h02 4", "h01$ drbdadm verify web", "pass 10m"] {
+        perform(&lab, line).unwrap();
+    }
+    assert_fails_with(&host_of(&lab, STANDBY), "no current replica of web");
+
+    let lab = fleet("8.4");
+    lab.put(STANDBY, "/var/lib/xen-migrate/growing/web.json", "{}");
+    assert_fails_with(&host_of(&lab, STANDBY), "no current replica of web");
 }
 
 #[test]
@@ -207,12 +233,12 @@ fn a_standby_that_may_differ_makes_no_backup() {
 fn no_backup_is_made_of_some_disks_or_of_the_wrong_ones() {
     let lab = fleet("8.4");
     perform(&lab, "cut ssh h01 h02").unwrap();
-    assert_fails_with(&host_of(&lab, STANDBY), "does not answer");
+    assert_fails_with(&host_of(&lab, STANDBY), "ssh does not work");
 
     let lab = fleet("8.4");
     type_at_home(&lab, "stop web");
     perform(&lab, "h02$ drbdadm primary web").unwrap();
-    assert_fails_with(&host_of(&lab, STANDBY), "as in a restore");
+    assert_fails_with(&host_of(&lab, STANDBY), "not ready for this");
 
     perform(&lab, "h02$ drbdadm secondary web").unwrap();
     perform(&lab, "h01$ drbdadm down web-data").unwrap();

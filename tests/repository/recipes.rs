@@ -10,38 +10,20 @@ use tempfile::TempDir;
 /// Each tool notes its call, and fails if that begins with `$FAILING`.
 const TOOLS: &str = r#"
 step() { echo "$*" >>calls; [[ "$*" != "$FAILING"* ]]; }
-lvcreate() {
-    [[ ${*: -2:1} != --config ]] || set -- "${@:1:$#-2}"
-    step lvcreate "$(basename -- "${*: -1}")" || return
-    [[ $1 == --snapshot ]] || return 0
-    [[ ! -e "dev/vg0/$5" ]] && cp "$8" "dev/vg0/$5" && echo "  dev/vg0/$5" >>"@$7"
-}
-lvremove() { step lvremove && rm "$2" && sed -i "\, $2\$,d" @*; }
-lvs() {
-    step lvs || return
-    case $4 in
-        @*) [[ ! -e $4 ]] || cat "$4" ;;
-        *) echo '  vg0' ;;
-    esac
-}
+lvcreate() { step lvcreate; }
 mkfs.ext4() { step mkfs; }
 mount() { step mount; }
 debootstrap() { step debootstrap; }
 vgchange() { step vgchange; }
-xen-migrate() {
-    step xen-migrate "$@" || return
-    [[ ${3-} != --json ]] || cat "$1.json"
-}
+xen-migrate() { step xen-migrate "$@"; }
 ssh() { step ssh && (cd "$1" && command "${@:2}"); }
 dd() { step dd && command dd "$@"; }
 gzip() { step gzip && command gzip "$@"; }
 sync() { step sync; }
-drbdsetup() { step drbdsetup && cat events; }
 drbdadm() {
     step drbdadm "$@" || return
     case $1 in
         sh-ll-dev) echo "dev/vg0/$2" ;;
-        sh-minor) echo 7 ;;
         sh-dev) echo dev/drbd7 ;;
     esac
 }

@@ -10,6 +10,7 @@
 
 use super::job::{DiskJob, DiskStep, DiskTask, NextStep};
 use super::new_replica::{await_resync, check_adjust, demotions, fills_after, fills_of};
+use super::snapshots::with_resource;
 use super::space::check_pool;
 use super::survey::{HostDisks, Survey, not_on_lvm, volume_below};
 use crate::core::drbd::layout::{ResourceLayout, Site};
@@ -202,6 +203,17 @@ pub(super) fn check_volumes(job: &DiskJob, size: Size, survey: &Survey) -> Resul
         let growing = GrowingVolume::find(site, survey)?;
         let (volume, wanted) = (growing.volume, growing.size_for(size)?);
         if volume.has_snapshot && volume.size < wanted {
+            let found = with_resource(survey, &job.resource);
+            if let Some(own) = found.first().map(|it| it.saved) {
+                let what = msg!(
+                    "LVM cannot extend {} while {} has the snapshot {}.",
+                    volume.name,
+                    own.domu,
+                    own.label
+                );
+                let delete = Advice::If(msg!("it is no longer needed"), own.command_to_delete());
+                return Err(Note::new(what, [delete]));
+            }
             let what = msg!(
                 "{} on {} has a snapshot, so LVM cannot extend it. Try again after the backup.",
                 volume.name,

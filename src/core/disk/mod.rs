@@ -30,6 +30,7 @@ mod relocate;
 pub(crate) mod removal;
 pub(crate) mod request;
 pub(crate) mod resync;
+pub(crate) mod snapshots;
 mod space;
 pub(crate) mod survey;
 mod target;

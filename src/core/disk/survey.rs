@@ -19,6 +19,7 @@ use crate::core::report::size::Size;
 use crate::core::storage::lvm::{LvmVolume, VolumeGroup, VolumeName};
 use crate::core::storage::superblock::BitmapSlots;
 use crate::core::stored::former_replica::{FormerReplica, last_move_number, was_replaced};
+use crate::core::stored::guest_snapshot::GuestSnapshot;
 use crate::core::stored::last_primary::LastPrimaries;
 use crate::core::stored::left_behind::OldGeneration;
 use crate::core::stored::watched_peers::WatchedPeer;
@@ -130,6 +131,11 @@ pub(crate) struct HostDisks {
     /// The ids of the jobs that `disk cancel` has ended there.
     #[serde(default)]
     pub cancelled_jobs: Vec<u32>,
+    #[serde(default)]
+    pub snapshots: Vec<GuestSnapshot>,
+    /// The disks whose rollback has not ended, each with the id of its snapshot.
+    #[serde(default)]
+    pub half_written: Vec<(ResourceName, u32)>,
     /// The `disk` command that was typed there and still runs.
     pub running_command: Option<String>,
 }

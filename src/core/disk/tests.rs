@@ -273,6 +273,9 @@ fn a_thin_pool_whose_room_is_unknown_is_not_filled() {
         is_raid: false,
         has_snapshot: false,
         uuid: None,
+        is_readable: true,
+        room: None,
+        used_percent: None,
     };
     let mut host = host("alpha");
     host.volumes.push(volume("pool"));

@@ -63,6 +63,13 @@ pub enum ProblemKind {
     /// A domU writes to the volume below DRBD.
     WriteBelowDrbd,
     VolumeRenamed,
+    /// A snapshot was merged into the volume below DRBD.
+    VolumeMerged,
+    /// A rollback has not ended.
+    HalfWritten,
+    SnapshotFull,
+    /// A snapshot has overflowed, or was not completed.
+    SnapshotLost,
     DrbdConf,
     DrbdNotAtBoot,
     UnreadableGeneration,

@@ -62,6 +62,10 @@ impl VerifySchedule {
         progress.is_owed = true;
     }
 
+    pub(crate) fn is_owed(&self, resource: &ResourceName) -> bool {
+        self.disks.get(resource).is_some_and(|it| it.is_owed)
+    }
+
     pub(crate) fn keep_only(&mut self, is_configured: impl Fn(&ResourceName) -> bool) {
         self.disks.retain(|name, _| is_configured(name));
     }

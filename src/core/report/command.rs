@@ -53,6 +53,10 @@ pub(crate) enum OwnCommand<'a> {
     /// The name is that of a disk, or `ALL`.
     RebuildDisk(&'a str, &'a HostName),
     CancelDiskJob(&'a ResourceName),
+    ListSnapshots(&'a DomuName),
+    /// With the label.
+    DeleteSnapshot(&'a DomuName, &'a str),
+    Rollback(&'a DomuName),
     RemoveDisk(&'a ResourceName),
 
     // Starting and stopping.
@@ -162,6 +166,11 @@ impl fmt::Display for OwnCommand<'_> {
                 write!(f, "xen-migrate disk rebuild {name} --on {host}")
             }
             OwnCommand::CancelDiskJob(name) => write!(f, "xen-migrate disk cancel {name}"),
+            OwnCommand::ListSnapshots(domu) => write!(f, "xen-migrate snapshot {domu} --list"),
+            OwnCommand::DeleteSnapshot(domu, label) => {
+                write!(f, "xen-migrate snapshot {domu} {label} --delete")
+            }
+            OwnCommand::Rollback(domu) => write!(f, "xen-migrate rollback {domu}"),
             OwnCommand::RemoveDisk(name) => write!(f, "xen-migrate disk remove {name}"),
             OwnCommand::CheckSync => write!(f, "xen-migrate check --sync"),
             OwnCommand::InitWrite => write!(f, "xen-migrate init --write"),

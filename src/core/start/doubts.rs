@@ -14,6 +14,7 @@ use crate::core::start::{Decision, NoStartReason, StartCause, StartFacts};
 use crate::core::storage::{DiskSnapshot, MappingFault, all_resources_of, writable_disks_only_in};
 use crate::core::stored::domu_list::{ConfigVersion, DomuList};
 use crate::core::stored::former_replica::FormerReplica;
+use crate::core::stored::guest_snapshot::{advice_to_end_rollback, half_written};
 use crate::core::stored::left_behind::OldGeneration;
 use crate::msg;
 use std::collections::BTreeSet;
@@ -55,6 +56,8 @@ pub enum DiskDoubt {
     UnreadGeneration { why: Message },
     /// Another host has lost what would tell of old data, as this note says.
     LostNotes(Note),
+    /// A rollback has begun to write the disk, and has not ended.
+    HalfWritten(ResourceName),
 }
 
 impl DiskDoubt {
@@ -98,6 +101,7 @@ impl DiskDoubt {
             }
             DiskDoubt::MaybeOldCopy(why) | DiskDoubt::LostNotes(why) => why.advice.clone(),
             DiskDoubt::OldCopy(record) => record.note().advice,
+            DiskDoubt::HalfWritten(_) => vec![advice_to_end_rollback(domu)],
             DiskDoubt::OldData(_) => {
                 vec![Advice::failover_on_old_data(domu)]
             }
@@ -114,6 +118,7 @@ impl DiskDoubt {
             ),
             DiskDoubt::LostNotes(why) => why.what.clone(),
             DiskDoubt::OldData(old) => old.describe(),
+            DiskDoubt::HalfWritten(name) => half_written(name),
             DiskDoubt::OldCopy(record) => record.note().what,
             DiskDoubt::MaybeOldCopy(why) => msg!(
                 "cannot tell whether its disk here is an old copy: {}",
@@ -289,7 +294,9 @@ impl DiskDoubt {
             DiskDoubt::Marked(..) => {
                 !is_ordinary_start && !cause.is_for_cluster() && !cause.is_failover()
             }
-            DiskDoubt::FenceMayStand(_) | DiskDoubt::OldCopy(_) => false,
+            DiskDoubt::FenceMayStand(_) | DiskDoubt::OldCopy(_) | DiskDoubt::HalfWritten(_) => {
+                false
+            }
             DiskDoubt::MaybeOldCopy(_) => is_cold_arrival,
             // A failover judges it like a disk that DRBD calls old.
             DiskDoubt::OldData(_) => cause.is_failover() || is_cold_arrival,
@@ -301,12 +308,13 @@ impl DiskDoubt {
     }
 }
 
-/// Leaves a domU alone whose disk here is an old copy. No waiting and no failover would help.
-pub(super) fn check_no_old_copy(facts: &StartFacts<'_>) -> Result<(), Decision> {
+/// Leaves a domU alone whose disk here is an old copy, or half-written. No waiting and no failover
+/// would help.
+pub(super) fn check_disks_can_be_used(facts: &StartFacts<'_>) -> Result<(), Decision> {
     for doubt in facts.doubts {
-        if let DiskDoubt::OldCopy(record) = doubt {
+        if matches!(doubt, DiskDoubt::OldCopy(_) | DiskDoubt::HalfWritten(_)) {
             return Err(Decision::LeftAlone(NoStartReason {
-                evidence: record.note(),
+                evidence: doubt.note(facts.domu),
                 is_healthy: false,
                 is_stopped_on_purpose: false,
             }));

@@ -1,5 +1,6 @@
 //! LVM's volumes and groups, and how large a volume below DRBD has to be.
 
+use crate::core::report::advice::Advice;
 use crate::core::report::size::{MIB, Size};
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -38,6 +39,29 @@ pub(crate) struct LvmVolume {
     pub has_snapshot: bool,
     #[serde(default)]
     pub uuid: Option<String>,
+    /// It is active, and no snapshot that has overflowed or is being merged.
+    #[serde(default)]
+    pub is_readable: bool,
+    /// What a snapshot outside a pool has for the changes to its origin.
+    #[serde(default)]
+    pub room: Option<Size>,
+    /// Of that room, or of a thin pool.
+    #[serde(default)]
+    pub used_percent: Option<u8>,
+}
+
+/// How full the volume is that takes the changes since a snapshot.
+pub(crate) struct Fullness {
+    pub volume: VolumeName,
+    pub percent: u8,
+    size: Size,
+}
+
+impl Fullness {
+    pub(crate) fn advice(&self) -> Advice {
+        let more_mib = (self.size.0 / 2).div_ceil(MIB);
+        Advice::Fix(format!("lvextend -L +{more_mib}m {}", self.volume))
+    }
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -144,6 +168,22 @@ pub(crate) fn tag_of_job(job_id: u32) -> String {
 pub(crate) const LEFT_BEHIND_TAG: &str = "xen-drbd-left";
 
 impl LvmVolume {
+    /// Of a snapshot among the `volumes` of its host. `None`: it has room for every block.
+    pub(crate) fn fullness(&self, volumes: &[LvmVolume]) -> Option<Fullness> {
+        let is_pool = |it: &&LvmVolume| {
+            it.name.group == self.name.group && Some(&it.name.name) == self.pool.as_ref()
+        };
+        let (volume, size) = match volumes.iter().find(is_pool) {
+            Some(pool) => (pool, pool.size),
+            None => (self, self.room.filter(|room| *room <= self.size)?),
+        };
+        Some(Fullness {
+            volume: volume.name.clone(),
+            percent: volume.used_percent?,
+            size,
+        })
+    }
+
     pub(crate) fn was_made_by(&self, job_id: u32) -> bool {
         self.tags.contains(&tag_of_job(job_id))
     }

@@ -13,6 +13,7 @@ mod disk_list;
 mod extent;
 mod layers;
 pub(crate) mod lvm;
+pub(crate) mod lvm_archive;
 mod mapping;
 pub(crate) mod superblock;
 pub mod volumes;

@@ -30,6 +30,8 @@ pub(crate) enum Operation {
     DiskGrow,
     DiskMove,
     DiskRebuild,
+    Snapshot,
+    Rollback,
 }
 
 impl Operation {
@@ -51,6 +53,8 @@ impl Operation {
             Operation::DiskGrow => "disk-grow",
             Operation::DiskMove => "disk-move",
             Operation::DiskRebuild => "disk-rebuild",
+            Operation::Snapshot => "snapshot",
+            Operation::Rollback => "rollback",
         }
     }
 }

@@ -6,6 +6,7 @@ pub mod domu_list;
 pub mod domu_record;
 pub mod failover_result;
 pub mod former_replica;
+pub(crate) mod guest_snapshot;
 pub(crate) mod history;
 pub mod last_primary;
 pub mod left_behind;

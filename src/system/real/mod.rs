@@ -13,6 +13,7 @@ use crate::core::wire::options::WireOptions;
 use crate::messages::Language;
 use crate::system::StreamFollower;
 use crate::system::background::BackgroundProgram;
+use crate::system::blocks;
 use crate::system::signals::Signals;
 use crate::system::xenstore;
 use crate::system::{
@@ -23,6 +24,7 @@ use crate::system::{files, lock, process, relay, service, tasks, wait, watch, wi
 use std::env;
 use std::ffi::OsString;
 use std::io;
+use std::ops::Range;
 use std::os::unix::net::UnixDatagram;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, OnceLock, PoisonError};
@@ -239,6 +241,14 @@ impl System for RealSystem {
 
     fn read_part(&self, path: &Path, offset: u64, length: usize) -> io::Result<Vec<u8>> {
         files::read_part(&self.below_root(path), offset, length)
+    }
+
+    fn write_part(&self, path: &Path, offset: u64, bytes: &[u8]) -> io::Result<()> {
+        blocks::write_part(&self.below_root(path), offset, bytes)
+    }
+
+    fn copy_differences(&self, source: &Path, target: &Path, part: Range<u64>) -> io::Result<u64> {
+        blocks::copy_differences(&self.below_root(source), &self.below_root(target), part)
     }
 
     fn list(&self, folder: &Path) -> io::Result<Vec<String>> {

@@ -3,6 +3,7 @@
 
 use crate::Lab;
 use std::io;
+use std::ops::Range;
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
@@ -159,6 +160,12 @@ impl System for WithErrors<'_> {
     }
     fn read_part(&self, path: &Path, offset: u64, length: usize) -> io::Result<Vec<u8>> {
         self.system.read_part(path, offset, length)
+    }
+    fn write_part(&self, path: &Path, offset: u64, bytes: &[u8]) -> io::Result<()> {
+        self.system.write_part(path, offset, bytes)
+    }
+    fn copy_differences(&self, source: &Path, target: &Path, part: Range<u64>) -> io::Result<u64> {
+        self.system.copy_differences(source, target, part)
     }
     fn watch(
         &self,

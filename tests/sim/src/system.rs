@@ -1,12 +1,14 @@
 //! Implements the trait [`System`] for a process on a simulated host.
 
 use crate::Lab;
+use crate::hotplug::watches_a_hold;
 use crate::model::{Fleet, Lock, Millis, Pid, Quirk};
 use crate::programs::{self, Ctx, Printed, Relaying, Watching};
 use crate::side_by_side;
 use crate::watcher::Watcher;
 use std::cell::RefCell;
 use std::io::{self, IsTerminal};
+use std::ops::Range;
 use std::path::Path;
 use std::rc::Rc;
 use std::time::{Duration, SystemTime};
@@ -466,6 +468,10 @@ impl System for SimSystem<'_> {
 
     fn read_part(&self, path: &Path, offset: u64, length: usize) -> io::Result<Vec<u8>> {
         let name = path.to_string_lossy();
+        let text = |f: &mut Fleet| f.first_block_text(&self.host, &name, length);
+        if let Some(block) = self.lab.with(text).filter(|_| offset == 0) {
+            return Ok(block);
+        }
         if let Some(mut part) = self
             .lab
             .with(|f| f.superblock_part(&self.host, &name, offset))
@@ -489,6 +495,26 @@ impl System for SimSystem<'_> {
         };
         let part = bytes.get(offset as usize..offset as usize + length);
         Ok(part.ok_or(io::ErrorKind::UnexpectedEof)?.to_vec())
+    }
+
+    fn write_part(&self, path: &Path, offset: u64, bytes: &[u8]) -> io::Result<()> {
+        assert_eq!(offset, 0, "only the first block of a device is simulated");
+        let (device, what) = (path.to_string_lossy(), format!("write {}", path.display()));
+        let number = self.lab.begin(&self.host, self.pid, &what);
+        let written = self
+            .lab
+            .with(|f| f.write_first_block(&self.host, &device, bytes));
+        self.lab.finish(number, &self.host, self.pid, &what);
+        written
+    }
+
+    fn copy_differences(&self, source: &Path, target: &Path, part: Range<u64>) -> io::Result<u64> {
+        let (source, target) = (source.to_string_lossy(), target.to_string_lossy());
+        let both = 2 * (part.end - part.start);
+        self.lab.pass(self.lab.with(|f| f.disk_time(both)));
+        self.lab.exit_if_killed(&self.host, self.pid);
+        self.lab
+            .with(|f| f.copy_from_snapshot(&self.host, &source, &target, &part))
     }
 
     fn list(&self, folder: &Path) -> io::Result<Vec<String>> {
@@ -634,7 +660,7 @@ impl System for SimSystem<'_> {
     }
 
     fn spawn_daemon(&self, argv: &[String]) -> io::Result<()> {
-        if argv.first().is_some_and(|name| name == "block-drbd") {
+        if argv.first().is_some_and(|name| name == "block-drbd") || watches_a_hold(argv) {
             self.lab.start_hotplug_task(&self.host, argv);
             return Ok(());
         }

@@ -167,7 +167,7 @@ fn check_all_but_shared_answers(facts: &StartFacts<'_>) -> Result<Permit, Decisi
 fn check_this_host(facts: &StartFacts<'_>) -> Result<Permit, Decision> {
     check_is_managed(facts)?;
     check_has_no_domain(facts)?;
-    doubts::check_no_old_copy(facts)?;
+    doubts::check_disks_can_be_used(facts)?;
     let resources = own_resources_of(facts.disks);
     let exclusive: Vec<(&ResourceName, Option<&Replica>)> = resources
         .iter()

@@ -3,10 +3,12 @@
 use crate::core::inventory::notifier::Notifier;
 use crate::core::replication::routine_verify::VerifySchedule;
 use crate::core::report::names::{DomuName, HostName, ResourceName};
+use crate::core::storage::lvm_archive::SeenMerges;
 use crate::core::stored::absence::RewrittenUuids;
 use crate::core::stored::dead_host::DeadHost;
 use crate::core::stored::domu_record::{DomuRecord, StopMark};
 use crate::core::stored::former_replica::FormerReplica;
+use crate::core::stored::guest_snapshot::GuestSnapshot;
 use crate::core::stored::last_primary::{LastPrimaries, LastWriters};
 use crate::core::stored::left_behind::LeftBehind;
 use crate::core::stored::lost_replicas::LostReplicas;
@@ -48,6 +50,7 @@ pub(crate) struct HostRecord {
     pub lost_replicas: LostReplicas,
     pub rewritten_uuids: Vec<RewrittenUuids>,
     pub verifies: VerifySchedule,
+    pub merges: SeenMerges,
 
     // Other hosts.
     /// An entry lasts until its host shows a sign of life, or `--not-dead`.
@@ -62,6 +65,9 @@ pub(crate) struct HostRecord {
     pub disk_fills: BTreeMap<ResourceName, Value>,
     /// The ids of the jobs that must not be resumed from a host that has missed their end.
     pub cancelled_disk_jobs: Vec<u32>,
+    /// An entry is there before the volumes of its snapshot, and until they are deleted.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub snapshots: Vec<GuestSnapshot>,
 
     /// The digests of the files of an earlier release that are part of this record, while they exist.
     pub migrated_files: BTreeSet<String>,
@@ -94,8 +100,10 @@ impl HostRecord {
             last_primaries: Default::default(),
             last_replicated: Default::default(),
             verifies: Default::default(),
+            merges: Default::default(),
             fleet: Default::default(),
             notifier: None,
+            snapshots: Vec::new(),
             migrated_files: Default::default(),
             ..self.clone()
         }

@@ -17,6 +17,7 @@ use clap::Parser;
 use serde::{Deserialize, Serialize};
 use xen_drbd::cli::block_drbd::{BlockDrbdCli, BlockDrbdVerb};
 use xen_drbd::host::context::{Context, Environment};
+use xen_drbd::host::write_hold;
 use xen_drbd::hotplug::background;
 use xen_drbd::system::Flow;
 
@@ -236,6 +237,9 @@ impl Lab {
     }
 
     fn step_of_task(&self, host: &str, argv: &[String]) -> Flow {
+        if watches_a_hold(argv) {
+            return write_hold::end_if_overdue(&ScriptSystem::new(self, host, None));
+        }
         let cli = BlockDrbdCli::try_parse_from(argv).expect("its command line");
         let BlockDrbdVerb::Background(task) = &cli.verb else {
             panic!("{argv:?} does not run in the background");
@@ -248,4 +252,9 @@ impl Lab {
         };
         background::step(context, task).unwrap_or(Flow::Stop)
     }
+}
+
+/// The process that ends the hold of a snapshot gets its turns like those of `block-drbd`.
+pub(crate) fn watches_a_hold(argv: &[String]) -> bool {
+    argv.last().is_some_and(|it| it == "--watch-hold")
 }

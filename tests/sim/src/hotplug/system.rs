@@ -248,6 +248,14 @@ impl System for ScriptSystem<'_> {
         }
     }
 
+    fn read_part(&self, path: &Path, _: u64, length: usize) -> io::Result<Vec<u8>> {
+        let path = path.to_string_lossy();
+        let block = self
+            .lab
+            .with(|f| f.first_block_text(self.host, &path, length));
+        block.ok_or(io::ErrorKind::Unsupported.into())
+    }
+
     fn list(&self, folder: &Path) -> io::Result<Vec<String>> {
         self.plain.list(folder)
     }

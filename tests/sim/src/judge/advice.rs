@@ -183,7 +183,10 @@ pub fn with_answers(command: &str) -> String {
     if is_failover && !needs_no_reason.iter().any(|it| command.contains(it)) {
         command += " --reason seen";
     }
-    let asks = is_failover || command.ends_with(" rebalance") || command.contains(" --keep ");
+    let asking = [" --keep ", " rollback ", " --delete"];
+    let asks = is_failover
+        || command.ends_with(" rebalance")
+        || asking.iter().any(|it| command.contains(it));
     if asks && !command.contains(" --yes") {
         command += " --yes";
     }

@@ -193,6 +193,8 @@ impl Fleet {
                 _ if program == "domu" => Wish::Unclear,
                 _ if !is_named => guest.wish,
                 "stop" if ran.code == 0 && !is_running => Wish::Off,
+                "rollback" if ran.code == 0 && !is_running => Wish::Off,
+                "rollback" if !is_running => Wish::Unclear,
                 "stop" | "forget" => Wish::Unclear,
                 _ if is_start && ran.code == 0 && is_running => Wish::Running,
                 _ if is_start && guest.wish == Wish::Off => Wish::Unclear,

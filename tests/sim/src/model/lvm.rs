@@ -3,6 +3,8 @@
 //! The guests' data stays in the [`Replica`](super::Replica). A volume has what decides whether
 //! that can be attached, and how large it is.
 
+mod snapshots;
+
 use crate::model::{Fleet, Millis, Resource, Version};
 use serde::{Deserialize, Serialize};
 use std::ops::Range;
@@ -16,6 +18,9 @@ pub struct Group {
     pub bytes: u64,
     /// The logical sector size of its one disk.
     pub sector_bytes: u32,
+    /// Until then, an `lvcreate` has its lock.
+    #[serde(default)]
+    pub locked_until: Millis,
 }
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -39,6 +44,17 @@ pub struct LogicalVolume {
     pub was_inconsistent: bool,
     pub kind: VolumeKind,
     pub uuid: u64,
+    /// The data of a snapshot, and the size of the DRBD device when it was made.
+    #[serde(default)]
+    pub beats: snapshots::Beats,
+    #[serde(default)]
+    pub device_bytes: u64,
+    /// Of a snapshot outside a pool. At 100 it has overflowed.
+    #[serde(default)]
+    pub used_percent: u8,
+    /// LVM has not activated it, as is its default for a thin snapshot.
+    #[serde(default)]
+    pub is_skipped: bool,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -52,6 +68,8 @@ pub enum VolumeKind {
     Thin(String),
     /// Of the volume of this name.
     Snapshot(String),
+    /// In the pool of this name, where it takes no room yet.
+    ThinSnapshot(String),
 }
 
 /// A resize for which the peer still rewrites its bitmap.
@@ -73,7 +91,7 @@ impl LogicalVolume {
     pub fn cost_of(&self, bytes: u64) -> u64 {
         match self.kind {
             VolumeKind::Raid => 2 * bytes,
-            VolumeKind::Thin(_) => 0,
+            VolumeKind::Thin(_) | VolumeKind::ThinSnapshot(_) => 0,
             _ => bytes,
         }
     }

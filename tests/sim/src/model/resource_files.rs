@@ -117,6 +117,7 @@ impl Fleet {
                 name: "vg0".to_string(),
                 bytes: 500 << 30,
                 sector_bytes: 512,
+                locked_until: 0,
             });
             let common = b"global { usage-count no; }\n";
             let _ = host

@@ -43,6 +43,7 @@ pub(crate) fn write(lab: &Lab, dir: &Path) -> io::Result<()> {
         disks_of_groups(lab, &host, &root)?;
         interfaces(lab, &host, &root)?;
         volumes(lab, &host, &root)?;
+        snapshots(lab, &host, &root)?;
     }
     Ok(())
 }
@@ -59,6 +60,29 @@ fn disks_of_groups(lab: &Lab, host: &str, root: &Path) -> io::Result<()> {
             &folder.join("queue/logical_block_size"),
             &format!("{bytes}\n"),
         )?;
+    }
+    Ok(())
+}
+
+/// A rollback reads a snapshot, and writes to a DRBD device. Both are files of zeros that take no room.
+fn snapshots(lab: &Lab, host: &str, root: &Path) -> io::Result<()> {
+    let devices = lab.with(|f| {
+        let volumes = f.host(host).volumes.iter().filter(|it| it.device_bytes > 0);
+        let mut devices = Vec::from_iter(volumes.map(|it| (it.path(), it.device_bytes)));
+        if !devices.is_empty() {
+            for resource in f.resources.iter().filter(|it| it.stacked.is_empty()) {
+                for volume in resource.volumes_on(host) {
+                    devices.push((format!("/dev/drbd{}", volume.minor), resource.bytes));
+                }
+            }
+        }
+        devices
+    });
+    for (path, bytes) in devices {
+        let path = root.join(&path[1..]);
+        fs::create_dir_all(path.parent().unwrap_or(root))?;
+        let file = fs::File::options().append(true).create(true).open(path)?;
+        file.set_len(bytes)?;
     }
     Ok(())
 }

@@ -52,6 +52,12 @@ pub fn run(ctx: &Ctx<'_>, args: &[&str]) -> Printed {
         "resize" => on_minor(ctx, operands, |f, host, name| {
             drbd_size::resize(f, host, name, &options)
         }),
+        "suspend-io" => on_minor(ctx, operands, |f, host, name| {
+            f.replica_mut(host, name)
+                .expect("it is up")
+                .suspended_by_user = true;
+            Printed::ok("")
+        }),
         "resume-io" => on_minor(ctx, operands, resume_io),
         "check-resize" => on_minor(ctx, operands, drbd_size::note_size),
         "new-current-uuid" if options == ["--clear-bitmap"] => {

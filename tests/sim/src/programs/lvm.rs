@@ -28,6 +28,11 @@ pub(super) fn run(ctx: &Ctx<'_>, name: &str, args: &[&str]) -> Option<Printed> {
         ctx.lab.pass(bytes * 1000 / (speed << 20));
         ctx.lab.exit_if_killed(ctx.host, ctx.caller);
     }
+    if name == "lvcreate" && args.contains(&"--snapshot") {
+        ctx.lab
+            .pass(ctx.lab.with(|fleet| fleet.time_for_snapshot(ctx.host)));
+        ctx.lab.exit_if_killed(ctx.host, ctx.caller);
+    }
     if let ("lvm", [command, "--test", rest @ ..]) = (name, args) {
         let before = ctx.lab.with(|fleet| fleet.host(ctx.host).volumes.clone());
         let mut printed = run(ctx, command, rest)?;
@@ -153,7 +158,9 @@ impl Lvm<'_> {
         match &volume.kind {
             VolumeKind::Linear => {}
             VolumeKind::Raid => (kind, target) = ('r', 'r'),
-            VolumeKind::Thin(name) => (kind, target, pool) = ('V', 't', name),
+            VolumeKind::Thin(name) | VolumeKind::ThinSnapshot(name) => {
+                (kind, target, pool) = ('V', 't', name)
+            }
             VolumeKind::Pool => {
                 let thin = VolumeKind::Thin(volume.name.clone());
                 let bytes: u64 = self
@@ -166,6 +173,7 @@ impl Lvm<'_> {
             }
             VolumeKind::Snapshot(origin) => {
                 (kind, target) = ('s', 's');
+                used = format!("{}.00", volume.used_percent);
                 let origin = self.in_group_of(volume).find(|it| it.name == *origin);
                 origin_size = origin.map_or(0, |it| it.bytes).to_string();
             }
@@ -174,8 +182,13 @@ impl Lvm<'_> {
             kind = 'o';
         }
         let is_open = self.fleet.is_volume_open(self.host, &volume.path());
+        let state = match volume.used_percent {
+            _ if volume.is_skipped => '-',
+            100.. => 'I',
+            _ => 'a',
+        };
         format!(
-            "  {}|{}|{kind}wi-a{}{target}---|{}|{origin_size}|{}|{pool}|{used}|{:032x}\n",
+            "  {}|{}|{kind}wi-{state}{}{target}---|{}|{origin_size}|{}|{pool}|{used}|{:032x}\n",
             volume.group,
             volume.name,
             if is_open { 'o' } else { '-' },
@@ -214,25 +227,54 @@ impl Lvm<'_> {
 
     fn create(&mut self, group: &str, args: &[&str]) -> Result<String, String> {
         let usage = "Simulated is: lvcreate [--snapshot] -L SIZE -n NAME GROUP[/ORIGIN]";
-        let (group, kind) = match group.trim_start_matches("/dev/").split_once('/') {
-            Some((group, origin)) => (group, VolumeKind::Snapshot(origin.to_string())),
-            None => (group, VolumeKind::Linear),
+        let size = option(args, &["-L", "--size"]).map(bytes_of).transpose()?;
+        let mut volume = LogicalVolume {
+            group: group.to_string(),
+            bytes: size.unwrap_or(0),
+            ..LogicalVolume::default()
         };
+        if group.contains('/') {
+            volume = self.snapshot_of(group, size)?;
+            volume.is_skipped &= option(args, &["--setactivationskip"]) != Some("n");
+        }
+        if volume.bytes == 0 {
+            return Err(usage.to_string());
+        }
         let uuid = self.fleet.events;
         let name = option(args, &["-n", "--name"]).ok_or(usage)?;
-        let bytes = bytes_of(option(args, &["-L", "--size"]).ok_or(usage)?)?;
-        self.check_name_is_free(group, name)?;
-        self.check_room(group, bytes)?;
+        self.check_name_is_free(&volume.group, name)?;
+        self.check_room(&volume.group, volume.cost_of(volume.bytes))?;
         self.fleet.host_mut(self.host).volumes.push(LogicalVolume {
-            group: group.to_string(),
             name: name.to_string(),
-            bytes,
-            kind,
             uuid,
             tags: Vec::from_iter(option(args, &["--addtag"]).map(String::from)),
-            ..LogicalVolume::default()
+            ..volume
         });
         Ok(String::new())
+    }
+
+    /// With a size, even a thin volume gets a snapshot outside its pool.
+    fn snapshot_of(&mut self, word: &str, size: Option<u64>) -> Result<LogicalVolume, String> {
+        let origin = self.volume(word)?.clone();
+        let (kind, bytes) = match (&origin.kind, size) {
+            (VolumeKind::Thin(pool), None) => {
+                (VolumeKind::ThinSnapshot(pool.clone()), origin.bytes)
+            }
+            _ => (VolumeKind::Snapshot(origin.name.clone()), size.unwrap_or(0)),
+        };
+        let resource = self.fleet.resource_on(self.host, &origin.path());
+        Ok(LogicalVolume {
+            is_skipped: size.is_none(),
+            device_bytes: resource.map_or(0, |it| it.bytes),
+            beats: self
+                .fleet
+                .beats_at(self.host, &origin.path())
+                .unwrap_or_default(),
+            group: origin.group,
+            kind,
+            bytes,
+            ..LogicalVolume::default()
+        })
     }
 
     fn extend(&mut self, word: &str, size: &str) -> Result<String, String> {
@@ -251,7 +293,12 @@ impl Lvm<'_> {
             );
         }
         self.check_room(&volume.group, volume.cost_of(more))?;
-        self.volume(word)?.bytes += more;
+        let volume = self.volume(word)?;
+        if volume.used_percent < 100 {
+            let used = u64::from(volume.used_percent) * volume.bytes;
+            volume.used_percent = (used / (volume.bytes + more)) as u8;
+        }
+        volume.bytes += more;
         Ok(String::new())
     }
 
@@ -261,18 +308,23 @@ impl Lvm<'_> {
         let was_inconsistent = self.fleet.is_inconsistent(self.host, &before);
         let volume = self.volume(&format!("{group}/{old}"))?;
         (volume.name, volume.was_inconsistent) = (new.to_string(), was_inconsistent);
+        for other in &mut self.fleet.host_mut(self.host).volumes {
+            if other.group == group && other.kind == VolumeKind::Snapshot(old.to_string()) {
+                other.kind = VolumeKind::Snapshot(new.to_string());
+            }
+        }
         Ok(String::new())
     }
 
     fn remove(&mut self, word: &str) -> Result<String, String> {
-        let path = self.volume(word)?.path();
+        let removed = self.volume(word)?.clone();
+        let (path, its_snapshot) = (removed.path(), VolumeKind::Snapshot(removed.name));
         if self.fleet.is_volume_open(self.host, &path) {
             return Err(format!("Logical volume {word} in use."));
         }
-        self.fleet
-            .host_mut(self.host)
-            .volumes
-            .retain(|it| it.path() != path);
+        self.fleet.host_mut(self.host).volumes.retain(|it| {
+            it.path() != path && (it.group != removed.group || it.kind != its_snapshot)
+        });
         Ok(String::new())
     }
 

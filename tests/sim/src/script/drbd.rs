@@ -39,6 +39,7 @@ pub(super) fn apply(lab: &Lab, words: &[&str]) -> Result<bool, String> {
                     name: name.to_string(),
                     bytes: gib << 30,
                     sector_bytes: 512,
+                    locked_until: 0,
                 });
             });
         }
@@ -80,6 +81,16 @@ pub(super) fn apply(lab: &Lab, words: &[&str]) -> Result<bool, String> {
         ["disk-speed", mib] => {
             let mib = mib.parse().map_err(|_| "MiB are expected")?;
             lab.with(|fleet| fleet.disk_speed = Some(mib));
+        }
+        ["snapshot-use", host, percent] => {
+            let percent = percent.parse().map_err(|_| "a percentage is expected")?;
+            lab.with(|fleet| {
+                for volume in &mut fleet.host_mut(host).volumes {
+                    if matches!(volume.kind, VolumeKind::Snapshot(_)) {
+                        volume.used_percent = percent;
+                    }
+                }
+            });
         }
         ["slow-resize", time] => {
             let takes = super::words::millis(time)?;

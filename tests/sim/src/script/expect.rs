@@ -30,6 +30,25 @@ impl Player {
                 let seen = journal.lines().filter(has_mark).count();
                 (seen.to_string() != *count).then(|| format!("it ran {seen} times"))
             }
+            ["snapshots", count] => self.lab.with(|f| {
+                let volumes = f.hosts.values().flat_map(|host| &host.volumes);
+                let seen = volumes.filter(|it| it.device_bytes > 0).count();
+                let unequal = f.unequal_snapshot().map(|it| format!("{it} differs"));
+                unequal.or((seen.to_string() != *count).then(|| format!("there are {seen}")))
+            }),
+            [kind @ ("held" | "unheld"), host, resource] => {
+                let is_held = self
+                    .lab
+                    .with(|f| f.replica(host, resource).map(|it| it.suspended_by_user));
+                (is_held != Some(*kind == "held")).then(|| "it is not".to_string())
+            }
+            ["rolled-back", resource, host] => self.lab.with(|f| {
+                let data = f.replica(host, resource).map(|it| &it.data[0]);
+                let volumes = f.hosts.values().flat_map(|host| &host.volumes);
+                let mut snapshots =
+                    volumes.filter(|it| it.name.starts_with(&format!("snap-{resource}-0-")));
+                (!snapshots.any(|it| Some(&it.beats) == data)).then(|| format!("it has {data:?}"))
+            }),
             ["killed"] => (!last()?.killed).then(|| "it was not killed".to_string()),
             ["says", ..] | ["silent", ..] => {
                 let (kind, text) = kind.split_once(' ').unwrap_or((kind, ""));

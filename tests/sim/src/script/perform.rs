@@ -20,7 +20,7 @@ pub fn perform(lab: &Lab, line: &str) -> Result<Option<Ran>, String> {
         ["answer", answer] => lab.answer(answer == "y"),
         [
             "table" | "file" | "swap" | "clock" | "corrupt" | "split-brain" | "unadjusted"
-            | "sectors" | "disk-speed" | "spare-slot",
+            | "sectors" | "disk-speed" | "snapshot-use" | "spare-slot",
             ..,
         ] => {
             fleet::apply(lab, &words, line)?;

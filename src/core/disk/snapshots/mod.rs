@@ -1,0 +1,215 @@
+//! The decisions of `xen-migrate snapshot` and `rollback`.
+//!
+//! A snapshot of a domU is an LVM snapshot of each of its volumes on each host, made while DRBD holds
+//! the writes ([`take`]). It is never merged, because DRBD would not notice that. A [`rollback`]
+//! writes it back through DRBD, as a guest would.
+
+pub(crate) mod listing;
+pub(crate) mod rollback;
+pub(crate) mod take;
+
+use super::choose::prefer;
+use super::survey::{HostDisks, Survey, busy_domu};
+use crate::core::config::plain_text::FileText;
+use crate::core::lifecycle::events::replica_move::RecordedConfig;
+use crate::core::protocol::decode_hex;
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::command::OwnCommand;
+use crate::core::report::message::Message;
+use crate::core::report::names::{DomuName, HostName, ResourceName, join, unique};
+use crate::core::storage::lvm::LvmVolume;
+use crate::core::stored::guest_snapshot::{GuestSnapshot, Label, SnapshotDisk};
+use crate::msg;
+
+/// A snapshot as the hosts that have answered show it.
+pub(crate) struct FoundSnapshot<'a> {
+    pub saved: &'a GuestSnapshot,
+    /// Only those that can be read.
+    pub copies: Vec<SnapshotCopy<'a>>,
+}
+
+/// One disk of a snapshot on one host.
+pub(crate) struct SnapshotCopy<'a> {
+    pub host: &'a HostDisks,
+    pub disk: &'a SnapshotDisk,
+    pub volume: &'a LvmVolume,
+}
+
+impl<'a> FoundSnapshot<'a> {
+    fn of(saved: &'a GuestSnapshot, survey: &'a Survey) -> FoundSnapshot<'a> {
+        let mut copies = Vec::new();
+        for disk in &saved.disks {
+            for host in &survey.hosts {
+                let volume = saved.volume_among(&host.volumes, disk);
+                if let Some(volume) = volume.filter(|it| it.is_readable) {
+                    copies.push(SnapshotCopy { host, disk, volume });
+                }
+            }
+        }
+        FoundSnapshot { saved, copies }
+    }
+
+    pub(crate) fn copies_of(&self, disk: &SnapshotDisk) -> impl Iterator<Item = &SnapshotCopy<'a>> {
+        self.copies.iter().filter(move |copy| copy.disk == disk)
+    }
+
+    pub(crate) fn is_usable(&self) -> bool {
+        let has_copy = |disk| self.copies_of(disk).next().is_some();
+        self.saved.is_complete && self.saved.disks.iter().all(has_copy)
+    }
+
+    /// Whether a rollback to it has begun and not ended.
+    pub(crate) fn is_half_written_back(&self, survey: &Survey) -> bool {
+        let mut marks = survey.hosts.iter().flat_map(|host| &host.half_written);
+        marks.any(|(_, id)| *id == self.saved.id)
+    }
+}
+
+/// The snapshots of all domUs, the oldest first. One host that calls a snapshot complete is enough,
+/// because none is told so before all are.
+pub(crate) fn all(survey: &Survey) -> Vec<FoundSnapshot<'_>> {
+    let mut saved: Vec<&GuestSnapshot> = Vec::new();
+    for snapshot in survey.hosts.iter().flat_map(|host| &host.snapshots) {
+        match saved.iter_mut().find(|it| it.id == snapshot.id) {
+            Some(known) if snapshot.is_complete => *known = snapshot,
+            Some(_) => {}
+            None => saved.push(snapshot),
+        }
+    }
+    saved.sort_by_key(|it| it.time);
+    let found = saved.into_iter().map(|it| FoundSnapshot::of(it, survey));
+    found.collect()
+}
+
+pub(crate) fn of_domu<'a>(survey: &'a Survey, domu: &DomuName) -> Vec<FoundSnapshot<'a>> {
+    let mut found = all(survey);
+    found.retain(|it| it.saved.domu == *domu);
+    found
+}
+
+/// Those with this label, or all. A label can be there twice after a host has missed a deletion.
+pub(crate) fn labeled<'a>(
+    survey: &'a Survey,
+    domu: &DomuName,
+    label: Option<&Label>,
+) -> Vec<FoundSnapshot<'a>> {
+    let mut found = of_domu(survey, domu);
+    found.retain(|it| label.is_none_or(|label| it.saved.label == *label));
+    found
+}
+
+/// The one with this label. Without a label it is that of an unfinished rollback, or the newest.
+pub(crate) fn usable<'a>(
+    survey: &'a Survey,
+    domu: &DomuName,
+    label: Option<&Label>,
+) -> Result<FoundSnapshot<'a>, Note> {
+    let mut found = labeled(survey, domu, label);
+    prefer(&mut found, |it| it.saved.is_complete);
+    prefer(&mut found, |it| it.is_half_written_back(survey));
+    let what = match found.pop() {
+        None => return Err(no_such_snapshot(domu, label)),
+        Some(it) if it.is_usable() => return Ok(it),
+        Some(it) if it.saved.is_complete => msg!(
+            "The snapshot {} of {} is lost: it has overflowed, or no host that answers has it.",
+            it.saved.label,
+            domu
+        ),
+        Some(it) => msg!(
+            "The snapshot {} of {} was not completed.",
+            it.saved.label,
+            domu
+        ),
+    };
+    Err(Note::new(what, [OwnCommand::ListSnapshots(domu).as_see()]))
+}
+
+pub(crate) fn no_such_snapshot(domu: &DomuName, label: Option<&Label>) -> Note {
+    match label {
+        None => msg!("{} has no snapshot.", domu).into(),
+        Some(label) => Note::new(
+            msg!("{} has no snapshot {}.", domu, label),
+            [OwnCommand::ListSnapshots(domu).as_see()],
+        ),
+    }
+}
+
+/// The config that counts, and the host that has it.
+pub(crate) fn present_config<'a>(
+    survey: &'a Survey,
+    domu: &DomuName,
+) -> Result<(&'a HostDisks, &'a RecordedConfig), Note> {
+    let with_config = |host: &'a HostDisks| Some((host, host.domu(domu)?.records.config.as_ref()?));
+    let mut configs = Vec::from_iter(survey.hosts.iter().filter_map(with_config));
+    prefer(&mut configs, |(host, _)| runs(host, domu));
+    prefer(&mut configs, |(host, _)| host.kept_domus.contains(domu));
+    prefer(&mut configs, |(_, config)| !config.is_copy());
+    let found = configs.first().copied();
+    found.ok_or_else(|| msg!("No host that answers has a config of {}.", domu).into())
+}
+
+fn runs(host: &HostDisks, domu: &DomuName) -> bool {
+    host.domu(domu).is_some_and(|it| it.records.has_domain)
+}
+
+fn text_of(config: &RecordedConfig) -> FileText {
+    FileText::of_bytes(&decode_hex(&config.text).unwrap_or_default())
+}
+
+fn check_is_at_rest(
+    survey: &Survey,
+    domu: &DomuName,
+    resources: &[ResourceName],
+) -> Result<(), Note> {
+    if let Some(host) = survey.hosts.iter().find(|it| it.busy_domus.contains(domu)) {
+        return Err(busy_domu(domu, &host.host).into());
+    }
+    let jobs = survey.jobs();
+    match jobs.iter().find(|job| resources.contains(&job.resource)) {
+        Some(job) => Err(Note::new(
+            msg!("The work on the disk {} is not finished.", job.resource),
+            [Advice::If(msg!("it was interrupted"), job.command.clone())],
+        )),
+        None => Ok(()),
+    }
+}
+
+/// What becomes of the snapshots of a disk whose volume on this host is given up.
+pub(crate) fn effect_of_leaving(
+    survey: &Survey,
+    resource: &ResourceName,
+    host: &HostName,
+) -> Vec<Message> {
+    let mut lines = Vec::new();
+    for found in with_resource(survey, resource) {
+        let copies = found.copies.iter();
+        let of_disk = copies.filter(|it| it.disk.resource == *resource);
+        let mut others = unique(of_disk.map(|it| &it.host.host));
+        others.retain(|it| !it.same_host(host));
+        let (label, domu) = (&found.saved.label, &found.saved.domu);
+        lines.push(if others.is_empty() {
+            msg!(
+                "No other replica has the snapshot {} of {}. It is lost with the old volume.",
+                label,
+                domu
+            )
+        } else {
+            msg!(
+                "The snapshot {} of {} stays on {}. A new replica does not get it.",
+                label,
+                domu,
+                join(others, ", ")
+            )
+        });
+    }
+    lines
+}
+
+pub(crate) fn with_resource<'a>(
+    survey: &'a Survey,
+    resource: &ResourceName,
+) -> Vec<FoundSnapshot<'a>> {
+    let mut found = all(survey);
+    found.retain(|it| it.saved.has_resource(resource));
+    found
+}

@@ -1,0 +1,178 @@
+//! Plans a rollback: which host writes each disk back, and what becomes of the config.
+
+use super::{FoundSnapshot, SnapshotCopy, check_is_at_rest, present_config, runs, text_of};
+use crate::core::disk::choose::prefer;
+use crate::core::disk::survey::{HostDisks, Survey};
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::names::{DomuName, HostName, ResourceName, unique};
+use crate::core::storage::lvm::{Fullness, VolumeName};
+use crate::core::stored::guest_snapshot::{GuestSnapshot, SnapshotDisk};
+use crate::msg;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// A rollback writes DRBD's metadata too. A snapshot that overflows then leaves no whole disk.
+const TOO_FULL_PERCENT: u8 = 98;
+
+pub(crate) struct RollbackPlan {
+    pub snapshot: GuestSnapshot,
+    pub runs_on: Option<HostName>,
+    /// The host whose config counts.
+    pub keeper: HostName,
+    /// The replicas that must be Secondary before a writer can begin.
+    pub other_primaries: Vec<(HostName, ResourceName)>,
+    pub writers: BTreeMap<HostName, Vec<DiskToWrite>>,
+    /// The operator's files that get the text of the snapshot.
+    pub config_files: Vec<(HostName, String)>,
+    /// The config has changed, and the hosts that answer have only copies of it.
+    pub keeps_other_config: bool,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct DiskToWrite {
+    pub disk: SnapshotDisk,
+    pub source: VolumeName,
+    pub minor: u32,
+    /// The hosts of the disk that count as dead. All others are connected.
+    pub dead_hosts: Vec<HostName>,
+}
+
+pub(crate) fn plan(found: &FoundSnapshot<'_>, survey: &Survey) -> Result<RollbackPlan, Note> {
+    let (snapshot, domu) = (found.saved, &found.saved.domu);
+    let runner = survey.hosts.iter().find(|host| runs(host, domu));
+    let (keeper, config) = present_config(survey, domu)?;
+    let mut plan = RollbackPlan {
+        keeper: keeper.host.clone(),
+        snapshot: snapshot.clone(),
+        runs_on: runner.map(|it| it.host.clone()),
+        other_primaries: Vec::new(),
+        writers: BTreeMap::new(),
+        config_files: Vec::new(),
+        keeps_other_config: false,
+    };
+    let resources = unique(snapshot.disks.iter().map(|it| it.resource.clone()));
+    check_is_at_rest(survey, domu, &resources)?;
+    for name in resources {
+        let writer = choose_writer(found, &name)?;
+        check_has_no_other_writer(survey, writer, domu, &name)?;
+        let dead_hosts = dead_hosts(survey, writer, &name)?;
+        for link in writer.links(&name).iter().filter(|it| it.is_primary()) {
+            if let Some(host) = link.host() {
+                let primary = survey.host(host)?.host.clone();
+                plan.other_primaries.push((primary, name.clone()));
+            }
+        }
+        let copies = found.copies.iter().filter(|it| it.host.host == writer.host);
+        for copy in copies.filter(|it| it.disk.resource == name) {
+            let disk = disk_to_write(copy, dead_hosts.clone())?;
+            let disks = plan.writers.entry(writer.host.clone()).or_default();
+            disks.push(disk);
+        }
+    }
+    let present = text_of(config);
+    if present != snapshot.config {
+        for host in &survey.hosts {
+            let config = host.domu(domu).and_then(|it| it.records.config.as_ref());
+            if let Some(own) = config.filter(|it| !it.is_copy() && text_of(it) == present) {
+                plan.config_files
+                    .push((host.host.clone(), own.path.clone()));
+            }
+        }
+        plan.keeps_other_config = plan.config_files.is_empty();
+    }
+    Ok(plan)
+}
+
+/// A host that has the snapshot of each volume of the resource, and a replica to write to.
+fn choose_writer<'a>(
+    found: &FoundSnapshot<'a>,
+    name: &ResourceName,
+) -> Result<&'a HostDisks, Note> {
+    let mut hosts = Vec::from_iter(found.copies.iter().map(|copy| copy.host));
+    for disk in found.saved.disks.iter().filter(|it| it.resource == *name) {
+        hosts.retain(|host| found.copies_of(disk).any(|it| it.host.host == host.host));
+    }
+    hosts.retain(|host| host.config_of(name).is_some());
+    let is_current = |host: &&HostDisks| host.replica(name).is_some_and(|it| it.is_up_to_date());
+    prefer(&mut hosts, is_current);
+    prefer(&mut hosts, |host| {
+        let mut copies = found.copies.iter().filter(|it| it.host.host == host.host);
+        copies.all(|copy| too_full(copy).is_none())
+    });
+    prefer(&mut hosts, |host| host.is_primary(name));
+    match hosts.first() {
+        Some(host) if is_current(host) => Ok(host),
+        Some(host) => Err(host.state_as_obstacle(name)),
+        None => Err(msg!(
+            "No host has both a replica of {} and the snapshot {}.",
+            name,
+            found.saved.label
+        )
+        .into()),
+    }
+}
+
+fn too_full(copy: &SnapshotCopy<'_>) -> Option<Fullness> {
+    let fullness = copy.volume.fullness(&copy.host.volumes);
+    fullness.filter(|it| it.percent >= TOO_FULL_PERCENT)
+}
+
+fn check_has_no_other_writer(
+    survey: &Survey,
+    writer: &HostDisks,
+    domu: &DomuName,
+    name: &ResourceName,
+) -> Result<(), Note> {
+    let layout = writer.own_layout(name);
+    let users = layout.map_or(Vec::new(), |it| survey.domus_on(it));
+    match users.iter().find(|it| *it != domu) {
+        Some(other) => Err(msg!("{} uses the disk {} too.", other, name).into()),
+        None => Ok(()),
+    }
+}
+
+/// A host that DRBD does not reach may run the domU, unless it counts as dead.
+fn dead_hosts(
+    survey: &Survey,
+    writer: &HostDisks,
+    name: &ResourceName,
+) -> Result<Vec<HostName>, Note> {
+    let mut dead = Vec::new();
+    for link in writer.links(name) {
+        match link.host() {
+            _ if link.is_connected() => {}
+            Some(host) if survey.counts_as_dead(host) => dead.push(host.clone()),
+            Some(host) if survey.find(host).is_none() => {
+                let advice = Advice::failover_all_if_dead(host);
+                return Err(Note::new(writer.state_as_obstacle(name).what, [advice]));
+            }
+            _ => return Err(writer.state_as_obstacle(name)),
+        }
+    }
+    Ok(dead)
+}
+
+fn disk_to_write(copy: &SnapshotCopy<'_>, dead_hosts: Vec<HostName>) -> Result<DiskToWrite, Note> {
+    let (host, disk) = (copy.host, copy.disk);
+    if let Some(fullness) = too_full(copy) {
+        let what = msg!(
+            "{} on {} is {}% full, and could overflow during the rollback.",
+            fullness.volume,
+            host.host,
+            fullness.percent
+        );
+        return Err(Note::new(what, [fullness.advice().on(&host.host)]));
+    }
+    let configured = host.config_of(&disk.resource);
+    let mut volumes = configured.iter().flat_map(|it| &it.volumes);
+    let volume = volumes.find(|it| it.number == disk.volume);
+    let volume = volume.filter(|it| host.device_sizes.get(&it.minor) >= Some(&disk.size));
+    let volume =
+        volume.ok_or_else(|| msg!("The disk {} is smaller than its snapshot.", disk.resource))?;
+    Ok(DiskToWrite {
+        disk: disk.clone(),
+        source: copy.volume.name.clone(),
+        minor: volume.minor,
+        dead_hosts,
+    })
+}

@@ -1,0 +1,156 @@
+//! `xen-migrate rollback`. Every disk is marked as half-written before any is changed, and no mark is
+//! removed before all are whole. A second run compares all blocks again, so it needs no notes.
+
+use super::serve::SnapshotOrder;
+use crate::cli::snapshot::RollbackArgs;
+use crate::core::disk::snapshots::rollback::{self, DiskToWrite, RollbackPlan};
+use crate::core::disk::snapshots::usable;
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::command::OwnCommand;
+use crate::core::report::exit::{CommandResult, Exit, Failure};
+use crate::core::report::message::Message;
+use crate::core::report::names::HostName;
+use crate::core::report::size::describe_kib;
+use crate::core::stored::guest_snapshot::FIRST_BLOCK;
+use crate::core::stored::history::Operation;
+use crate::disk::hosts::DiskHosts;
+use crate::disk::progress::DiskProgress;
+use crate::disk::serve::{DiskAnswer, DiskOrder};
+use crate::disk::steps::COPIES_FOLDER;
+use crate::disk::{is_agreed, unchanged, with_hosts};
+use crate::host::context::Context;
+use crate::host::store::history::HistoryRecorder;
+use crate::msg;
+
+pub(crate) fn rollback(context: Context<'_>, args: &RollbackArgs) -> CommandResult {
+    let domu = &args.domu;
+    let command = OwnCommand::Rollback(domu).to_string();
+    with_hosts(context, &command, args.program.as_ref(), |hosts| {
+        let plan = usable(&hosts.survey, domu, args.label.as_ref())
+            .and_then(|found| rollback::plan(&found, &hosts.survey))
+            .map_err(|why| unchanged(Failure::of_note(Exit::Refused, why)))?;
+        print_plan(context, &plan);
+        if !is_agreed(context, args.consent, true)? {
+            return Ok(Exit::Done);
+        }
+        let history = HistoryRecorder::begin(context, Operation::Rollback, domu);
+        let done = carry_out(hosts, &plan).map_err(|why| {
+            let again = format!("{command} {}", plan.snapshot.label);
+            let advice = Advice::If(msg!("it was interrupted"), again);
+            Failure::of_note(Exit::Failed, Note::new(why, [advice]))
+        });
+        history.end_with(done.map(|()| Exit::Done))?;
+        context.out(msg!("Done."));
+        let start = Advice::Then(OwnCommand::Start(domu).to_string()).on(&plan.keeper);
+        context.out(context.advice(&start, hosts.us()));
+        Ok(Exit::Done)
+    })
+}
+
+fn print_plan(context: Context<'_>, plan: &RollbackPlan) {
+    let snapshot = &plan.snapshot;
+    context.out(msg!(
+        "Roll {} back to the snapshot {} of {}:",
+        snapshot.domu,
+        snapshot.label,
+        snapshot.time
+    ));
+    if let Some(host) = &plan.runs_on {
+        context.out(msg!("  {}: stop {}", host, snapshot.domu));
+    }
+    for (host, disks) in &plan.writers {
+        for DiskToWrite { disk, .. } in disks {
+            context.out(msg!(
+                "  {}: write back the disk {} ({})",
+                host,
+                disk.resource,
+                disk.size
+            ));
+        }
+    }
+    for (host, path) in &plan.config_files {
+        context.out(msg!(
+            "  {}: write back {}, and keep the present one in {}/",
+            host,
+            path,
+            COPIES_FOLDER
+        ));
+    }
+    if plan.keeps_other_config {
+        context.warn(msg!(
+            "Warning: the config has changed since, and stays so without its home. The earlier one is {}.",
+            snapshot.config_path()
+        ));
+    }
+    context.out(msg!(
+        "All that {} has written since then is lost.",
+        snapshot.domu
+    ));
+}
+
+fn carry_out(hosts: &DiskHosts<'_>, plan: &RollbackPlan) -> Result<(), Message> {
+    let snapshot = &plan.snapshot;
+    let order = |host, order| hosts.order(host, &DiskOrder::Snapshot(order));
+    if let Some(host) = &plan.runs_on {
+        order(host, SnapshotOrder::Stop(snapshot.domu.clone()))?;
+    }
+    for (host, resource) in &plan.other_primaries {
+        order(host, SnapshotOrder::Demote(vec![resource.clone()]))?;
+    }
+    for (host, disks) in &plan.writers {
+        order(
+            host,
+            SnapshotOrder::BeginRollback(snapshot.clone(), disks.clone()),
+        )?;
+    }
+    for (host, disks) in &plan.writers {
+        for disk in disks {
+            let written = write_back(hosts, host, snapshot.id, disk)?;
+            let line = msg!(
+                "{}: {} had changed.",
+                disk.disk.resource,
+                describe_kib(written >> 10)
+            );
+            hosts.context.out(line);
+        }
+    }
+    for (host, path) in &plan.config_files {
+        order(
+            host,
+            SnapshotOrder::WriteConfig(path.clone(), snapshot.config.clone()),
+        )?;
+    }
+    for (host, disks) in &plan.writers {
+        order(
+            host,
+            SnapshotOrder::EndRollback(snapshot.clone(), disks.clone()),
+        )?;
+    }
+    Ok(())
+}
+
+/// Returns how many bytes have differed.
+fn write_back(
+    hosts: &DiskHosts<'_>,
+    host: &HostName,
+    id: u32,
+    disk: &DiskToWrite,
+) -> Result<u64, Message> {
+    let (context, size) = (hosts.context, disk.disk.size.0);
+    let mut progress = DiskProgress::new(context, &disk.disk.resource, msg!("rollback"));
+    let (mut offset, mut all_written) = (FIRST_BLOCK as u64, 0);
+    while offset < size {
+        if context.should_stop() {
+            return Err(msg!("{}: cancelled", disk.disk.resource));
+        }
+        progress.show(offset, size, size - offset);
+        let disk = disk.clone();
+        let order = DiskOrder::Snapshot(SnapshotOrder::WriteBack { id, disk, offset });
+        let DiskAnswer::WrittenBack { reached, written } = hosts.order(host, &order)? else {
+            return Err(DiskAnswer::unexpected());
+        };
+        offset = reached;
+        all_written += written;
+    }
+    Ok(all_written)
+}

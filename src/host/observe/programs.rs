@@ -1,0 +1,26 @@
+//! Runs a tool of DRBD or LVM, and turns its failure into a message.
+
+use crate::core::report::message::Message;
+use crate::peer::printable;
+use crate::system::{Call, Output, System, shortened};
+use crate::{drbd, msg};
+
+pub(crate) fn query(system: &dyn System, program: &str, words: &[&str]) -> Result<String, Message> {
+    let call = Call::new(program, words.iter().copied());
+    output_of(&call, system.run(&call)?)
+}
+
+pub(crate) fn output_of(call: &Call, output: Output) -> Result<String, Message> {
+    if output.is_success() {
+        return Ok(output.stdout);
+    }
+    let mut lines = drbd::messages::lines(&output.stderr);
+    // LVM warns of the locks that it inherits.
+    lines.retain(|line| !line.starts_with("File descriptor "));
+    Err(msg!(
+        "{}: {}: {}",
+        call.program,
+        output.status,
+        shortened(&printable(&lines.join(" ")), 400)
+    ))
+}

@@ -1,0 +1,140 @@
+//! What the snapshots of this host mean for a start and for `status`.
+
+use crate::core::drbd::{Disk, Replica, ResourceConfig};
+use crate::core::inventory::{HostProblem, ProblemKind};
+use crate::core::report::advice::Advice;
+use crate::core::report::message::Message;
+use crate::core::report::names::ResourceName;
+use crate::core::storage::lvm::LvmVolume;
+use crate::core::stored::guest_snapshot::{
+    FIRST_BLOCK, GuestSnapshot, advice_to_end_rollback, half_written, snapshot_in_mark,
+};
+use crate::core::stored::state_file::Moment;
+use crate::host::observe::inspect::DrbdState;
+use crate::host::observe::lvm_reports;
+use crate::host::store::record;
+use crate::msg;
+use crate::system::System;
+use std::path::Path;
+
+const WARNING_PERCENT: u8 = 80;
+
+/// A snapshot that is incomplete after so many seconds is no longer being made.
+const MAKING_SECONDS: u64 = 120;
+
+/// The snapshot whose rollback has left this device half-written.
+pub(crate) fn mark_on(system: &dyn System, device: &str) -> Option<u32> {
+    snapshot_in_mark(&system.read_part(Path::new(device), 0, FIRST_BLOCK).ok()?)
+}
+
+/// The same for the disks of a replica. A Secondary can be read only below DRBD.
+pub(crate) fn mark_below(
+    system: &dyn System,
+    replica: &Replica,
+    configured: &ResourceConfig,
+) -> Option<u32> {
+    let has_data = |number: u32| {
+        let mut volumes = replica.volumes.iter().filter(|it| it.number == number);
+        volumes.any(|it| matches!(it.disk, Disk::UpToDate | Disk::Consistent | Disk::Outdated))
+    };
+    let mut volumes = configured.volumes.iter().filter(|it| has_data(it.number));
+    volumes.find_map(|volume| mark_on(system, &volume.disk))
+}
+
+/// For a new Primary that reads from its peers, where [`mark_below`] has seen nothing.
+pub(crate) fn check_data_of_peers(
+    system: &dyn System,
+    replica: &Replica,
+    configured: &ResourceConfig,
+) -> Result<(), Message> {
+    // A read that waits in the kernel cannot be ended.
+    if replica.is_up_to_date() || replica.holds_back_io() {
+        return Ok(());
+    }
+    for volume in &configured.volumes {
+        if mark_on(system, &format!("/dev/drbd{}", volume.minor)).is_some() {
+            return Err(half_written(&replica.resource));
+        }
+    }
+    Ok(())
+}
+
+/// The half-written disks among those that have a snapshot here, each with the id in its mark.
+pub(crate) fn half_written_disks(
+    system: &dyn System,
+    drbd: &DrbdState,
+) -> Vec<(ResourceName, u32)> {
+    let record = record::known(system);
+    let mut found = Vec::new();
+    for configured in &drbd.conf.resources {
+        let name = &configured.resource;
+        if record.snapshots.iter().any(|it| it.has_resource(name))
+            && let Some(replica) = drbd.kernel_replica(name)
+            && let Some(id) = mark_below(system, replica, configured)
+        {
+            found.push((name.clone(), id));
+        }
+    }
+    found
+}
+
+pub(crate) fn problems(system: &dyn System, drbd: &DrbdState) -> Vec<HostProblem> {
+    let record = record::known(system);
+    let mut problems = Vec::new();
+    if record.snapshots.is_empty() {
+        return problems;
+    }
+    for (name, _) in half_written_disks(system, drbd) {
+        let snapshot = record.snapshots.iter().find(|it| it.has_resource(&name));
+        let advice = snapshot.map(|it| advice_to_end_rollback(&it.domu));
+        let what = half_written(&name);
+        problems.push(HostProblem::new(ProblemKind::HalfWritten, what, advice));
+    }
+    match lvm_reports::volumes(system) {
+        Ok(volumes) => {
+            let now = Moment::from(system.now());
+            for snapshot in &record.snapshots {
+                problems.extend(problem_of(snapshot, &volumes, now));
+            }
+        }
+        Err(why) => {
+            let what = msg!("cannot tell how full the snapshots are: {}", why);
+            problems.push(HostProblem::new(ProblemKind::SnapshotFull, what, None));
+        }
+    }
+    problems
+}
+
+fn problem_of(snapshot: &GuestSnapshot, volumes: &[LvmVolume], now: Moment) -> Option<HostProblem> {
+    let (label, domu) = (&snapshot.label, &snapshot.domu);
+    // Another host may have it whole.
+    let useless = |what| {
+        let delete = Advice::If(msg!("it is no longer needed"), snapshot.command_to_delete());
+        HostProblem::new(ProblemKind::SnapshotLost, what, Some(delete))
+    };
+    if !snapshot.is_complete {
+        let what = msg!("the snapshot {} of {} was not completed", label, domu);
+        return (now.0 > snapshot.time.0 + MAKING_SECONDS).then(|| useless(what));
+    }
+    let disks = snapshot.disks.iter();
+    let own = Vec::from_iter(disks.filter_map(|it| snapshot.volume_among(volumes, it)));
+    if own.is_empty() || own.iter().any(|it| !it.is_readable) {
+        let what = msg!(
+            "the snapshot {} of {} has overflowed or is gone here",
+            label,
+            domu
+        );
+        return Some(useless(what));
+    }
+    let all = own.iter().filter_map(|it| it.fullness(volumes));
+    let fullest = all.max_by_key(|it| it.percent)?;
+    let what = msg!(
+        "the snapshot {} of {} will be lost when {} is full, which is at {}%",
+        label,
+        domu,
+        fullest.volume,
+        fullest.percent
+    );
+    (fullest.percent >= WARNING_PERCENT)
+        .then(|| HostProblem::new(ProblemKind::SnapshotFull, what, Some(fullest.advice())))
+}
