@@ -23,7 +23,7 @@ use crate::host::context::Context;
 use crate::host::observe::inspect::HostState;
 use crate::host::observe::{hostname, inspect};
 use crate::host::placement;
-use crate::host::store::{domu_lists, history, migrate_tab, state_file};
+use crate::host::store::{domu_lists, domu_records, history, migrate_tab, state_file};
 use crate::migration::json;
 use crate::msg;
 use crate::peer::ssh;
@@ -44,6 +44,9 @@ struct NamedDomus {
 
 /// Runs the command where it belongs, and returns its exit code. `None`: all of it belongs here.
 pub(super) fn run(context: Context<'_>, verb: &XenMigrateVerb, argv: &[String]) -> Option<i32> {
+    if let Some(exit) = reverse_all_with_takeovers(context, verb, argv) {
+        return Some(exit.code());
+    }
     let guest_verb = verb.guest_verb().filter(|_| context.requester.is_none())?;
     let named = named_domus(context, verb)?;
     let foreign = domus_of_other_hosts(context, guest_verb, &named)?;
@@ -92,6 +95,53 @@ pub(super) fn run(context: Context<'_>, verb: &XenMigrateVerb, argv: &[String]) 
         exits.retain(|exit| *exit != Exit::Done);
     }
     Some(combined_exit(&exits).code())
+}
+
+/// `reverse ALL` on a host that runs domUs in place of homes which are back: each is reversed as if
+/// it were named. `None` for any other command, and if there is no such domU.
+fn reverse_all_with_takeovers(
+    context: Context<'_>,
+    verb: &XenMigrateVerb,
+    argv: &[String],
+) -> Option<Exit> {
+    let XenMigrateVerb::Reverse(args) = verb else {
+        return None;
+    };
+    if !args.which.is_all() || args.evacuated || args.which.json {
+        return None;
+    }
+    let mut names = Vec::from_iter(domu_records::takeovers(context.system).into_keys());
+    names.retain(|name| !args.which.except.contains(name));
+    if names.is_empty() {
+        return None;
+    }
+    let fleet = fleet::ask_all(context, &names).ok()?;
+    let us = &fleet.here.host;
+    let mut parts = Vec::new();
+    for domu in fleet.domus_named(&names) {
+        let home = domu.home().and_then(|home| domu.on(home));
+        if home.is_some_and(|it| !it.is_in_maintenance && domu.here().runs_in_place_of(it.host)) {
+            parts.push(HostPart {
+                place: GuestVerb::Reverse.place(&fleet, &domu, None),
+                domus: vec![domu.name],
+            });
+        }
+    }
+    if parts.is_empty() {
+        return None;
+    }
+    let mut command = verb_and_options(argv)?;
+    let here = HostPart {
+        place: CommandPlace::Here,
+        domus: Vec::new(),
+    };
+    let all = [&command[..], &["ALL".to_string()]].concat();
+    let mut exits = vec![run_part(context, verb, us, &all, &here)];
+    command.retain(|word| !word.starts_with("--except="));
+    for part in &parts {
+        exits.push(run_part(context, verb, us, &command, part));
+    }
+    Some(combined_exit(&exits))
 }
 
 /// Runs `command`, which has the verb and its options, for the domUs of one part.
@@ -161,7 +211,8 @@ fn named_domus(context: Context<'_>, verb: &XenMigrateVerb) -> Option<NamedDomus
     let mut to = None;
     let (domus, is_json) = match verb {
         XenMigrateVerb::Start(args) => (args.domus.clone(), false),
-        XenMigrateVerb::Stop(args) | XenMigrateVerb::Restart(args) => (args.domus.clone(), false),
+        XenMigrateVerb::Stop(args) => (args.domus.clone(), false),
+        XenMigrateVerb::Restart(args) => (args.stop.domus.clone(), false),
         XenMigrateVerb::Migrate(args) => {
             let args = migrate::with_last_word_as_target(context, args);
             to = args.to;

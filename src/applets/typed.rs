@@ -3,6 +3,7 @@
 //! repeat it for the right one.
 
 use crate::applets::arguments::{Applet, applet_name};
+use crate::cli::lifecycle::RestartArgs;
 use crate::cli::migrate::DomuArgument;
 use crate::cli::xen_drbd_auto::XenDrbdAutoVerb;
 use crate::cli::xen_migrate::{FailoverArgs, XenMigrateVerb};
@@ -39,7 +40,7 @@ fn intent_of_xen_migrate(verb: &XenMigrateVerb) -> Option<(CommandIntent, Vec<Do
         XenMigrateVerb::Reverse(args) if !args.which.json => {
             (CommandIntent::Reverse, args.which.selected_domus([]))
         }
-        XenMigrateVerb::Stop(args) | XenMigrateVerb::Restart(args) => {
+        XenMigrateVerb::Stop(args) | XenMigrateVerb::Restart(RestartArgs { stop: args, .. }) => {
             (CommandIntent::NeedsRunningDomain, args.domus.clone())
         }
         XenMigrateVerb::Start(args) => (CommandIntent::Start, args.domus.clone()),

@@ -2,7 +2,7 @@
 
 use crate::applets::history;
 use crate::applets::migrate;
-use crate::applets::{every_host, init, maintenance, migrate2, ping, setup};
+use crate::applets::{console, every_host, hosts, init, maintenance, migrate2, ping, setup};
 use crate::autostart;
 use crate::cli::migrate::{DomuArgument, MigrateArgs};
 use crate::cli::status::{CheckFormat, StatusFormat};
@@ -44,6 +44,8 @@ pub(crate) fn run(context: Context<'_>, verb: &XenMigrateVerb) -> CommandResult<
         XenMigrateVerb::Check(args) if args.fleet => every_host::check(context, args),
         XenMigrateVerb::Check(args) => check::run(context, args),
         XenMigrateVerb::Where(args) => where_is::run(context, args),
+        XenMigrateVerb::Hosts(args) => hosts::run(context, args),
+        XenMigrateVerb::Console(args) => console::run(context, args),
         XenMigrateVerb::Migrate(args) => {
             warn_before_dry_run(context, args);
             migrate::migrate(context, args)
@@ -101,7 +103,8 @@ pub(crate) fn run(context: Context<'_>, verb: &XenMigrateVerb) -> CommandResult<
 /// away stays in the list of its home. `forget` changes the standbys' lists by itself.
 fn changes_domu_list(verb: &XenMigrateVerb) -> bool {
     match verb {
-        XenMigrateVerb::Start(_) | XenMigrateVerb::Stop(_) | XenMigrateVerb::Restart(_) => true,
+        XenMigrateVerb::Start(_) | XenMigrateVerb::Stop(_) => true,
+        XenMigrateVerb::Restart(args) => !args.dry_run,
         XenMigrateVerb::Init(args) => args.write,
         // The other hosts learn of it with the list.
         XenMigrateVerb::Maintenance(args) => args.time.is_some() || args.end,

@@ -12,6 +12,7 @@ use crate::core::report::names::DomuName;
 use crate::core::stored::state_file::MigrationState;
 use crate::fleet::{self, KnownNames};
 use crate::host::observe::inspect::InspectError;
+use crate::host::placement;
 use crate::migration::migrate;
 
 impl BatchRun<'_> {
@@ -103,13 +104,13 @@ impl BatchRun<'_> {
         match self.request {
             // `migrate ALL` reports each domU that stays on this host.
             BatchRequest::Migrate(_) => self.here.has_domain(domu),
-            // `reverse ALL` searches the other hosts for each domU of the table that is not here.
-            // With `--evacuated` it does not search.
-            BatchRequest::Reverse(args) => {
-                !args.evacuated
-                    && self.here.table.entry(domu).is_some()
-                    && !self.here.has_domain(domu)
+            // `reverse ALL` searches the other hosts for each domU of the table that is not here,
+            // and sends those home that were taken over. With `--evacuated` it does neither.
+            BatchRequest::Reverse(args) if args.evacuated => false,
+            BatchRequest::Reverse(_) if self.here.has_domain(domu) => {
+                placement::has_takeover(self.context.system, domu)
             }
+            BatchRequest::Reverse(_) => self.here.table.entry(domu).is_some(),
         }
     }
 

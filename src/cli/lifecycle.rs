@@ -1,4 +1,4 @@
-//! The arguments of `stop`, `start`, `restart`, `forget` and `history`.
+//! The arguments of `stop`, `start`, `restart`, `console`, `forget` and `history`.
 
 use crate::cli::common::{Verbosity, domu, host, reason, time};
 use crate::cli::status::ColorOption;
@@ -56,7 +56,36 @@ It is shut down only if the checks find that it would start again.
 With the same disks, that also works while its standby is off.
 
 Examples:
-  xen-migrate restart web";
+  xen-migrate restart web
+  xen-migrate restart web --force";
+
+#[derive(Debug, Clone, Args)]
+pub struct RestartArgs {
+    #[command(flatten)]
+    pub stop: StopArgs,
+    /// Reset a guest that hangs: destroy it instead of shutting it down
+    #[arg(long, conflicts_with = "timeout")]
+    pub force: bool,
+    /// With --force: show the plan, and run the checks
+    #[arg(long, requires = "force")]
+    pub dry_run: bool,
+    /// With --force: do not ask
+    #[arg(long, requires = "force")]
+    pub yes: bool,
+}
+
+pub(crate) const CONSOLE_HELP: &str = "\
+Another host is reached over root's own ssh. Leave the console with Ctrl-].
+
+Examples:
+  xen-migrate console web";
+
+#[derive(Debug, Clone, Args)]
+pub struct ConsoleArgs {
+    /// The domU
+    #[arg(value_parser = domu)]
+    pub domu: DomuName,
+}
 
 pub(crate) const FORGET_HELP: &str = "\
 Removes its migration state and the copies of its config, on all hosts.

@@ -4,12 +4,18 @@
 pub(crate) type VerbGroup = (&'static str, &'static [&'static str]);
 
 const XEN_MIGRATE: &[VerbGroup] = &[
-    ("Inspect:", &["status", "where", "check", "history"]),
+    (
+        "Inspect:",
+        &["status", "where", "hosts", "check", "history"],
+    ),
     (
         "Migrate:",
         &["migrate", "reverse", "rebalance", "maintenance"],
     ),
-    ("Start and stop:", &["start", "stop", "restart", "forget"]),
+    (
+        "Start and stop:",
+        &["start", "stop", "restart", "console", "forget"],
+    ),
     ("Snapshots:", &["snapshot", "rollback"]),
     ("After a failure:", &["recover", "failover", "power"]),
     ("Set up:", &["init", "setup", "disk", "ping"]),

@@ -8,9 +8,10 @@ use crate::cli::common::{
     BadValue, GlobalOptions, Verbosity, check_all_or_names, domu, host, reason, time,
 };
 use crate::cli::disk::{DISK_HELP, DiskArgs};
+use crate::cli::hosts::{HOSTS_HELP, HostsArgs};
 use crate::cli::lifecycle::{
-    FORGET_HELP, ForgetArgs, HISTORY_HELP, HistoryArgs, RESTART_HELP, START_HELP, STOP_HELP,
-    StartArgs, StopArgs,
+    CONSOLE_HELP, ConsoleArgs, FORGET_HELP, ForgetArgs, HISTORY_HELP, HistoryArgs, RESTART_HELP,
+    RestartArgs, START_HELP, STOP_HELP, StartArgs, StopArgs,
 };
 use crate::cli::migrate::{self, DomuArgument};
 use crate::cli::power::{POWER_HELP, PowerArgs};
@@ -267,6 +268,9 @@ pub enum XenMigrateVerb {
     /// Find a domU on all hosts
     #[command(after_help = WHERE_HELP)]
     Where(WhereArgs),
+    /// Show the hosts, and how much room each has
+    #[command(after_help = HOSTS_HELP)]
+    Hosts(HostsArgs),
     /// Check for anything that would prevent a migration
     #[command(after_help = CHECK_HELP)]
     Check(CheckArgs),
@@ -287,7 +291,10 @@ pub enum XenMigrateVerb {
     Start(StartArgs),
     /// Shut a domU down, and start it from its config
     #[command(after_help = RESTART_HELP)]
-    Restart(StopArgs),
+    Restart(RestartArgs),
+    /// Attach to the console of a domU, wherever it runs
+    #[command(after_help = CONSOLE_HELP)]
+    Console(ConsoleArgs),
     /// Remove what the hosts keep of a domU that no longer exists
     #[command(after_help = FORGET_HELP)]
     Forget(ForgetArgs),
@@ -356,7 +363,8 @@ impl XenMigrateVerb {
         Some(match self {
             XenMigrateVerb::Start(_) => GuestVerb::Start,
             XenMigrateVerb::Stop(_) => GuestVerb::Stop,
-            XenMigrateVerb::Restart(_) => GuestVerb::Restart,
+            // No migration key may destroy a guest.
+            XenMigrateVerb::Restart(args) if !args.force => GuestVerb::Restart,
             XenMigrateVerb::Migrate(args) if is_by_name(&args.which) && !args.shutdown => {
                 GuestVerb::Migrate {
                     is_cold: args.how.cold,
@@ -577,6 +585,8 @@ mod tests {
             STOP_HELP,
             START_HELP,
             RESTART_HELP,
+            CONSOLE_HELP,
+            HOSTS_HELP,
             FORGET_HELP,
             HISTORY_HELP,
             POWER_HELP,

@@ -217,7 +217,7 @@ impl<'a> DiskHosts<'a> {
     }
 }
 
-fn read_answer(output: Result<Output, CallError>) -> Result<DiskAnswer, Message> {
+pub(super) fn read_answer(output: Result<Output, CallError>) -> Result<DiskAnswer, Message> {
     match read_report(output)? {
         DiskAnswer::Failed(why) => Err(why.to_message()),
         answer => Ok(answer),
@@ -229,7 +229,7 @@ fn remote_facts(output: Result<Output, CallError>) -> Result<HostDisks, MissingH
     facts_in(read_answer(output)).map_err(|why| MissingHost { why, is_silent })
 }
 
-fn facts_in(answer: Result<DiskAnswer, Message>) -> Result<HostDisks, Message> {
+pub(super) fn facts_in(answer: Result<DiskAnswer, Message>) -> Result<HostDisks, Message> {
     match answer? {
         DiskAnswer::Host(facts) => Ok(*facts),
         _ => Err(DiskAnswer::unexpected()),

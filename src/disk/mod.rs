@@ -6,6 +6,7 @@
 
 mod dry_run;
 mod fill;
+pub(crate) mod free_space;
 mod hosts;
 mod image;
 mod inspect;

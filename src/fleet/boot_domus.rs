@@ -5,6 +5,7 @@ use crate::core::inventory::{ConfigSummary, HostProblem, ProblemKind, domu_of};
 use crate::core::placement::Home;
 use crate::core::report::names::DomuName;
 use crate::host::observe::config_search::is_named_after;
+use crate::host::observe::domu_configs::ConfigText;
 use crate::host::observe::inspect::HostState;
 use crate::host::placement;
 use crate::host::store::autostart_files;
@@ -98,8 +99,18 @@ pub(super) fn failed_configs(
         let path = format!("{}/{file}", autostart_files::FOLDER);
         // A mistyped resource is reported at once, and all else when `xen-drbd-auto` has tried it.
         let is_mistyped = || {
-            let mut valid = host_state.all_configs(system).iter();
-            valid.any(|it| it.path == path) && system.read_text_or_empty(&path).contains("drbd")
+            if !host_state
+                .all_configs(system)
+                .iter()
+                .any(|it| it.path == path)
+            {
+                return false;
+            }
+            let text = Vec::from_iter(ConfigText::open(system, &path));
+            let read = host_state
+                .config_reader
+                .read(system, host_state.toolstack, text);
+            matches!(&read[..], [(_, Ok(config))] if config.names_drbd())
         };
         let is_due = || boot_state.last_entry(&file).is_some() || is_mistyped();
         // A config with an error is not among `all_configs`, so only its file name tells its domU.

@@ -2,21 +2,58 @@
 
 use super::LockedDomu;
 use crate::core::fleet::{Domu, Fleet};
+use crate::core::inventory::ProblemKind;
 use crate::core::report::advice::{Advice, Note};
+use crate::core::report::command::OwnCommand;
 use crate::core::report::names::DomuName;
 use crate::core::start::restart::differing_config;
 use crate::host::context::Context;
 use crate::host::store::history;
-use crate::msg;
 use crate::peer::RemoteHost;
+use crate::system::To;
 use crate::system::console::RedirectedConsole;
+use crate::{fleet, msg};
 
-/// The note if the copy here lacks an edit at the home. After a takeover the copy is the one to edit.
-pub(super) fn stale_copy(domu: &Domu<'_>) -> Option<Note> {
-    let here = domu.here().snapshot?.config.found()?;
-    let at_home = domu.on(domu.home()?)?.snapshot?.config.found()?;
-    let follows_home = here.is_copy() && at_home.read_error.is_none() && !domu.is_taken_over();
-    differing_config(domu).filter(|_| follows_home && domu.current_host().is_none())
+/// Whether the config here is a copy that lacks an edit at the home. After a takeover the copy is
+/// the one to edit.
+pub(super) fn is_stale_copy(domu: &Domu<'_>) -> bool {
+    !domu.here().has_own_config() && !domu.is_taken_over() && differing_config(domu).is_some()
+}
+
+/// Refuses a stale copy, and warns of any other config that differs from the home's.
+pub(super) fn check_is_current(context: Context<'_>, domu: &Domu<'_>) -> Result<(), Note> {
+    let Some(mut note) = differing_config(domu) else {
+        return Ok(());
+    };
+    if is_stale_copy(domu) {
+        if domu.current_host().is_some() || has_sound_config_at_home(context, domu) {
+            return Err(note);
+        }
+        // A guest must not stay down for a config that is worse than its copy.
+        note.advice = vec![OwnCommand::StatusOfFleet.as_see()];
+    }
+    context.print_with_advice(To::Warning, &msg!("Warning: {}", note.what), &note.advice);
+    Ok(())
+}
+
+/// Whether the home could start from its config, and does not seem to be restored from a backup.
+fn has_sound_config_at_home(context: Context<'_>, domu: &Domu<'_>) -> bool {
+    let Some(home) = domu.home().and_then(|home| domu.on(home)) else {
+        return false;
+    };
+    let config = home.snapshot.and_then(|it| it.config.found());
+    let requirements = config.and_then(|it| it.requirements.as_ref());
+    // Only an answer about all domUs has the problems of a host.
+    let is_restored = |fleet: Fleet| {
+        let there = fleet.inventory_of(home.host);
+        there.is_some_and(|it| {
+            it.problems
+                .iter()
+                .any(|it| it.kind == ProblemKind::LostFiles)
+        })
+    };
+    requirements.is_some_and(|it| it.obstacle.is_none())
+        && !fleet::ask_all(context, &[]).is_ok_and(is_restored)
 }
 
 /// Has the home send its list now, as its timer would within a minute. The caller looks again.

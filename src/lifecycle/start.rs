@@ -58,6 +58,10 @@ fn start(context: Context<'_>, name: &DomuName) -> CommandResult {
         if let Some(note) = refusal {
             return Err(single::not_started_for(name, Exit::Refused, note));
         }
+        if lacks_an_edit(&domu) {
+            config::check_is_current(context, &domu)
+                .map_err(|why| single::not_started_for(name, Exit::Refused, why))?;
+        }
         config::warn_of_ignored_files(context, &locked);
         remove_entries_of_ended_visit(context, &domu)?;
         // The start takes the lock itself, and decides again under it.
@@ -75,6 +79,11 @@ fn start(context: Context<'_>, name: &DomuName) -> CommandResult {
     Ok(Exit::Done)
 }
 
+/// Whether the domU would be started from a copy that is not the home's config.
+fn lacks_an_edit(domu: &Domu<'_>) -> bool {
+    domu.current_host().is_none() && config::is_stale_copy(domu)
+}
+
 /// Locks the domU and asks its hosts, after its home has sent an edit that the copy here lacks.
 fn lock_with_current_config(
     context: Context<'_>,
@@ -86,19 +95,13 @@ fn lock_with_current_config(
         Ok((locked, fleet))
     };
     let (locked, fleet) = lock_and_ask()?;
-    if config::stale_copy(&fleet.domu(name)).is_none() {
+    if !lacks_an_edit(&fleet.domu(name)) {
         return Ok((locked, fleet));
     }
     drop(locked);
     let overview = fleet::locate(context, name)?;
     config::ask_home_to_send(context, &overview, &overview.domu(name));
-    let (locked, fleet) = lock_and_ask()?;
-    // The copy may be the better one: the home's config may have an error, or be from a backup.
-    if let Some(difference) = config::stale_copy(&fleet.domu(name)) {
-        let see = OwnCommand::StatusOfFleet.as_see();
-        context.print_with_advice(To::Warning, &msg!("Warning: {}", difference.what), &[see]);
-    }
-    Ok((locked, fleet))
+    lock_and_ask()
 }
 
 /// The host of a domU for which no start is tried: it is rebooting, on any host, or it runs on

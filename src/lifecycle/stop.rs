@@ -177,8 +177,17 @@ fn has_one_host_disk(here: &DomuSnapshot) -> bool {
         .any(|disk| disk.is_writable_disk() && matches!(disk.kind(), DiskKind::OneHostAtATime(..)))
 }
 
-/// Refuses unless it is known where the domU is, and this host may stop it.
+/// Refuses unless this host may stop the domU, and the guest can hear the request.
 pub(super) fn check_may_stop(domu: &Domu<'_>) -> Result<(), Failure> {
+    check_may_end(domu)?;
+    match domu.current_host() {
+        Some(runner) => check_runner(domu, runner),
+        None => Ok(()),
+    }
+}
+
+/// Refuses unless it is known where the domU is, and nothing else is at work on it.
+pub(super) fn check_may_end(domu: &Domu<'_>) -> Result<(), Failure> {
     let name = &domu.name;
     let with_domain = domu
         .hosts
@@ -222,7 +231,7 @@ pub(super) fn check_may_stop(domu: &Domu<'_>) -> Result<(), Failure> {
     match (domu.current_host(), &domu.location) {
         // A host that has not answered, or was not asked, is Primary. The domU may run there too.
         (Some(_), _) if domu.has_primary_on_unseen_host() => Err(host_unreachable(domu)),
-        (Some(runner), _) => check_runner(domu, runner),
+        (Some(_), _) => Ok(()),
         (None, Location::Stopped | Location::NotFound) => check_stopped(domu),
         (None, _) if domu.may_only_be_on_dead_hosts() => check_stopped(domu),
         // No host that has answered has the domU, but another one may.

@@ -1,8 +1,10 @@
-//! Root's own ssh to a peer, with root's keys and config. Only `setup`, `disk` and `recover --keep`
-//! use it.
+//! Root's own ssh to a peer, with root's keys and config. It serves for all that a migration key
+//! may not do.
 
 use crate::core::login::sshd::SshdSettings;
+use crate::core::report::message::Message;
 use crate::core::report::names::HostName;
+use crate::msg;
 use crate::peer::root_program::is_silence;
 use crate::peer::ssh::{self, SshFailure};
 use crate::peer::{host_keys, printable};
@@ -83,6 +85,21 @@ impl<'a> RootLogin<'a> {
         call.with_time_limit(STEP_TIME_LIMIT)
     }
 
+    /// Runs a program there for as long as it takes, and returns its exit code. The person sees its
+    /// output, and may be asked for a password. `terminal` is ssh's option for one, or for none.
+    pub(crate) fn run_for_person(&self, terminal: &str, program: &Call) -> Result<i32, Message> {
+        let options = [terminal, "-o", "ServerAliveInterval=15"];
+        let mut call = self.ssh(&options, &program.to_string());
+        (call.stdin, call.limit) = (Input::Inherited, None);
+        match self.system.run(&call)?.code() {
+            Some(255) | None => Err(msg!(
+                "Root's own ssh to {} has failed. This command also works on that host.",
+                self.peer
+            )),
+            Some(code) => Ok(code),
+        }
+    }
+
     /// Runs a call that asks nothing. If sshd refuses it and `may_ask`, a person gets one try to log
     /// in, and the call is repeated.
     pub(crate) fn run_first(
@@ -143,10 +160,15 @@ impl<'a> RootLogin<'a> {
             .collect()
     }
 
+    /// A call without a terminal.
     fn call_with(&self, options: &[&str], command: &str) -> Call {
-        // No terminal, and no forwarding of X11 or of the agent.
+        self.ssh(&[options, &["-T"]].concat(), command)
+    }
+
+    fn ssh(&self, options: &[&str], command: &str) -> Call {
+        // No forwarding of X11 or of the agent.
         let mut words = options.to_vec();
-        words.extend(["-T", "-x", "-a", "-l", "root", "-o", "ConnectTimeout=10"]);
+        words.extend(["-x", "-a", "-l", "root", "-o", "ConnectTimeout=10"]);
         for option in &self.route {
             words.extend(["-o", option]);
         }

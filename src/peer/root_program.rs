@@ -17,7 +17,7 @@ use serde::de::DeserializeOwned;
 const PROGRAM: &str = "/usr/local/bin/xen-migrate";
 
 /// The shell's exit code for a program that is not there.
-const NOT_FOUND: i32 = 127;
+pub(crate) const NOT_FOUND: i32 = 127;
 
 pub(crate) trait RootStep: Serialize {
     /// The arguments with which `xen-migrate` reads such a step.

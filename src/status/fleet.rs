@@ -7,6 +7,7 @@ use super::report::{HOST_CUT_OFF, HOST_MISSING, ProblemReport, ReportedFleet};
 use super::table::{self, StatusLine};
 use crate::cli::status::StatusArgs;
 use crate::core::fleet::{DiskOnHost, Domu, Fleet, Location, NoAnswerKind};
+use crate::core::inventory::Inventory;
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::{CommandResult, Exit};
@@ -31,7 +32,9 @@ pub(super) fn run(
     let named = super::named_domus(&args.domus)?;
     let mut fleet = ask_and_confirm(context, &named)?;
     ask_witnesses_for_guests(context.system, &mut fleet);
-    let all_domus = fleet.domus_including(&named);
+    let mut all_domus = fleet.domus_including(&named);
+    // Every host is to print the same.
+    all_domus.sort_by(|one, other| one.name.cmp(&other.name));
     let missing = MissingHosts::new(context.system, &fleet, &all_domus);
     // Also find what would stay down if one of the hosts died now.
     let mut rehearsal = rehearsal::rehearse(context.system, &fleet, &all_domus);
@@ -87,7 +90,7 @@ pub(super) fn run(
             .filter(|domu| !args.problems || !report.is_well(domu));
         let line = |domu| StatusLine::in_fleet(domu, &rehearsal);
         let lines: Vec<_> = shown.map(line).collect();
-        let mut inventories = fleet.inventories();
+        let mut inventories = sorted_inventories(&fleet);
         inventories.retain(|inventory| is_selected(&inventory.host, args.host.as_ref()));
         table::begin_screen(context, args);
         // If only unknown domUs were named, an empty table would say that there are none at all.
@@ -119,6 +122,12 @@ pub(super) fn run(
     } else {
         report.exit_code(args)
     })
+}
+
+fn sorted_inventories(fleet: &Fleet) -> Vec<&Inventory> {
+    let mut inventories = fleet.inventories();
+    inventories.sort_by_key(|inventory| &inventory.host);
+    inventories
 }
 
 fn runs_or_lives_on(domu: &Domu<'_>, host: &HostName) -> bool {
@@ -265,7 +274,7 @@ pub(super) fn problems<'a>(
     });
     // This adds the verdicts on the domUs, which decide how urgent their problems are.
     report.add_domus(domus);
-    for inventory in fleet.inventories() {
+    for inventory in sorted_inventories(fleet) {
         let host = &inventory.host;
         if !is_selected(host, only) {
             continue;
@@ -296,7 +305,9 @@ pub(super) fn problems<'a>(
             }
         }
     }
-    for (host, no_answer) in fleet.unanswered_hosts() {
+    let mut unanswered = Vec::from_iter(fleet.unanswered_hosts());
+    unanswered.sort_by_key(|(host, _)| *host);
+    for (host, no_answer) in unanswered {
         let mut note = missing.note(host, no_answer);
         if note.advice.is_empty() && can_be_replaced_by_others(fleet, host) {
             let moves = OwnCommand::MoveDisk {

@@ -49,14 +49,16 @@ pub(super) fn run(
     // Collect the problems. Those of the whole host count only if no domU was named.
     report.add_domus(known.iter().copied());
     report.add_read_errors(&here.host, &here.read_errors);
-    for domu in &known {
-        let problems = lost_peers::problems(domu, with_lost_peers.as_ref());
-        report.add_problems(&problems, reader);
-    }
     let of_lost_peers = match &with_lost_peers {
         Some(fleet) => lost_peers::add_to_report(report, fleet, &domus),
         None => Vec::new(),
     };
+    let missing = report.missing_hosts();
+    for domu in &known {
+        let mut problems = lost_peers::problems(domu, with_lost_peers.as_ref());
+        problems.retain(|found| !lost_peers::is_only_absence_of(&missing, found));
+        report.add_problems(&problems, reader);
+    }
     let config_problems_here = if shows_all_domus {
         add_problems_of_unlisted_domus(system, &status, report);
         add_incomplete_failovers(system, report);
@@ -154,7 +156,7 @@ fn add_problems_of_unlisted_domus(
             problem.note_for(&status.host_state.host),
         );
     }
-    for note in status.stray_gaps() {
+    for note in status.stray_gaps(&report.missing_hosts()) {
         report.add(Subject::Drbd, "replication-gap", note);
     }
 }

@@ -2,10 +2,12 @@
 //! asked, so that a cut link is not taken for a dead host.
 
 use super::report::ProblemReport;
-use crate::core::fleet::{AnswerStatus, DiskOnHost, Domu, DomuProblem, Fleet, Location, Verdict};
+use crate::core::fleet::{
+    AnswerStatus, DiskOnHost, Domu, DomuProblem, Fleet, Location, Problem, Trait, Verdict,
+};
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;
-use crate::core::report::names::{DomuName, HostName, join};
+use crate::core::report::names::{DomuName, HostName, has_host, join};
 use crate::fleet::{FleetRequest, LocalStatus, WithoutKey, ask_transitively, own_inventory};
 use crate::host::observe::generations;
 use crate::msg;
@@ -58,6 +60,15 @@ pub(super) fn problems(domu: &Domu<'_>, fleet: Option<&Fleet>) -> Vec<DomuProble
         Some(told) if !told.is_standalone_towards_unseen_host() => told.problems_in_order(),
         _ => domu.problems_in_order(),
     }
+}
+
+/// Whether the problem says no more than that one of the `missing` hosts is not connected.
+pub(super) fn is_only_absence_of(missing: &[HostName], found: &DomuProblem) -> bool {
+    let Problem::NotConnected { peer, .. } = &found.problem else {
+        return false;
+    };
+    let is_missing = peer.host.as_ref().is_some_and(|it| has_host(missing, it));
+    is_missing && !found.has_command() && !found.problem.has(Trait::Outage)
 }
 
 /// Adds their guests and the silent peers to the report. Returns the guests for the table.

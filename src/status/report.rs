@@ -92,6 +92,17 @@ impl ProblemReport {
         self.add(host, "host-blank", note);
     }
 
+    /// The hosts that are reported as not having answered.
+    pub(super) fn missing_hosts(&self) -> Vec<HostName> {
+        let mut hosts = Vec::new();
+        for entry in self.problems.iter().filter(|it| it.code == HOST_MISSING) {
+            if let Subject::Host(host) = &entry.subject {
+                hosts.push(host.clone());
+            }
+        }
+        hosts
+    }
+
     /// The ends of the link whose failure causes the entry with this index, in the order of their
     /// names. Each end and the other hosts see that failure differently.
     pub(super) fn failed_link(&self, index: usize) -> Option<[&HostName; 2]> {
@@ -246,9 +257,8 @@ impl ProblemReport {
 
     /// A missing host is only a warning, but its line has the advice for the guests that are down.
     fn urgency(&self, entry: &Finding) -> Severity {
-        let mut missing = self.problems.iter().filter(|it| it.code == HOST_MISSING);
-        let is_missing = matches!(entry.subject, Subject::Host(_))
-            && missing.any(|it| it.subject == entry.subject);
+        let is_missing =
+            matches!(&entry.subject, Subject::Host(it) if self.missing_hosts().contains(it));
         if is_missing && self.domus.iter().any(|it| it.verdict == Verdict::Down) {
             return Severity::Critical;
         }

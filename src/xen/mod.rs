@@ -269,9 +269,13 @@ pub(crate) fn parse_config_output(
             error => error.into(),
         });
     }
-    // With `disk = "…"` instead of a list xl warns, and would start the domU without disks.
-    let mut lines = output.stderr.lines();
-    if let Some(line) = lines.find(|line| line.contains("warning: parameter `disk' is a single")) {
+    // xl only warns of `disk = "…"` and `memory = "1G"`. It would start the domU without disks, or
+    // with its default of 32 MiB.
+    let is_fatal = |line: &&str| {
+        line.contains("warning: parameter `disk' is a single")
+            || line.contains("warning: parameter `memory'")
+    };
+    if let Some(line) = output.stderr.lines().find(is_fatal) {
         return Err(ConfigError::refused(path, line));
     }
     let parsed = match toolstack {

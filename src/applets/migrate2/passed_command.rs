@@ -223,6 +223,8 @@ mod tests {
             "start web --path /tmp",
             "--root /tmp start web",
             "start web --requester nobody",
+            "restart web --force --yes",
+            "console web",
             "migrate ALL",
             "migrate web --shutdown",
             "reverse web --evacuated",

@@ -39,6 +39,14 @@ pub struct DomuConfig {
     pub needs: Needs,
 }
 
+impl DomuConfig {
+    /// Whether a disk is meant to be on DRBD, even if there is no such resource.
+    pub(crate) fn names_drbd(&self) -> bool {
+        let mut uses = self.disks.iter().map(DomainDisk::drbd_use);
+        uses.any(|it| !matches!(it, Ok(DrbdUse::Plain(_) | DrbdUse::None)))
+    }
+}
+
 /// Whether a file in a directory of configs is a config, by its name.
 ///
 /// Editors and package managers leave copies next to the original, and such a copy would start an

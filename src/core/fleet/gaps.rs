@@ -12,7 +12,12 @@ use std::collections::BTreeMap;
 
 impl Fleet {
     /// What is down, not connected or without a peer's disk, of the resources that `counts` selects.
-    pub(crate) fn gaps_here(&self, counts: impl Fn(&ResourceName) -> bool) -> Vec<Note> {
+    /// The links to the `reported` hosts are left out.
+    pub(crate) fn gaps_here(
+        &self,
+        reported: &[HostName],
+        counts: impl Fn(&ResourceName) -> bool,
+    ) -> Vec<Note> {
         let mut down = Vec::new();
         let mut unconnected: BTreeMap<String, Vec<&ResourceName>> = BTreeMap::new();
         let mut diskless: BTreeMap<String, Vec<&ResourceName>> = BTreeMap::new();
@@ -23,6 +28,9 @@ impl Fleet {
                 down.push(name);
             }
             for link in links(replica, self.here.resource_config(name)) {
+                if reported.iter().any(|host| link.leads_to(host)) {
+                    continue;
+                }
                 let mut volumes = link.peer.into_iter().flat_map(|peer| &peer.volumes);
                 let has_lost_disk = !link.is_diskless && volumes.any(|it| it.disk.is_lost());
                 if link.is_trying_to_connect() {

@@ -37,6 +37,7 @@
 //! | who needs this host to stay up | [`Dependent`] | `dependents.rs` |
 //! | whether a host keeps its quorum without others | yes or no | `quorum.rs` |
 //! | what a dead host leaves behind | [`Orphans`] | `orphans/` |
+//! | how much memory a host can spare | [`HostRoom`] | `room.rs` |
 //! | what would stay down if a host died now | [`Rehearsal`] | `rehearsal/`; its words and advice: `failover_risk.rs` |
 //!
 //! The inventories are a few seconds apart, so a domU that migrates meanwhile may be seen on both
@@ -77,6 +78,7 @@ mod recovery;
 mod rehearsal;
 mod rehoming;
 mod resync;
+mod room;
 mod service_domains;
 mod severity;
 mod standby;
@@ -114,6 +116,7 @@ pub(crate) use rehearsal::Rehearsal;
 pub(crate) use resync::{
     ResyncProgress, is_resyncing, resync_progress, stalled_resyncs, still_resyncs,
 };
+pub(crate) use room::{HostRoom, PlannedGuest};
 pub(crate) use service_domains::{ServiceFacts, is_service_domain};
 pub(crate) use state_column::DomuState;
 pub(crate) use stuck_resync::{Remedy, Standstill, may_have_standstill, standstills};

@@ -18,6 +18,11 @@ pub struct StartCapacity {
     /// All memory of the machine, in MiB.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub total_memory: Option<u64>,
+    /// This and the next are only in an answer about all domUs.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub xen_version: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub drbd_version: Option<String>,
     /// The setting `ACCEPT_LOW_MEMORY`.
     pub accepts_low_memory: bool,
     /// All network interfaces.

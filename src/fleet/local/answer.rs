@@ -84,6 +84,7 @@ fn inventory_for_status(
     problems.extend(unread_generation_problems(host_state, &inventory.replicas));
     let is_of_all_domus = scope.domus.is_empty();
     if is_of_all_domus {
+        host_state.add_overview(context.system, inventory.capacity.get_or_insert_default());
         inventory.cluster =
             cluster_status::report(context.system, &host_state.host, &host_state.drbd);
     }

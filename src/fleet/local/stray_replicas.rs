@@ -9,7 +9,7 @@ use crate::core::migration::split_brain::{self, ResourceProblem};
 use crate::core::replication::shared::SharedSplitBrain;
 use crate::core::report::advice::Note;
 use crate::core::report::command::OwnCommand;
-use crate::core::report::names::{DomuName, ResourceName};
+use crate::core::report::names::{DomuName, HostName, ResourceName};
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::host::observe::inspect::HostState;
 use crate::system::System;
@@ -120,14 +120,15 @@ impl LocalStatus {
     }
 
     /// The peers and disks that the stray replicas miss.
-    pub(crate) fn stray_gaps(&self) -> Vec<Note> {
+    pub(crate) fn stray_gaps(&self, reported: &[HostName]) -> Vec<Note> {
         let listed = self.listed_resources();
-        self.fleet.gaps_here(|name| !listed.contains(name))
+        self.fleet
+            .gaps_here(reported, |name| !listed.contains(name))
     }
 
     /// The peers and disks that any replica here misses.
     pub(crate) fn all_gaps(&self) -> Vec<Note> {
-        let mut gaps = self.fleet.gaps_here(|_| true);
+        let mut gaps = self.fleet.gaps_here(&[], |_| true);
         let drbd = &self.host_state.drbd;
         for replica in &drbd.replicas {
             let configured = drbd.configured_resource(&replica.resource);

@@ -68,7 +68,15 @@ impl HostState {
                 .accepts_low_memory,
             interfaces: self.interfaces.clone(),
             configs,
+            ..StartCapacity::default()
         }
+    }
+
+    /// Adds what `hosts` shows, and the memory of a host that is still empty.
+    pub(crate) fn add_overview(&self, system: &dyn System, capacity: &mut StartCapacity) {
+        capacity.free_memory = self.memory_available(system).ok();
+        capacity.xen_version = self.info.get().map(|info| info.xen_version.clone());
+        capacity.drbd_version = crate::drbd::module_version(system);
     }
 
     /// Why the domU would not come up from this config now, whatever the gate says.

@@ -50,7 +50,7 @@ pub(in crate::host) fn marks(system: &dyn System) -> BTreeMap<DomuName, StopMark
         .collect()
 }
 
-pub(in crate::host) fn takeovers(system: &dyn System) -> BTreeMap<DomuName, Takeover> {
+pub(crate) fn takeovers(system: &dyn System) -> BTreeMap<DomuName, Takeover> {
     let record = record::known(system);
     let all = record.domus.iter();
     all.filter_map(|(domu, notes)| Some((domu.clone(), notes.takeover.clone()?)))

@@ -4,12 +4,13 @@
 //! the domU, and passes the command there. That host makes sure that the start would be permitted
 //! before it touches the guest, and holds the domU's lock until the guest runs again.
 
+mod force;
 mod kept_disks;
 
 use std::time::Duration;
 
-use super::{LockedDomu, stop};
-use crate::cli::lifecycle::StopArgs;
+use super::{LockedDomu, config, stop};
+use crate::cli::lifecycle::{RestartArgs, StopArgs};
 use crate::core::autostart::boot_state::StartOutcome;
 use crate::core::drbd::Role;
 use crate::core::fleet::{Domu, DomuOnHost, Fleet};
@@ -20,11 +21,14 @@ use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::report::message::{Message, ToMessage};
 use crate::core::report::names::DomuName;
+use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::StartCause;
-use crate::core::start::restart::{cause, config_obstacle, differing_config};
+use crate::core::start::restart::{cause, config_obstacle};
 use crate::core::stored::history::Operation;
+use crate::host::act::actions;
 use crate::host::act::shutdown::{OnSignal, release_disks, shut_down, shut_down_guest};
 use crate::host::context::Context;
+use crate::host::demotion;
 use crate::host::observe::hotplug_script;
 use crate::host::start_facts::WantedStart;
 use crate::host::store::autostart_files;
@@ -33,26 +37,35 @@ use crate::start::inquiry::PeerQuery;
 use crate::start::memory;
 use crate::start::procedure::Starter;
 use crate::start::single;
-use crate::system::To;
 use crate::xen;
 use crate::{fleet, migration, msg, standby};
 use kept_disks::KeptDisks;
 
-pub(crate) fn run(context: Context<'_>, args: &StopArgs) -> CommandResult {
-    let context = context.with_reason(args.reason.as_deref());
-    super::for_each_domu(context, &args.domus, args.verbosity, &|context, name| {
+/// How the running guest is ended.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Ending {
+    /// It has so long to shut down.
+    Shutdown(Duration),
+    Destroy {
+        is_dry_run: bool,
+    },
+}
+
+pub(crate) fn run(context: Context<'_>, args: &RestartArgs) -> CommandResult {
+    let stop = &args.stop;
+    let reason = stop.reason.as_deref().or(args.force.then_some("--force"));
+    let context = context.with_reason(reason);
+    super::for_each_domu(context, &stop.domus, stop.verbosity, &|context, name| {
+        if args.force {
+            return force::run(context, name, args);
+        }
         let fleet = fleet::locate(context, name)?;
-        let domu = fleet.domu(name);
-        match domu.current_host() {
+        let ending = Ending::Shutdown(stop.timeout.unwrap_or(DEFAULT_TIMEOUT));
+        match fleet.domu(name).current_host() {
             Some(runner) if *runner.host != fleet.here.host => {
-                pass_to(context, &fleet, runner, name, args)
+                pass_to(context, &fleet, runner, name, stop)
             }
-            _ => restart_here(
-                context,
-                &fleet,
-                name,
-                args.timeout.unwrap_or(DEFAULT_TIMEOUT),
-            ),
+            _ => restart_here(context, &fleet, name, ending),
         }
     })
 }
@@ -73,6 +86,12 @@ fn pass_to(
             Note::new(msg!("it is running on {}", host), [there]),
         ));
     }
+    let there = fleet.contact_name_of(host);
+    fleet::pass_command(context, &fleet.here.host, there, words(name, args))
+}
+
+/// The command line for the host that runs the domU.
+fn words(name: &DomuName, args: &StopArgs) -> Vec<String> {
     let mut words = vec!["restart".to_string(), name.to_string()];
     words.extend(
         args.reason
@@ -85,12 +104,7 @@ fn pass_to(
     );
     words.extend(args.verbosity.quiet.then(|| "--quiet".to_string()));
     words.extend(args.verbosity.verbose.then(|| "--verbose".to_string()));
-    fleet::pass_command(
-        context,
-        &fleet.here.host,
-        fleet.contact_name_of(host),
-        words,
-    )
+    words
 }
 
 /// `overview` is what the hosts have shown before the domU was locked.
@@ -98,24 +112,33 @@ fn restart_here(
     context: Context<'_>,
     overview: &Fleet,
     name: &DomuName,
-    timeout: Duration,
+    ending: Ending,
 ) -> CommandResult {
     let locked = LockedDomu::lock_known_and_not_migrating(context, name, "restart")?;
     let fleet = fleet::ask_for_snapshots(context, &locked.host_state, &locked.here)?;
     let (domu, us) = (fleet.domu(name), &fleet.here.host);
-    stop::check_may_stop(&domu)?;
-    if domu.here().running_domain().is_none() {
-        let what = msg!("{} is not running on {}", name, us);
-        let start = domu.here().how_to_start(name).as_seen_from(us);
-        let advice = start.when(msg!("it should run"));
-        return Err(refused(name, Note::new(what, [advice])));
+    let domain = match ending {
+        Ending::Shutdown(_) => {
+            stop::check_may_stop(&domu).map(|()| domu.here().running_domain())?
+        }
+        // A guest that is paused or has crashed can be reset too.
+        Ending::Destroy { .. } => stop::check_may_end(&domu).map(|()| domu.here().domain())?,
+    };
+    if domain.is_none() {
+        return Err(not_running(&domu, domu.here()));
     }
     if let Some(why) = locked.host_state.drbd.read_errors.first() {
         return Err(refused(name, Message::plain(why.clone()).into()));
     }
     let planned = &single::find_config(context, &locked.host_state, name)?;
-    check_config_is_current(context, &locked, &domu)?;
-    super::config::warn_of_ignored_files(context, &locked);
+    config::check_is_current(context, &domu).map_err(|why| refused(name, why))?;
+    if let Some(home) = domu.home().filter(|home| domu.on(home).is_none()) {
+        context.warn(msg!(
+            "Warning: {} does not answer, so an edit of the config there may be missing.",
+            home
+        ));
+    }
+    config::warn_of_ignored_files(context, &locked);
     let has_our_script = hotplug_script::is_from_xen_drbd(context.system) == Some(true);
     let wanted = WantedStart::new(planned, cause(&locked.here, &planned.disks, has_our_script));
     let obstacle = config_obstacle(overview, &locked.here)
@@ -131,12 +154,19 @@ fn restart_here(
             lost
         ));
     }
+    if ending == (Ending::Destroy { is_dry_run: true }) {
+        context.out(msg!("Dry run: no changes made."));
+        return Ok(Exit::Done);
+    }
     migration::fail_if_cancelled(context)?;
 
     let recording = HistoryRecorder::begin(context, Operation::Restart, name).with_target(us);
-    context.warn(msg!("Shutting down {} on {} ...", name, us));
+    context.warn(match ending {
+        Ending::Shutdown(_) => msg!("Shutting down {} on {} ...", name, us),
+        Ending::Destroy { .. } => msg!("Destroying {} on {} ...", name, us),
+    });
     recording.end_with(shut_down_and_start(
-        context, &locked, &fleet, wanted, timeout,
+        context, &locked, &fleet, wanted, ending,
     ))?;
     context.out(msg!("{} is now running on {}.", name, us));
     if domu.is_kept_off() {
@@ -145,32 +175,11 @@ fn restart_here(
     Ok(Exit::Done)
 }
 
-/// Refuses a copy that lacks an edit at the home. The operator's own file may differ on purpose.
-fn check_config_is_current(
-    context: Context<'_>,
-    locked: &LockedDomu,
-    domu: &Domu<'_>,
-) -> CommandResult<()> {
-    let Some(note) = differing_config(domu) else {
-        if let Some(home) = domu.home().filter(|home| domu.on(home).is_none()) {
-            context.warn(msg!(
-                "Warning: {} does not answer, so an edit of the config there may be missing.",
-                home
-            ));
-        }
-        return Ok(());
-    };
-    if locked
-        .here
-        .config
-        .found()
-        .is_some_and(|config| config.is_copy())
-    {
-        return Err(refused(&domu.name, note));
-    }
-    let text = msg!("Warning: {}", note.what);
-    context.print_with_advice(To::Warning, &text, &note.advice);
-    Ok(())
+fn not_running(domu: &Domu<'_>, on: &DomuOnHost<'_>) -> Failure {
+    let (name, us) = (&domu.name, domu.here().host);
+    let what = msg!("{} is not running on {}", name, on.host);
+    let start = on.how_to_start(name).as_seen_from(us);
+    refused(name, Note::new(what, [start.when(msg!("it should run"))]))
 }
 
 /// Asks the gate about this host as it will be after the shutdown.
@@ -218,24 +227,23 @@ fn shut_down_and_start(
     locked: &LockedDomu,
     fleet: &Fleet,
     wanted: WantedStart<'_>,
-    timeout: Duration,
+    ending: Ending,
 ) -> CommandResult {
     let (here, name) = (&locked.here, &locked.here.domu);
     let start = OwnCommand::Start(name);
-    let destroy = format!("{} destroy {name}; {start}", here.toolstack);
     let still_running = |why: Message| {
-        failed(msg!(
-            "{} may still be running on {}: {}",
-            name,
-            here.host,
-            why
-        ))
-        .with_advice(Advice::If(msg!("it hangs"), destroy.clone()))
-        .with_advice(start.as_fix_if(msg!("it ends after all")))
+        let text = msg!("{} may still be running on {}: {}", name, here.host, why);
+        let mut failure = failed(text);
+        if let Ending::Shutdown(_) = ending {
+            let force = format!("{} --force", OwnCommand::Restart(name));
+            failure = failure.with_advice(Advice::If(msg!("it hangs"), force));
+        }
+        failure.with_advice(start.as_fix_if(msg!("it ends after all")))
     };
     let started = if wanted.cause == StartCause::Reboot {
         let kept = KeptDisks::keep(context, here)?;
-        let ended = shut_down_guest(context, here, timeout, OnSignal::KeepWaiting);
+        let ended = destroy_if_forced(context, here, ending)
+            .and_then(|timeout| shut_down_guest(context, here, timeout, OnSignal::KeepWaiting));
         let started = ended.map(|_| start_again(context, locked, fleet, wanted));
         kept.end();
         let started = started.map_err(still_running)?;
@@ -247,6 +255,7 @@ fn shut_down_and_start(
         started
     } else {
         let has_ended = || super::inspect(context, name).is_ok_and(|now| stop::has_ended(&now));
+        let timeout = destroy_if_forced(context, here, ending).map_err(still_running)?;
         match shut_down(context, here, timeout, OnSignal::KeepWaiting) {
             Ok(()) => start_again(context, locked, fleet, wanted),
             Err(why) if has_ended() => Err(why),
@@ -262,6 +271,23 @@ fn shut_down_and_start(
         .with_advice(start.as_fix_if(msg!("that is corrected")))
     })?;
     Ok(Exit::Done)
+}
+
+/// Returns the time for the shutdown that follows. After a destruction, that only has to wait for
+/// the end of a reboot which the guest has just begun.
+fn destroy_if_forced(
+    context: Context<'_>,
+    here: &DomuSnapshot,
+    ending: Ending,
+) -> Result<Duration, Message> {
+    if let Ending::Shutdown(timeout) = ending {
+        return Ok(timeout);
+    }
+    demotion::before_end_of_guest(context.system, here);
+    for domain in here.domains.iter().map(|it| &it.domain) {
+        actions::destroy(context.system, here.toolstack, domain.id, &domain.name)?;
+    }
+    Ok(DEFAULT_TIMEOUT)
 }
 
 fn start_again(

@@ -90,10 +90,7 @@ pub(super) fn exit_if_already_here(
         let reverse = fleet::advice_at_home(context, domu, &home, Advice::bring_home(domu));
         let note = Note::new(msg!("its home is {}", home), [reverse]);
         // While the home is dead, this is where the domU belongs.
-        if !dead_hosts::read(context.system)
-            .iter()
-            .any(|it| it.host.same_host(&home))
-        {
+        if !dead_hosts::is_declared(context.system, &home) {
             return Err(Failure::with_subject(Exit::Refused, domu, note));
         }
         remark = Some(note);

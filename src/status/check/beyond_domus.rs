@@ -103,7 +103,9 @@ fn cluster(system: &dyn System, fleet: &Fleet) -> Vec<Finding> {
 /// The lost peers and disks of the resources that belong to no checked domU, as on a standby.
 fn gaps(facts: &HostFacts<'_>, fleet: &Fleet) -> Vec<Finding> {
     let checked = snapshots_in(facts.here);
-    let notes = fleet.gaps_here(|name| checked.iter().all(|it| it.any_replica(name).is_none()));
+    let notes = fleet.gaps_here(&[], |name| {
+        checked.iter().all(|it| it.any_replica(name).is_none())
+    });
     notes.into_iter().map(Finding::of_gap).collect()
 }
 

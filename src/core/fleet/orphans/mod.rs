@@ -25,7 +25,7 @@ mod start_host;
 pub(crate) use consent::Consent;
 pub(crate) use cut_off::AskedFor;
 pub(crate) use plan::PlanLimits;
-pub(crate) use room::RoomPlan;
+pub(crate) use room::{FreeMemory, RoomPlan, RoomRequest};
 pub use start_host::Orphan;
 
 use self::case::OrphanCase;

@@ -43,6 +43,7 @@ pub fn run(ctx: &Ctx<'_>, version: Version, args: &[&str]) -> Printed {
         "destroy" => destroy(ctx, version, args),
         "pause" => on_domain(ctx, version, args, "pause", |f, host, id| set_paused(f, host, id, true)),
         "unpause" => on_domain(ctx, version, args, "unpause", |f, host, id| set_paused(f, host, id, false)),
+        "console" => on_domain(ctx, version, args, "console", console),
         "save" => save(ctx, version, args),
         "rename" => rename(ctx, version, args),
         "shutdown" => shutdown(ctx, version, args),
@@ -144,6 +145,12 @@ fn destroy(ctx: &Ctx<'_>, version: Version, args: &[&str]) -> Printed {
         Some(id) if !ctx.lab.wait_until_freed(ctx.host, id, ctx.watch) => Printed::fail(143, ""),
         _ => printed,
     }
+}
+
+/// The guests have no shell, so the console shows a prompt and ends.
+pub fn console(f: &mut Fleet, host: &str, id: u32) -> Printed {
+    let name = name_by_id(f.host(host), &id.to_string()).unwrap_or_default();
+    Printed::ok(format!("{name} login:\n"))
 }
 
 fn set_paused(f: &mut Fleet, host: &str, id: u32, paused: bool) -> Printed {

@@ -65,6 +65,18 @@ pub fn create(ctx: &Ctx<'_>, args: &[&str]) -> Printed {
     if config.name.is_empty() {
         return Printed::fail(1, err + "Domain name must be specified.\n");
     }
+    // xl goes on with its default (`xlu_cfg_get_long`).
+    for (index, line) in text.lines().enumerate() {
+        if let Some((key, value)) = line.split_once('=')
+            && key.trim() == "memory"
+            && let Some(quoted) = value.split(['"', '\'']).nth(1)
+            && value.trim_start().starts_with(['"', '\''])
+            && quoted.parse::<u64>().is_err()
+        {
+            let number = index + 1;
+            err += &format!("{path}:{number}: warning: parameter `memory' is not a valid number\n");
+        }
+    }
     if dry {
         return Printed {
             out: with_console(xl::config_json(&config), &config, &text),

@@ -40,6 +40,7 @@ pub fn run(ctx: &Ctx<'_>, version: Version, args: &[&str]) -> Printed {
             }
             Printed::ok("")
         }),
+        "console" => on_domain(ctx, version, args, command, xl::console),
         "rename" => rename(ctx, version, args),
         "block-list" => on_domain(ctx, version, args, command, |f, host, id| {
             Printed::ok(block_list(f.host(host), id))
