@@ -7,12 +7,16 @@
 //!
 //! In the arguments, `which` selects the domUs, and `how` has the options of each migration.
 
+use crate::applets::pass_on;
 use crate::batch::{self, BatchRequest};
+use crate::cli::disk::DiskConsent;
 use crate::cli::migrate::{DomuArgument, MigrateArgs, ReverseArgs};
 use crate::core::config::settings::SettingsFile;
 use crate::core::report::exit::CommandResult;
+use crate::core::report::exit::{Exit, Failure};
 use crate::core::report::names::HostName;
 use crate::core::report::similar::most_similar;
+use crate::disk;
 use crate::host::context::Context;
 use crate::host::observe::{hostname, inspect};
 use crate::host::store::{remembered_fleet, settings, shutdown_mark, state_file};
@@ -57,6 +61,43 @@ pub(crate) fn migrate(context: Context<'_>, args: &MigrateArgs) -> CommandResult
     };
     with_options(context, &request, &|context| {
         batch::run_with_retries(context, &request, attempt)
+    })
+}
+
+/// Runs `xen-migrate migrate DOMU HOST --make-home`. Its migration is an ordinary one.
+pub(crate) fn make_home(context: Context<'_>, args: &MigrateArgs) -> CommandResult {
+    let named = match (&args.which.words[..], &args.to) {
+        ([DomuArgument::Domu(domu)], Some(to)) => Some((domu, to.clone())),
+        ([DomuArgument::Domu(domu), DomuArgument::Domu(to)], None) => {
+            Some(domu).zip(to.as_str().parse().ok())
+        }
+        _ => None,
+    };
+    let Some((domu, to)) = named else {
+        return Err(Failure::new(
+            Exit::Usage,
+            msg!("--make-home needs one domU and one host."),
+        ));
+    };
+    let mut how = args.how.clone();
+    how.wire = args.which.wire.into();
+    let mut words = vec![
+        "migrate".to_string(),
+        domu.to_string(),
+        format!("--to={to}"),
+    ];
+    words.extend(how.arguments());
+    words.extend(
+        args.which
+            .deadline
+            .map(|time| format!("--deadline={}", humantime::format_duration(time))),
+    );
+    let consent = DiskConsent {
+        dry_run: how.dry_run,
+        yes: args.yes,
+    };
+    disk::guests::make_home::run(context, domu, &to, consent, &|| {
+        pass_on::run_anywhere(context, &words)
     })
 }
 

@@ -201,6 +201,16 @@ fn end_here(
     context.exit_of(result)
 }
 
+/// Runs a command as if it had been typed here.
+pub(super) fn run_anywhere(context: Context<'_>, words: &[String]) -> CommandResult {
+    let argv = [&["xen-migrate".to_string()], words].concat();
+    let cli = XenMigrateCli::try_parse_from(&argv).map_err(failed)?;
+    match run(context, &cli.verb, &argv) {
+        Some(code) => Ok(Exit::from_code(code)),
+        None => run_here(context, words),
+    }
+}
+
 pub(super) fn run_here(context: Context<'_>, words: &[String]) -> CommandResult {
     let argv = [&["xen-migrate".to_string()], words].concat();
     let cli = XenMigrateCli::try_parse_from(argv).map_err(failed)?;

@@ -46,6 +46,7 @@ pub(crate) fn run(context: Context<'_>, verb: &XenMigrateVerb) -> CommandResult<
         XenMigrateVerb::Where(args) => where_is::run(context, args),
         XenMigrateVerb::Hosts(args) => hosts::run(context, args),
         XenMigrateVerb::Console(args) => console::run(context, args),
+        XenMigrateVerb::Migrate(args) if args.make_home => migrate::make_home(context, args),
         XenMigrateVerb::Migrate(args) => {
             warn_before_dry_run(context, args);
             migrate::migrate(context, args)
@@ -84,6 +85,9 @@ pub(crate) fn run(context: Context<'_>, verb: &XenMigrateVerb) -> CommandResult<
             recovered
         }
         XenMigrateVerb::Disk(args) => disk::run(context, args),
+        XenMigrateVerb::Create(args) => disk::guests::create::run(context, args),
+        XenMigrateVerb::Edit(args) => disk::guests::edit::run(context, args),
+        XenMigrateVerb::Remove(args) => disk::guests::remove::run(context, args),
         XenMigrateVerb::Snapshot(args) => disk::snapshots::run(context, args),
         XenMigrateVerb::Rollback(args) => disk::snapshots::rollback(context, args),
         XenMigrateVerb::Ping { host } => ping::run(context, host),

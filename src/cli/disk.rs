@@ -1,8 +1,8 @@
 //! The command line of `xen-migrate disk`.
 
-use crate::cli::common::{BadValue, expected, host};
+use crate::cli::common::{BadValue, domu, expected, host};
 use crate::cli::xen_migrate::program;
-use crate::core::report::names::{BadName, HostName, ResourceName};
+use crate::core::report::names::{BadName, DomuName, HostName, ResourceName};
 use crate::core::report::size::Size;
 use crate::msg;
 use clap::{Args, Subcommand};
@@ -16,6 +16,7 @@ again, or give it up with cancel. No volume is ever deleted.
 Examples:
   xen-migrate disk
   xen-migrate disk add web --size 10G --on dom0-alpha,dom0-beta
+  xen-migrate disk add web-data --size 50G --for web
   xen-migrate disk grow web --size 20G
   xen-migrate disk move ALL --from dom0-beta --to dom0-gamma
   xen-migrate disk rebuild web --on dom0-beta
@@ -112,9 +113,12 @@ pub struct DiskAddArgs {
     #[arg(long, value_parser = expected::<Size>, required_unless_present = "image")]
     pub size: Option<Size>,
     /// Its two or three hosts, with commas between them
-    #[arg(long, value_name = "HOST", value_parser = host, value_delimiter = ',', required = true)]
+    #[arg(long, value_name = "HOST", value_parser = host, value_delimiter = ',', required_unless_present = "domu")]
     pub on: Vec<HostName>,
-    /// Fill it from a raw image or an unused volume on this host; if this host gets no replica, on the first that does
+    /// Put it on the hosts of this domU, and into its config
+    #[arg(long = "for", value_name = "DOMU", value_parser = domu, conflicts_with = "on")]
+    pub domu: Option<DomuName>,
+    /// Fill it from an image or an unused device on this host; if this host gets no replica, on the first that does
     #[arg(long, value_name = "FILE", value_parser = absolute_path)]
     pub image: Option<String>,
     #[command(flatten)]
@@ -203,7 +207,7 @@ fn address_of_host(word: &str) -> Result<(HostName, IpAddr), BadValue> {
 }
 
 /// The command may be finished from another folder.
-fn absolute_path(word: &str) -> Result<String, BadValue> {
+pub(super) fn absolute_path(word: &str) -> Result<String, BadValue> {
     if word.contains(char::is_control) {
         return Err(BadValue(msg!(
             "line breaks and other control characters are not allowed"

@@ -53,6 +53,12 @@ pub struct MigrateArgs {
     /// Target host (must be in the entry of the domU)
     #[arg(long, value_name = "HOST", value_parser = host, display_order = 0)]
     pub to: Option<HostName>,
+    /// Make HOST its home for good, also if it is stopped
+    #[arg(long, conflicts_with_all = ["shutdown", "wait", "json", "except", "partial", "jobs"])]
+    pub make_home: bool,
+    /// With --make-home: do not ask
+    #[arg(long, requires = "make_home")]
+    pub yes: bool,
     #[command(flatten)]
     pub how: MigrateFlags,
 }

@@ -6,6 +6,7 @@ pub(crate) mod common;
 pub mod disk;
 pub(crate) mod drbd_handler;
 pub(crate) mod drbd_helper;
+pub(crate) mod guests;
 pub(crate) mod hosts;
 pub(crate) mod lifecycle;
 pub(crate) mod migrate;

@@ -8,6 +8,7 @@ use crate::cli::common::{
     BadValue, GlobalOptions, Verbosity, check_all_or_names, domu, host, reason, time,
 };
 use crate::cli::disk::{DISK_HELP, DiskArgs};
+use crate::cli::guests::{CREATE_HELP, CreateArgs, EDIT_HELP, EditArgs, REMOVE_HELP, RemoveArgs};
 use crate::cli::hosts::{HOSTS_HELP, HostsArgs};
 use crate::cli::lifecycle::{
     CONSOLE_HELP, ConsoleArgs, FORGET_HELP, ForgetArgs, HISTORY_HELP, HistoryArgs, RESTART_HELP,
@@ -347,6 +348,15 @@ pub enum XenMigrateVerb {
     /// List, add, grow, move, rebuild or remove the disks of domUs
     #[command(after_help = DISK_HELP)]
     Disk(DiskArgs),
+    /// Create a domU from an image, or clone one
+    #[command(after_help = CREATE_HELP)]
+    Create(Box<CreateArgs>),
+    /// Change the config of a domU
+    #[command(after_help = EDIT_HELP)]
+    Edit(EditArgs),
+    /// Take a domU and its disks from all hosts
+    #[command(after_help = REMOVE_HELP)]
+    Remove(RemoveArgs),
     /// Take, list or delete snapshots of a domU
     #[command(after_help = SNAPSHOT_HELP)]
     Snapshot(SnapshotArgs),
@@ -365,7 +375,9 @@ impl XenMigrateVerb {
             XenMigrateVerb::Stop(_) => GuestVerb::Stop,
             // No migration key may destroy a guest.
             XenMigrateVerb::Restart(args) if !args.force => GuestVerb::Restart,
-            XenMigrateVerb::Migrate(args) if is_by_name(&args.which) && !args.shutdown => {
+            XenMigrateVerb::Migrate(args)
+                if is_by_name(&args.which) && !args.shutdown && !args.make_home =>
+            {
                 GuestVerb::Migrate {
                     is_cold: args.how.cold,
                 }

@@ -1,13 +1,15 @@
-//! Keeps how far a new volume has been filled, and watches the image meanwhile.
+//! Fills a new volume with zeros or an image, and keeps how far that has got.
 
-use super::image;
-use crate::core::disk::job::{DiskJob, DiskStep, DiskWork};
+use super::steps::change;
+use super::{image, qemu_image};
+use crate::core::disk::job::{DiskImage, DiskJob, DiskStep, ImageFormat};
 use crate::core::report::message::Message;
-use crate::core::report::names::HostName;
+use crate::host::observe::block_layers::can_write_zeroes;
 use crate::host::store::record;
 use crate::msg;
 use crate::system::System;
 use serde::Deserialize;
+use serde_json::json;
 use std::collections::BTreeMap;
 
 /// Without this note, the volume is filled from its beginning.
@@ -36,18 +38,91 @@ pub(super) fn last_fills(system: &dyn System, jobs: &[DiskJob]) -> BTreeMap<u32,
         .collect()
 }
 
-/// A copy takes hours, in which a backup may replace the file.
+/// A copy takes hours, in which a backup may replace the file. A snapshot cannot change.
 pub(super) fn check_image_is_unchanged(
     system: &dyn System,
-    job: &DiskJob,
-    us: &HostName,
+    copied: &DiskImage,
 ) -> Result<(), Message> {
-    if let DiskWork::Add(disk) = &job.work
-        && let Some(copied) = &disk.image
-        && job.sites[0].host.same_host(us)
+    if copied.format != ImageFormat::Snapshot
         && !image::examine(system, &copied.path)?.is_same_as(copied)
     {
         return Err(msg!("{} has changed while it was copied", copied.path));
     }
     Ok(())
+}
+
+/// Writes bytes of a device, and flushes them.
+pub(super) struct Filler<'a> {
+    pub system: &'a dyn System,
+    pub job: &'a DiskJob,
+    pub device: &'a str,
+    pub offset: u64,
+    pub length: u64,
+}
+
+impl Filler<'_> {
+    pub(super) fn zero(&self) -> Result<(), Message> {
+        let (offset, length) = (self.offset.to_string(), self.length.to_string());
+        // DRBD holds a volume that grows, which takes `--force`. Before util-linux 2.36 that fails.
+        let words = [
+            "--zeroout",
+            "--force",
+            "--offset",
+            &offset,
+            "--length",
+            &length,
+            self.device,
+        ];
+        if can_write_zeroes(self.system, self.device) && self.run("blkdiscard", &words).is_ok() {
+            return self.run("sync", &[self.device]);
+        }
+        self.write_zeros()
+    }
+
+    pub(super) fn write_zeros(&self) -> Result<(), Message> {
+        self.dd("/dev/zero", 0, "")
+    }
+
+    /// Copies the same bytes of the image. The disk of a guest holds zeros already.
+    pub(super) fn copy(&self, image: &DiskImage) -> Result<(), Message> {
+        let is_zeroed = self.job.guest_disk().is_some();
+        let Some(source) = qemu_image::source(self.system, image) else {
+            let sparse = if is_zeroed { ",sparse" } else { "" };
+            return self.dd(&self.system.real_path(&image.path), self.offset, sparse);
+        };
+        // Another file in its place could refer to a third.
+        check_image_is_unchanged(self.system, image)?;
+        let target = json!({ "driver": "host_device", "filename": self.device });
+        let [source, target] = [source, target].map(|file| {
+            let part = json!({ "driver": "raw", "offset": self.offset, "size": self.length, "file": file });
+            format!("json:{part}")
+        });
+        // By default, `convert` never flushes.
+        let mut words = vec!["convert", "-n", "-t", "none", "-f", "raw", "-O", "raw"];
+        if is_zeroed {
+            words.push("--target-is-zero");
+        }
+        words.extend([source.as_str(), &target]);
+        self.run("qemu-img", &words)
+    }
+
+    fn dd(&self, source: &str, skip: u64, more_conversions: &str) -> Result<(), Message> {
+        let words = [
+            &format!("if={source}"),
+            &format!("of={}", self.device),
+            &format!("skip={skip}"),
+            &format!("seek={}", self.offset),
+            &format!("count={}", self.length),
+            "bs=4M",
+            "iflag=skip_bytes,count_bytes,fullblock",
+            "oflag=seek_bytes,direct",
+            &format!("conv=nocreat,notrunc,fsync{more_conversions}"),
+            "status=none",
+        ];
+        self.run("dd", &words)
+    }
+
+    fn run(&self, program: &str, words: &[&str]) -> Result<(), Message> {
+        change(self.system, self.job, program, words)
+    }
 }

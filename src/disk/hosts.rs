@@ -3,20 +3,28 @@
 use super::serve::{self, DiskAnswer, DiskOrder};
 use crate::core::disk::job::{DiskJob, DiskStep, DiskTask};
 use crate::core::disk::survey::{HostDisks, MissingHost, Survey};
-use crate::core::report::exit::{CommandResult, failed};
+use crate::core::report::exit::{CommandResult, Exit, failed};
 use crate::core::report::message::Message;
-use crate::core::report::names::{HostName, add_host};
+use crate::core::report::names::{DomuName, HostName, add_host};
 use crate::host::context::Context;
+use crate::host::store::history::{self, NO_REQUESTER};
+use crate::peer::printable;
 use crate::peer::retry;
 use crate::peer::root_login::RootLogin;
-use crate::peer::root_program::{first_step, is_silence, read_report, step_call, step_call_here};
+use crate::peer::root_program::{
+    FirstContact, first_steps, is_silence, own_call, read_report, step_call, step_call_here,
+};
 use crate::peer::ssh::SshFailure;
-use crate::system::{Call, CallError, Output};
+use crate::system::{Call, CallError, Output, To};
 use crate::{migration, msg};
 use std::mem;
+use std::time::Duration;
 
 /// The most hosts that are followed.
 const MAX_HOSTS: usize = 100;
+
+/// A guest has five minutes to shut down, and Xen can take longer yet to free its memory.
+const VERB_TIME_LIMIT: Duration = Duration::from_mins(30);
 
 pub(crate) struct DiskHosts<'a> {
     pub context: Context<'a>,
@@ -52,42 +60,44 @@ impl<'a> DiskHosts<'a> {
         };
         hosts.survey.hosts.push(here);
 
-        let mut next = 1;
-        while let Some(name) = names.get(next).filter(|_| next < MAX_HOSTS).cloned() {
-            next += 1;
+        let mut asked = 1;
+        while asked < names.len().min(MAX_HOSTS) {
             migration::fail_if_cancelled(context)?;
-            match hosts.log_in(&name, program, &order) {
-                Ok(found) => {
-                    for peer in &found.peers {
-                        add_host(&mut names, peer);
+            let next = names[asked..names.len().min(MAX_HOSTS)].to_vec();
+            asked += next.len();
+            let contacts = first_steps(
+                context.system,
+                context.console,
+                hosts.us(),
+                &next,
+                program,
+                &order,
+            );
+            for (name, contact) in next.into_iter().zip(contacts) {
+                match hosts.keep_login(&name, contact) {
+                    Ok(found) => {
+                        for peer in &found.peers {
+                            add_host(&mut names, peer);
+                        }
+                        hosts.survey.hosts.push(found);
                     }
-                    hosts.survey.hosts.push(found);
+                    Err(missing) => drop(hosts.survey.missing.insert(name, missing)),
                 }
-                Err(missing) => drop(hosts.survey.missing.insert(name, missing)),
             }
         }
         Ok(hosts)
     }
 
-    fn log_in(
+    fn keep_login(
         &mut self,
         name: &HostName,
-        program: Option<&String>,
-        order: &DiskOrder,
+        contact: Result<FirstContact<'a>, Message>,
     ) -> Result<HostDisks, MissingHost> {
         let is_up = |why| MissingHost {
             why,
             is_silent: false,
         };
-        let contact = first_step(
-            self.context.system,
-            self.context.console,
-            self.us(),
-            name,
-            program,
-            order,
-        )
-        .map_err(is_up)?;
+        let contact = contact.map_err(is_up)?;
         let found = remote_facts(contact.output)?;
         if !found.host.same_host(name) {
             return Err(is_up(msg!("it answers that it is {}", found.host)));
@@ -141,6 +151,50 @@ impl<'a> DiskHosts<'a> {
             read_answer(output).map_err(|why| msg!("{}: {}", host, why))?;
         }
         Ok(())
+    }
+
+    /// Types `start` or `stop` on a host. With `is_quiet`, only a failure is printed.
+    pub(super) fn run_verb(
+        &self,
+        host: &HostName,
+        verb: &str,
+        domu: &DomuName,
+        is_quiet: bool,
+    ) -> CommandResult {
+        let context = self.context;
+        self.survey.host(host).map_err(|why| failed(why.what))?;
+        let requester = history::requester(context).unwrap_or(NO_REQUESTER.to_string());
+        let language = if context.console.language().is_english() {
+            "en"
+        } else {
+            "fr"
+        };
+        let options = [
+            format!("--requester={requester}"),
+            format!("--remote-reader={language}"),
+        ];
+        let words = [verb, domu.as_str(), &options[0], &options[1]];
+        let call = match self.logins.iter().find(|(it, ..)| it.same_host(host)) {
+            Some((_, login, program)) => {
+                login.call_with_input(&Call::new(program, words).to_string(), Vec::new())
+            }
+            None => own_call(context.system, &words, context.common_options()),
+        };
+        let output = context
+            .system
+            .run(&call.with_time_limit(VERB_TIME_LIMIT))
+            .map_err(failed)?;
+        if !is_quiet || !output.is_success() {
+            for (to, text) in [(To::Err, &output.stderr), (To::Out, &output.stdout)] {
+                for line in text.lines() {
+                    context.console.say(to, &printable(line));
+                }
+            }
+        }
+        match output.code() {
+            Some(255) | None => Err(failed(msg!("{}: {}", host, output.status))),
+            Some(code) => Ok(Exit::from_code(code)),
+        }
     }
 
     /// Hours of work take hundreds of logins, so one that fails is tried again.

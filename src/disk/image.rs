@@ -1,8 +1,8 @@
 //! Examines the file or the block device of `--image`.
 
-use super::lvm;
 use super::steps::query;
-use crate::core::disk::job::DiskImage;
+use super::{lvm, qemu_image};
+use crate::core::disk::job::{DiskImage, ImageFormat};
 use crate::core::report::message::Message;
 use crate::core::report::size::Size;
 use crate::core::storage::lvm::VolumeName;
@@ -13,12 +13,11 @@ use crate::msg;
 use crate::system::System;
 use std::path::Path;
 
-/// How files begin that would have to be unpacked or converted.
-const OTHER_FORMATS: [(&[u8], &str); 16] = [
+/// How files begin that the operator has to unpack or convert.
+const OTHER_FORMATS: [(&[u8], &str); 15] = [
     (b"QFI\xfb", "qcow"),
-    (b"KDMV", "VMDK"),
-    (b"# Disk DescriptorFile", "VMDK"),
-    (b"conectix", "VHD"),
+    (b"COWD", "VMDK 3"),
+    (b"# Disk DescriptorFile", "VMDK descriptor"),
     (b"vhdxfile", "VHDX"),
     (b"<<< ", "VDI"),
     (b"\x1f\x8b\x08", "gzip"),
@@ -36,7 +35,7 @@ const OTHER_FORMATS: [(&[u8], &str); 16] = [
 /// A tar archive, as OVA and XVA are too, has this word at this offset.
 const TAR: (&[u8], usize) = (b"ustar", 257);
 
-/// The error says why it cannot be copied as it is.
+/// The error says why it cannot be copied.
 pub(super) fn examine(system: &dyn System, path: &str) -> Result<DiskImage, Message> {
     let name = VolumeName::of_path(path);
     let volumes = lvm::volumes(system)?;
@@ -56,7 +55,18 @@ pub(super) fn examine(system: &dyn System, path: &str) -> Result<DiskImage, Mess
         (None, _) => examine_file(system, path)?,
     };
     let head = system.read_part(Path::new(path), 0, size.0.min(512) as usize);
-    if let Some(format) = other_format(&head.map_err(|why| msg!("{}: {}", path, why))?) {
+    let head = head.map_err(|why| msg!("{}: {}", path, why))?;
+    let mut image = DiskImage {
+        path: path.to_string(),
+        size,
+        version,
+        format: qemu_image::format_of(&head),
+    };
+    if image.format != ImageFormat::Raw {
+        image.size = qemu_image::virtual_size(system, &image, &head)?;
+        return Ok(image);
+    }
+    if let Some(format) = other_format(&head) {
         return Err(msg!(
             "{} is a {} file; unpack it, or convert it to a raw image",
             path,
@@ -69,11 +79,7 @@ pub(super) fn examine(system: &dyn System, path: &str) -> Result<DiskImage, Mess
             path
         ));
     }
-    Ok(DiskImage {
-        path: path.to_string(),
-        size,
-        version,
-    })
+    Ok(image)
 }
 
 /// A device has no time of its last change, but the kernel counts its writes since the boot.

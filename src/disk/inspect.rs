@@ -78,6 +78,7 @@ pub(super) fn inspect(
         connections: BTreeMap::new(),
         can_rehearse: true,
         takes_lists: false,
+        takes_guest_orders: true,
         peers: Vec::new(),
         dead_hosts: dead_hosts::read(system)
             .into_iter()

@@ -7,6 +7,7 @@
 mod dry_run;
 mod fill;
 pub(crate) mod free_space;
+pub(crate) mod guests;
 mod hosts;
 mod image;
 mod inspect;
@@ -16,6 +17,7 @@ mod lvm;
 mod old_hosts;
 mod output;
 mod progress;
+mod qemu_image;
 mod request;
 mod resync_rate;
 mod serve;
@@ -26,7 +28,7 @@ mod take_out;
 mod verify;
 mod work;
 
-use crate::cli::disk::{DiskArgs, DiskConsent, DiskVerb};
+use crate::cli::disk::{DiskAddArgs, DiskArgs, DiskConsent, DiskVerb};
 use crate::core::disk::plan::{self, DiskPlan};
 use crate::core::report::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::report::message::ToMessage;
@@ -54,49 +56,67 @@ pub(crate) fn run(context: Context<'_>, args: &DiskArgs) -> CommandResult {
 }
 
 fn change(context: Context<'_>, args: &DiskArgs, verb: &DiskVerb) -> CommandResult {
-    let us = hostname::host(context.system)?;
-    let named_hosts = request::named_hosts(verb)?;
-    let _lock = match context
-        .system
-        .lock(COMMAND_LOCK, &request::command_line(verb, &us))
-    {
-        Err(LockError::Held(holder)) => return Err(unchanged(other_command(&us, &holder.purpose))),
-        lock => lock.map_err(failed)?,
+    let command = request::command_line(verb, &hostname::host(context.system)?);
+    let search = HostSearch {
+        named: &request::named_hosts(verb)?,
+        program: args.program.as_ref(),
+        with_records: !matches!(
+            verb,
+            DiskVerb::Add(DiskAddArgs { domu: None, .. }) | DiskVerb::Grow { .. }
+        ),
     };
-    let with_records = !matches!(verb, DiskVerb::Add(_) | DiskVerb::Grow { .. });
-    let mut hosts = DiskHosts::find(context, &named_hosts, args.program.as_ref(), with_records)?;
-    for host in &hosts.survey.hosts[1..] {
-        if let Some(command) = &host.running_command {
-            return Err(unchanged(other_command(&host.host, command)));
-        }
-    }
     let consent = request::consent(verb);
-    match verb {
-        DiskVerb::Cancel { which, .. } => take_out::cancel(&mut hosts, which.0.as_ref(), consent),
-        DiskVerb::Remove { name, .. } => take_out::remove(&mut hosts, name, consent),
-        _ => do_jobs(&mut hosts, verb, consent),
-    }
+    search.run(context, &command, |hosts| match verb {
+        DiskVerb::Add(
+            add @ DiskAddArgs {
+                domu: Some(domu), ..
+            },
+        ) => guests::add_disk::run(hosts, add, domu, &command),
+        DiskVerb::Cancel { which, .. } => take_out::cancel(hosts, which.0.as_ref(), consent),
+        DiskVerb::Remove { name, .. } => take_out::remove(hosts, name, consent),
+        _ => do_jobs(hosts, verb, consent),
+    })
 }
 
-/// Does the work under the command lock, with all that the hosts have of their domUs.
-fn with_hosts(
-    context: Context<'_>,
-    command: &str,
-    program: Option<&String>,
-    work: impl FnOnce(&mut DiskHosts<'_>) -> CommandResult,
-) -> CommandResult {
-    let us = hostname::host(context.system)?;
-    let _lock = match context.system.lock(COMMAND_LOCK, command) {
-        Err(LockError::Held(holder)) => return Err(unchanged(other_command(&us, &holder.purpose))),
-        lock => lock.map_err(failed)?,
-    };
-    let mut hosts = DiskHosts::find(context, &[], program, true)?;
-    for host in &hosts.survey.hosts[1..] {
-        if let Some(command) = &host.running_command {
-            return Err(unchanged(other_command(&host.host, command)));
+/// The hosts that a command needs, as [`DiskHosts::find`] takes them.
+#[derive(Clone, Copy)]
+struct HostSearch<'a> {
+    named: &'a [HostName],
+    program: Option<&'a String>,
+    with_records: bool,
+}
+
+impl<'a> HostSearch<'a> {
+    fn for_domus(program: Option<&'a String>) -> HostSearch<'a> {
+        HostSearch {
+            named: &[],
+            program,
+            with_records: true,
         }
     }
-    work(&mut hosts)
+
+    /// Finds the hosts, and does the work of `command` while no other command runs on any of them.
+    fn run<T>(
+        self,
+        context: Context<'_>,
+        command: &str,
+        work: impl FnOnce(&mut DiskHosts<'_>) -> CommandResult<T>,
+    ) -> CommandResult<T> {
+        let us = hostname::host(context.system)?;
+        let _lock = match context.system.lock(COMMAND_LOCK, command) {
+            Err(LockError::Held(holder)) => {
+                return Err(unchanged(other_command(&us, &holder.purpose)));
+            }
+            lock => lock.map_err(failed)?,
+        };
+        let mut hosts = DiskHosts::find(context, self.named, self.program, self.with_records)?;
+        for host in &hosts.survey.hosts[1..] {
+            if let Some(command) = &host.running_command {
+                return Err(unchanged(other_command(&host.host, command)));
+            }
+        }
+        work(&mut hosts)
+    }
 }
 
 fn do_jobs(hosts: &mut DiskHosts<'_>, verb: &DiskVerb, consent: DiskConsent) -> CommandResult {
@@ -137,7 +157,7 @@ fn is_agreed(context: Context<'_>, consent: DiskConsent, has_work: bool) -> Comm
 fn checked_plan(hosts: &DiskHosts<'_>, verb: &DiskVerb) -> CommandResult<DiskPlan> {
     let request = request::read(verb, hosts)?;
     let run = hosts.context.system.random_below(1 << 32) as u32;
-    let plan = plan::plan(&request, &hosts.survey, run)?;
+    let plan = plan::plan(&[request], &hosts.survey, run)?;
     work::probe_addresses(hosts, &plan)?;
     dry_run::rehearse_plan(hosts, &plan)?;
     Ok(plan)

@@ -94,15 +94,33 @@ pub(super) fn print_plan(context: Context<'_>, plan: &DiskPlan, survey: &Survey)
             COPIES_FOLDER
         ));
     }
+    warn_of_unseen_hosts(context, plan);
+    for (resource, why) in &plan.skipped {
+        let what = msg!("{} is left out: {}", resource, why.what);
+        context.print_with_advice(To::Err, &what, &why.advice);
+    }
+}
+
+/// The volumes of a guest's new disks. Their files in drbd.conf are the same as ever.
+pub(super) fn print_new_disks(context: Context<'_>, plan: &DiskPlan, survey: &Survey) {
+    if plan.jobs.iter().any(|it| it.is_resumed) {
+        context.out(msg!("  This goes on where it was interrupted."));
+    }
+    for planned in &plan.jobs {
+        print_volumes(context, planned, survey);
+        for remark in remarks(&planned.job, survey) {
+            context.out(msg!("  {}", remark));
+        }
+    }
+    warn_of_unseen_hosts(context, plan);
+}
+
+fn warn_of_unseen_hosts(context: Context<'_>, plan: &DiskPlan) {
     for host in &plan.unseen_hosts {
         context.warn(msg!(
             "Warning: {} does not answer, so it may have the same name, minor or port.",
             host
         ));
-    }
-    for (resource, why) in &plan.skipped {
-        let what = msg!("{} is left out: {}", resource, why.what);
-        context.print_with_advice(To::Err, &what, &why.advice);
     }
 }
 

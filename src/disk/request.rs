@@ -3,7 +3,7 @@
 use super::hosts::DiskHosts;
 use super::refused;
 use super::serve::{DiskAnswer, DiskOrder};
-use crate::cli::disk::{DiskAddArgs, DiskArgument, DiskConsent, DiskVerb, NewSize};
+use crate::cli::disk::{DiskAddArgs, DiskArgument, DiskConsent, DiskVerb, NewSize, ReplicaPlace};
 use crate::core::disk::add::copied_image;
 use crate::core::disk::choose::Choices;
 use crate::core::disk::job::{AddedDisk, DiskImage};
@@ -28,18 +28,26 @@ pub(super) fn consent(verb: &DiskVerb) -> DiskConsent {
 }
 
 pub(super) fn named_hosts(verb: &DiskVerb) -> CommandResult<Vec<HostName>> {
-    let wrong = |why| Err(Failure::new(Exit::Usage, why));
     let hosts = match verb {
-        DiskVerb::Add(add) if matches!(add.on.len(), 2 | 3) => add.on.clone(),
-        DiskVerb::Add(_) => {
-            return wrong(msg!(
-                "--on needs two or three hosts, with commas between them."
-            ));
-        }
+        DiskVerb::Add(add) => return replica_hosts(&add.on),
         DiskVerb::Grow { .. } | DiskVerb::Cancel { .. } | DiskVerb::Remove { .. } => Vec::new(),
         DiskVerb::Move { from, to, .. } => [from].into_iter().chain(to).cloned().collect(),
         DiskVerb::Rebuild { on, .. } => vec![on.clone()],
     };
+    distinct_names(hosts)
+}
+
+/// The hosts of `--on`. It is empty if they are left to the command.
+pub(super) fn replica_hosts(on: &[HostName]) -> CommandResult<Vec<HostName>> {
+    if !matches!(on.len(), 0 | 2 | 3) {
+        let why = msg!("--on needs two or three hosts, with commas between them.");
+        return Err(Failure::new(Exit::Usage, why));
+    }
+    distinct_names(on.to_vec())
+}
+
+fn distinct_names(hosts: Vec<HostName>) -> CommandResult<Vec<HostName>> {
+    let wrong = |why| Err(Failure::new(Exit::Usage, why));
     for (position, host) in hosts.iter().enumerate() {
         if has_host(&hosts[..position], host) {
             return wrong(msg!("host {} is listed twice", host));
@@ -66,7 +74,10 @@ pub(super) fn command_line(verb: &DiskVerb, us: &HostName) -> String {
         DiskVerb::Add(add) => {
             let mut words = format!("add {}", add.name);
             words.extend(add.size.map(|size| format!(" --size {}", size.exactly())));
-            words += &format!(" --on {}", join(with_image_first(add, us), ","));
+            words += &match &add.domu {
+                Some(domu) => format!(" --for {domu}"),
+                None => format!(" --on {}", join(with_image_first(add, us), ",")),
+            };
             words.extend(
                 add.image
                     .iter()
@@ -108,11 +119,17 @@ fn with_image_first(add: &DiskAddArgs, us: &HostName) -> Vec<HostName> {
 
 fn choices(verb: &DiskVerb) -> Choices {
     match verb {
-        DiskVerb::Add(DiskAddArgs { place, .. }) | DiskVerb::Move { place, .. } => Choices {
-            groups: place.vg.clone(),
-            addresses: place.address.clone(),
-        },
+        DiskVerb::Add(DiskAddArgs { place, .. }) | DiskVerb::Move { place, .. } => {
+            choices_of(place)
+        }
         _ => Choices::default(),
+    }
+}
+
+pub(super) fn choices_of(place: &ReplicaPlace) -> Choices {
+    Choices {
+        groups: place.vg.clone(),
+        addresses: place.address.clone(),
     }
 }
 
@@ -195,6 +212,7 @@ fn wish_to_add(add: &DiskAddArgs, hosts: &DiskHosts<'_>) -> CommandResult<DiskWi
         size: add.size.unwrap_or(Size(MIB)),
         image: None,
         secret: Some(crate::drbd::new_secret(hosts.context.system)),
+        guest: None,
     };
     if let Some(path) = &add.image {
         let copied = begun.and_then(|job| copied_image(job, &hosts.survey));
@@ -205,18 +223,22 @@ fn wish_to_add(add: &DiskAddArgs, hosts: &DiskHosts<'_>) -> CommandResult<DiskWi
             }
             None => examine_image(path, &on[0], hosts)?,
         };
-        let size = image.size;
-        if add.size.is_some_and(|wanted| wanted < size) {
-            return Err(refused(msg!(
-                "{} needs a --size of at least {}.",
-                path,
-                size.exactly()
-            )));
-        }
-        disk.size = disk.size.max(size);
+        disk.size = size_to_hold(path, image.size, add.size)?;
         disk.image = Some(image);
     }
     Ok(DiskWish::Add { hosts: on, disk })
+}
+
+/// The size of a disk that gets data of this size.
+pub(super) fn size_to_hold(source: &str, data: Size, wanted: Option<Size>) -> CommandResult<Size> {
+    if wanted.is_some_and(|wanted| wanted < data) {
+        return Err(refused(msg!(
+            "{} needs a --size of at least {}.",
+            source,
+            data.exactly()
+        )));
+    }
+    Ok(wanted.unwrap_or(Size(MIB)).max(data))
 }
 
 /// An image that is gone is no longer needed. Another one in its place is what the operator means.
@@ -242,12 +264,17 @@ fn check_copy_is_current(
     Ok(())
 }
 
-fn examine_image(path: &str, host: &HostName, hosts: &DiskHosts<'_>) -> CommandResult<DiskImage> {
+pub(super) fn examine_image(
+    path: &str,
+    host: &HostName,
+    hosts: &DiskHosts<'_>,
+) -> CommandResult<DiskImage> {
     let answer = hosts.order(host, &DiskOrder::ExamineImage(path.to_string()));
     let DiskAnswer::Image {
         size,
         resolved_path,
         version,
+        format,
     } = answer.map_err(refused)?
     else {
         return Err(refused(DiskAnswer::unexpected()));
@@ -264,5 +291,6 @@ fn examine_image(path: &str, host: &HostName, hosts: &DiskHosts<'_>) -> CommandR
         path: path.to_string(),
         size,
         version,
+        format,
     })
 }

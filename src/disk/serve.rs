@@ -1,11 +1,12 @@
 //! What a host does for the one on which `disk` was typed. The order comes as `disk --step`, over
 //! root's own ssh.
 
+use super::guests::{self, serve::GuestOrder, serve::TriedConfig};
 use super::snapshots::{self, serve::SnapshotOrder};
 use super::standby_check::{self, Hardware, Trial};
 use super::{dry_run, image, inspect, old_hosts, resync_rate, steps, verify};
 use crate::core::disk::checks::clashing_job;
-use crate::core::disk::job::{DiskJob, DiskStep, DiskWork};
+use crate::core::disk::job::{DiskJob, DiskStep, DiskWork, ImageFormat};
 use crate::core::disk::survey::HostDisks;
 use crate::core::report::exit::{CommandResult, Exit, failed};
 use crate::core::report::message::Message;
@@ -70,6 +71,7 @@ pub(super) enum DiskOrder {
         has_old_host_left: bool,
     },
     Snapshot(SnapshotOrder),
+    Guest(GuestOrder),
 }
 
 impl DiskOrder {
@@ -99,7 +101,10 @@ pub(super) enum DiskAnswer {
         resolved_path: String,
         #[serde(default)]
         version: Option<String>,
+        #[serde(default, skip_serializing_if = "ImageFormat::is_raw")]
+        format: ImageFormat,
     },
+    Config(Box<TriedConfig>),
     Hardware(Hardware),
     /// How far a step of a rollback has come, and how many bytes it has written.
     WrittenBack {
@@ -151,10 +156,12 @@ pub(super) fn perform(context: Context<'_>, order: &DiskOrder) -> Result<DiskAns
             return Ok(DiskAnswer::Image {
                 size: image.size,
                 version: image.version,
+                format: image.format,
                 resolved_path: system.resolve(Path::new(path)).unwrap_or(path.clone()),
             });
         }
         DiskOrder::Snapshot(order) => return snapshots::serve::perform(context, order),
+        DiskOrder::Guest(order) => return guests::serve::perform(context, order),
         DiskOrder::Probe { own, others } => probe(system, *own, others)?,
         DiskOrder::Rehearse(job, steps) => {
             for step in steps {

@@ -24,7 +24,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The toolstack reads a config only from a file.
-const CONFIG_PATH: &str = "/run/xen-migrate/trial.cfg";
+pub(super) const CONFIG_PATH: &str = "/run/xen-migrate/trial.cfg";
 
 /// What the host that runs the domUs offers them.
 #[derive(Default, Serialize, Deserialize)]
@@ -160,7 +160,7 @@ pub(super) fn hardware_here(context: Context<'_>, configs: &Configs) -> Result<H
     Ok(hardware)
 }
 
-fn needs_of(
+pub(super) fn needs_of(
     system: &dyn System,
     state: &HostState,
     domu: &DomuName,
@@ -221,7 +221,7 @@ pub(super) fn try_here(
     Ok(found)
 }
 
-fn lacks(needs: &DomuStartNeeds, us: &HostName, interfaces: &[String]) -> Vec<Message> {
+pub(super) fn lacks(needs: &DomuStartNeeds, us: &HostName, interfaces: &[String]) -> Vec<Message> {
     let mut lacks = Vec::new();
     if needs.has_qemu == Some(false) {
         lacks.push(FailoverObstacle::NoQemu(us.clone()));

@@ -1,6 +1,7 @@
 //! Does one [`DiskStep`] on this host. The survey on which it was decided is some seconds old, so a
 //! step that could lose data looks again.
 
+use super::fill::Filler;
 use super::inspect::{
     added_space, busy_domus, device_size, is_locked, metadata_format, read_drbd, read_kernel,
     was_never_written,
@@ -8,7 +9,7 @@ use super::inspect::{
 use super::{fill, lvm, old_hosts, resync_rate, verify};
 use crate::core::config::plain_text::FileText;
 use crate::core::disk::edit::FileChange;
-use crate::core::disk::job::{DiskJob, DiskStep, DiskWork};
+use crate::core::disk::job::{DiskImage, DiskJob, DiskStep, DiskWork};
 use crate::core::disk::overlap::Overlap;
 use crate::core::disk::survey::busy_domu;
 use crate::core::drbd::layout::ConfLayout;
@@ -20,7 +21,7 @@ use crate::core::report::size::Size;
 use crate::core::storage::lvm::{LEFT_BEHIND_TAG, VolumeName};
 use crate::core::storage::superblock::AddedSpace;
 use crate::drbd::{self, DrbdFailureKind};
-use crate::host::act::services::{delete, read, write};
+use crate::host::act::services::{delete, exists, read, write};
 use crate::host::observe::hostname;
 pub(super) use crate::host::observe::programs::{output_of, query};
 use crate::host::placement::replica_move;
@@ -55,19 +56,20 @@ pub(super) fn perform(system: &dyn System, job: &DiskJob, step: &DiskStep) -> Re
             offset,
             length,
         } => {
-            match job.work {
-                DiskWork::Grow(_) => here.zero_added_space(volume, *offset, *length)?,
-                _ => here.fill(
-                    &volume.temporary(job.id).path(),
-                    image.as_deref(),
-                    *offset,
-                    *length,
-                )?,
+            let new_volume = volume.temporary(job.id).path();
+            match (&job.work, job.image().filter(|_| image.is_some())) {
+                (DiskWork::Grow(_), _) => here.zero_added_space(volume, *offset, *length)?,
+                (_, None) => here.filler(&new_volume, *offset, *length).zero()?,
+                (_, Some(image)) if job.guest_disk().is_some() => {
+                    here.copy_through_drbd(image, &minor, *offset, *length)?
+                }
+                (_, Some(image)) => here.filler(&new_volume, *offset, *length).copy(image)?,
             }
             fill::note_done(system, job, step)
         }
         DiskStep::CompleteVolume { volume, minor } => here.complete_volume(volume, *minor),
         DiskStep::LeaveBehind(volume) => here.leave_behind(volume),
+        DiskStep::DeleteVolume(volume) => here.delete_volume(volume),
         DiskStep::WriteConf(change) => {
             old_hosts::remember(system, job, true)?;
             if let DiskWork::Move(relocation) = &job.work
@@ -177,30 +179,39 @@ impl JobOnHost<'_> {
         Ok(replica.unwrap_or_else(|| Replica::unknown(&self.job.resource)))
     }
 
-    fn fill(
+    fn filler<'a>(&'a self, device: &'a str, offset: u64, length: u64) -> Filler<'a> {
+        Filler {
+            system: self.system,
+            job: self.job,
+            device,
+            offset,
+            length,
+        }
+    }
+
+    /// The disk stays Primary for the next part. The mark leads to its demotion afterwards.
+    fn copy_through_drbd(
         &self,
-        device: &str,
-        image: Option<&str>,
+        image: &DiskImage,
+        minor: &str,
         offset: u64,
         length: u64,
     ) -> Result<(), Message> {
-        let (source, skip) = match image {
-            Some(path) => (self.system.real_path(path), offset),
-            None => ("/dev/zero".to_string(), 0),
-        };
-        let words = [
-            &format!("if={source}"),
-            &format!("of={device}"),
-            &format!("skip={skip}"),
-            &format!("seek={offset}"),
-            &format!("count={length}"),
-            "bs=4M",
-            "iflag=skip_bytes,count_bytes,fullblock",
-            "oflag=seek_bytes,direct",
-            "conv=nocreat,notrunc,fsync",
-            "status=none",
-        ];
-        self.run("dd", &words)
+        let mark = promotion_mark(&self.job.resource);
+        if !exists(self.system, &mark) {
+            let replica = self.replica()?;
+            if replica.role == Role::Primary || !replica.is_connected() {
+                return Err(has_changed(&replica));
+            }
+            write(self.system, &mark, b"")?;
+            self.run("drbdadm", &["primary", self.job.resource.as_str()])?;
+        }
+        self.filler(&format!("/dev/drbd{minor}"), offset, length)
+            .copy(image)?;
+        if offset + length == image.size.0 {
+            fill::check_image_is_unchanged(self.system, image)?;
+        }
+        Ok(())
     }
 
     fn zero_added_space(
@@ -217,7 +228,7 @@ impl JobOnHost<'_> {
         let Some(AddedSpace { data, bitmap }) = unused_space() else {
             return Err(has_changed(&self.replica()?));
         };
-        let zero = |offset, length| self.fill(&volume.path(), None, offset, length);
+        let zero = |offset, length| self.filler(&volume.path(), offset, length).zero();
         let mut written = Ok(());
         // It goes with the last part, so it needs no step of its own.
         if offset + length == data.end && !bitmap.is_empty() {
@@ -237,7 +248,12 @@ impl JobOnHost<'_> {
 
     /// `drbdadm create-md` would need the volume in drbd.conf, where a boot could find it unfinished.
     fn complete_volume(&self, volume: &VolumeName, own_minor: u32) -> Result<(), Message> {
-        fill::check_image_is_unchanged(self.system, self.job, &self.us)?;
+        if let DiskWork::Add(disk) = &self.job.work
+            && let Some(image) = &disk.image
+            && self.job.sites[0].host.same_host(&self.us)
+        {
+            fill::check_image_is_unchanged(self.system, image)?;
+        }
         let new = volume.temporary(self.job.id);
         let version = drbd::major_version(self.system)?;
         let (minor, path, peers) = (
@@ -287,6 +303,16 @@ impl JobOnHost<'_> {
             _ => volume.left_behind(self.job.id),
         };
         self.run("lvrename", &[&volume.group, &volume.name, &left.name])
+    }
+
+    /// `lvremove` would take the volume's snapshots with it.
+    fn delete_volume(&self, volume: &VolumeName) -> Result<(), Message> {
+        let volumes = lvm::volumes(self.system)?;
+        let found = volumes.iter().find(|it| it.name == *volume);
+        if found.is_some_and(|it| it.has_snapshot) {
+            return self.leave_behind(volume);
+        }
+        self.run("lvremove", &["--yes", &volume.to_string()])
     }
 
     fn write_file(&self, change: &FileChange) -> Result<(), Message> {
@@ -426,7 +452,8 @@ impl JobOnHost<'_> {
         let timeout = self.system.clock() + TIME_LIMIT;
         let resized = self.resize(minor, &[&limit, "--assume-clean"], true);
         if device_size(self.system, minor) == Some(Size(size.0 + BLOCK)) {
-            self.fill(&format!("/dev/drbd{minor}"), None, size.0, BLOCK)?;
+            self.filler(&format!("/dev/drbd{minor}"), size.0, BLOCK)
+                .write_zeros()?;
         } else if resized.is_ok() || self.system.clock() >= timeout {
             // DRBD has not refused, so the block may still come, unwritten.
             return resized;
@@ -519,7 +546,7 @@ pub(super) fn change(
     let mut call = Call::new(program, words.iter().copied())
         .with_time_limit(TIME_LIMIT)
         .marked_as_change();
-    if program != "dd" {
+    if !["dd", "blkdiscard", "sync", "qemu-img"].contains(&program) {
         system.log(&format!("disk {}: {call}", job.resource));
     }
     if program.starts_with("lv") {

@@ -56,14 +56,6 @@ pub(super) fn remove(
     carry_out(hosts, &[removal], consent)
 }
 
-/// Any stage may be the last, so the hosts forget a cancelled job only at the end. Until then a
-/// second `cancel` finds it, and does the rest.
-///
-/// 1. The loose ends are steps of that job, which leave its domUs and its old host in order.
-/// 2. The hosts give up the resource and its volumes.
-/// 3. The successor is saved before the job ends, so that a host which has left is never without a
-///    job that tells it of the disk.
-/// 4. The job is forgotten.
 fn carry_out(
     hosts: &mut DiskHosts<'_>,
     removals: &[Removal],
@@ -74,11 +66,42 @@ fn carry_out(
         dry_run::rehearse_removal(hosts, removal).map_err(unchanged)?;
     }
     for removal in removals {
-        print_plan(hosts, removal);
+        context.out(removal.headline.clone());
+        print_steps(hosts, removal);
+        for found in with_resource(&hosts.survey, &removal.job.resource) {
+            if removal.cancelled.is_none() {
+                let delete = Message::command(found.saved.command_to_delete());
+                let line = msg!(
+                    "The snapshot {} stays until this: {}",
+                    found.saved.label,
+                    delete
+                );
+                context.out(msg!("  {}", line));
+            }
+        }
+        output::print_files(context, &removal.file_changes());
     }
     if !super::is_agreed(context, consent, !removals.is_empty())? {
         return Ok(Exit::Done);
     }
+    take_out(hosts, removals)?;
+    context.out(msg!("Done."));
+    print_left_volumes(hosts, removals);
+    for advice in removals.iter().flat_map(|it| &it.advice) {
+        context.out(advice.to_message());
+    }
+    Ok(Exit::Done)
+}
+
+/// Any stage may be the last, so the hosts forget a cancelled job only at the end. Until then a
+/// second `cancel` finds it, and does the rest.
+///
+/// 1. The loose ends are steps of that job, which leave its domUs and its old host in order.
+/// 2. The hosts give up the resource and its volumes.
+/// 3. The successor is saved before the job ends, so that a host which has left is never without a
+///    job that tells it of the disk.
+/// 4. The job is forgotten.
+pub(super) fn take_out(hosts: &mut DiskHosts<'_>, removals: &[Removal]) -> CommandResult<()> {
     let mut changed: Vec<HostName> = Vec::new();
     for removal in removals {
         if let Some(job) = &removal.cancelled {
@@ -106,16 +129,13 @@ fn carry_out(
             changed.push(host.clone());
         }
     }
-    hosts.refresh(&unique(changed), false)?;
+    hosts.refresh(&unique(changed), false)
+}
 
-    context.out(msg!("Done."));
+pub(super) fn print_left_volumes(hosts: &DiskHosts<'_>, removals: &[Removal]) {
     let mut left = LeftVolumes::of(&hosts.survey).left_behind;
     left.retain(|volume| removals.iter().any(|it| volume.job_id == Some(it.job.id)));
-    output::print_left_volumes(context, &left);
-    for advice in removals.iter().flat_map(|it| &it.advice) {
-        context.out(advice.to_message());
-    }
-    Ok(Exit::Done)
+    output::print_left_volumes(hosts.context, &left);
 }
 
 fn tie_loose_ends(hosts: &DiskHosts<'_>, job: &DiskJob, tasks: &[DiskTask]) -> CommandResult<()> {
@@ -133,9 +153,8 @@ fn tie_loose_ends(hosts: &DiskHosts<'_>, job: &DiskJob, tasks: &[DiskTask]) -> C
     Ok(())
 }
 
-fn print_plan(hosts: &DiskHosts<'_>, removal: &Removal) {
+pub(super) fn print_steps(hosts: &DiskHosts<'_>, removal: &Removal) {
     let context = hosts.context;
-    context.out(removal.headline.clone());
     for line in removal
         .loose_ends
         .iter()
@@ -145,21 +164,13 @@ fn print_plan(hosts: &DiskHosts<'_>, removal: &Removal) {
     }
     for (host, steps) in &removal.steps {
         for step in steps {
-            if let DiskStep::LeaveBehind(name) = step {
-                context.out(msg!("  {}: keep the old {} under another name", host, name));
-            }
+            context.out(match step {
+                DiskStep::LeaveBehind(name) => {
+                    msg!("  {}: keep the old {} under another name", host, name)
+                }
+                DiskStep::DeleteVolume(name) => msg!("  {}: delete the volume {}", host, name),
+                _ => continue,
+            });
         }
     }
-    for found in with_resource(&hosts.survey, &removal.job.resource) {
-        if removal.cancelled.is_none() {
-            let delete = Message::command(found.saved.command_to_delete());
-            let line = msg!(
-                "The snapshot {} stays until this: {}",
-                found.saved.label,
-                delete
-            );
-            context.out(msg!("  {}", line));
-        }
-    }
-    output::print_files(context, &removal.file_changes());
 }

@@ -34,6 +34,10 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(20);
 /// A login with a password ends after 30 idle minutes, while another host may copy for hours.
 const LONGEST_IDLE_LOGIN: Duration = Duration::from_mins(10);
 
+/// After a round of zeros this short, the next is four times as long. So a device that zeroes its
+/// blocks itself takes few logins, whatever its size, and a slow one keeps to their time limit.
+const QUICK_ROUND: Duration = Duration::from_secs(3);
+
 /// How often the same steps are tried if they succeed without an effect.
 const MAX_ATTEMPTS: usize = 3;
 
@@ -98,11 +102,15 @@ fn tell_of_wait(context: Context<'_>, obstacle: &Note, end: Duration, told: &mut
     }
 }
 
-pub(super) fn carry_out(hosts: &mut DiskHosts<'_>, plan: &DiskPlan) -> CommandResult<()> {
+pub(super) fn begin(hosts: &mut DiskHosts<'_>, plan: &DiskPlan) -> CommandResult<()> {
     if let Some(first) = plan.jobs.first().filter(|it| it.is_resumed) {
         await_way_on(hosts, &first.job).map_err(unchanged)?;
     }
-    save_jobs(hosts, plan).map_err(unchanged)?;
+    save_jobs(hosts, plan).map_err(unchanged)
+}
+
+pub(super) fn carry_out(hosts: &mut DiskHosts<'_>, plan: &DiskPlan) -> CommandResult<()> {
+    begin(hosts, plan)?;
     for (position, planned) in plan.jobs.iter().enumerate() {
         let job = &planned.job;
         let details = output::history_details(job);
@@ -210,7 +218,11 @@ fn fill_first(hosts: &mut DiskHosts<'_>, job: &DiskJob, left: &[PlannedJob]) -> 
     Ok(())
 }
 
-fn do_steps(hosts: &mut DiskHosts<'_>, job: &DiskJob, decide: Decide) -> CommandResult<()> {
+pub(super) fn do_steps(
+    hosts: &mut DiskHosts<'_>,
+    job: &DiskJob,
+    decide: Decide,
+) -> CommandResult<()> {
     // The question may have been open for long, and so may the work before this.
     hosts.refresh(&job.hosts(), job.replaces_a_replica())?;
     let mut done: Vec<Vec<DiskTask>> = Vec::new();
@@ -237,7 +249,10 @@ fn finish_job(hosts: &mut DiskHosts<'_>, job: &DiskJob, is_resumed: bool) -> Com
         check_nothing_differs(job, &hosts.survey)
             .map_err(|it| Failure::of_note(Exit::Failed, it))?;
     }
+    end_job(hosts, job)
+}
 
+pub(super) fn end_job(hosts: &mut DiskHosts<'_>, job: &DiskJob) -> CommandResult<()> {
     let has_old_host_left = job
         .leaving_site()
         .is_some_and(|it| hosts.survey.find(&it.host).is_some());
@@ -377,25 +392,39 @@ pub(super) fn do_tasks(
     tasks: &[DiskTask],
 ) -> CommandResult<()> {
     let context = hosts.context;
-    let total: u64 = tasks.iter().map(bytes_of).sum();
+    let total: u64 = tasks.iter().map(|(_, step)| bytes_of(step)).sum();
     let mut written = 0;
     let mut progress = DiskProgress::new(context, &job.resource, msg!("writing"));
     let mut last_contact = context.system.clock();
-    for round in rounds(tasks) {
+    let mut rounds = rounds(tasks).into_iter().peekable();
+    let mut stride: usize = 1;
+    while let Some(mut round) = rounds.next() {
         fail_if_interrupted(context)?;
         if total > 0 {
             progress.show(written, total, total - written);
         }
-        let mut orders = Vec::new();
-        for batch in round {
-            let steps = batch.iter().map(|(_, step)| step.clone()).collect();
-            orders.push((
-                batch[0].0.clone(),
-                DiskOrder::Steps(Box::new(job.clone()), steps),
-            ));
-            written += batch.iter().map(bytes_of).sum::<u64>();
+        let mut merged: usize = 1;
+        while merged < stride
+            && let Some(longer) = rounds.peek().and_then(|next| with_zeros_of(&round, next))
+        {
+            (round, merged) = (longer, merged + 1);
+            rounds.next();
         }
+        let mut orders = Vec::new();
+        for (host, steps) in round {
+            written += steps.iter().map(bytes_of).sum::<u64>();
+            orders.push((host, DiskOrder::Steps(Box::new(job.clone()), steps)));
+        }
+        let began = context.system.clock();
         hosts.order_all(&orders).map_err(failed)?;
+        // A growing looks between its steps whether DRBD has taken the space.
+        let is_quick =
+            context.system.clock() < began + QUICK_ROUND && matches!(job.work, DiskWork::Add(_));
+        stride = if is_quick {
+            merged * 4
+        } else {
+            merged.div_ceil(2)
+        };
         if context.system.clock() > last_contact + LONGEST_IDLE_LOGIN {
             hosts.refresh(&job.hosts(), false)?;
             last_contact = context.system.clock();
@@ -404,24 +433,29 @@ pub(super) fn do_tasks(
     Ok(())
 }
 
-fn bytes_of((_, step): &DiskTask) -> u64 {
+fn bytes_of(step: &DiskStep) -> u64 {
     match step {
         DiskStep::Fill { length, .. } => *length,
         _ => 0,
     }
 }
 
+/// The steps that the hosts do side by side, each in one login.
+type Round = Vec<(HostName, Vec<DiskStep>)>;
+
 /// The quick steps of one host share a login. Hosts that all fill a volume do so side by side: a
 /// round has one batch for each. Other steps keep their order.
-fn rounds(tasks: &[DiskTask]) -> Vec<Vec<&[DiskTask]>> {
+fn rounds(tasks: &[DiskTask]) -> Vec<Round> {
     let by_host = Vec::from_iter(tasks.chunk_by(|first, next| first.0 == next.0));
     let do_all_fill = by_host
         .iter()
-        .all(|own| own.iter().any(|it| bytes_of(it) > 0));
-    let mut rounds: Vec<Vec<&[DiskTask]>> = Vec::new();
+        .all(|own| own.iter().any(|(_, step)| bytes_of(step) > 0));
+    let mut rounds: Vec<Round> = Vec::new();
     for own in by_host {
-        let batches = own.chunk_by(|first, _| bytes_of(first) == 0);
+        let batches = own.chunk_by(|(_, first), _| bytes_of(first) == 0);
         for (position, batch) in batches.enumerate() {
+            let steps = batch.iter().map(|(_, step)| step.clone()).collect();
+            let batch = (batch[0].0.clone(), steps);
             match rounds.get_mut(position) {
                 Some(round) if do_all_fill => round.push(batch),
                 _ => rounds.push(vec![batch]),
@@ -429,6 +463,21 @@ fn rounds(tasks: &[DiskTask]) -> Vec<Vec<&[DiskTask]>> {
         }
     }
     rounds
+}
+
+/// One round for both, if each host only goes on with its zeros in the second.
+fn with_zeros_of(round: &Round, next: &Round) -> Option<Round> {
+    let mut longer = round.clone();
+    for (host, next_steps) in next {
+        let (_, steps) = longer.iter_mut().find(|(it, _)| it == host)?;
+        let [next_step] = &next_steps[..] else {
+            return None;
+        };
+        if !steps.last_mut()?.absorb_zeros(next_step) {
+            return None;
+        }
+    }
+    Some(longer)
 }
 
 pub(super) fn fail_if_interrupted(context: Context<'_>) -> CommandResult<()> {

@@ -102,9 +102,7 @@ fn forget_everywhere(
     }
     // A newer record on another host would bring the domU back.
     fleet::memory::take_records_of_others(system, fleet);
-    if let Err(why) =
-        forget_here(system, here).and_then(|()| keep_stop_for_dead_hosts(system, here, args))
-    {
+    if let Err(why) = forget_here_but_for_dead_hosts(system, here, !args.dead.is_empty()) {
         return recording.end_with(Err(failed(why)));
     }
     recording.end(exit);
@@ -114,13 +112,27 @@ fn forget_everywhere(
     Ok(exit)
 }
 
-/// A host that was called dead may return with its config, and learns of the `stop` from this mark.
-fn keep_stop_for_dead_hosts(
+/// This host's part of `remove`, which has seen that the domU runs nowhere.
+pub(crate) fn forget_removed(
+    context: Context<'_>,
+    domu: &DomuName,
+    has_dead_hosts: bool,
+) -> Result<(), Message> {
+    let locked = LockedDomu::lock(context, domu, "remove").map_err(|why| why.text())?;
+    if !locked.here.domains.is_empty() {
+        return Err(locked.here.describe_domains());
+    }
+    forget_here_but_for_dead_hosts(context.system, &locked.here, has_dead_hosts)
+}
+
+/// A host that was called dead may return with its config, and learns of the `stop` from its mark.
+fn forget_here_but_for_dead_hosts(
     system: &dyn System,
     here: &DomuSnapshot,
-    args: &ForgetArgs,
+    has_dead_hosts: bool,
 ) -> Result<(), Message> {
-    if args.dead.is_empty() || !here.is_kept_off() {
+    forget_here(system, here)?;
+    if !has_dead_hosts || !here.is_kept_off() {
         return Ok(());
     }
     let notes = DomuRecord {

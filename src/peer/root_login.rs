@@ -100,14 +100,15 @@ impl<'a> RootLogin<'a> {
         }
     }
 
-    /// Runs a call that asks nothing. If sshd refuses it and `may_ask`, a person gets one try to log
-    /// in, and the call is repeated.
-    pub(crate) fn run_first(
+    /// If sshd has refused a call that asks nothing and `may_ask`, a person gets one try to log in,
+    /// and the call is repeated.
+    pub(crate) fn repeat_if_refused(
         &mut self,
+        output: Result<Output, CallError>,
         may_ask: bool,
         call: impl Fn(&Self) -> Call,
     ) -> Result<Output, CallError> {
-        let output = self.system.run(&call(self))?;
+        let output = output?;
         let is_refused = output.code() == Some(255) && !is_silence(&output);
         if may_ask && is_refused && self.socket.is_none() && self.log_in_at_terminal() {
             return self.system.run(&call(self));

@@ -32,17 +32,16 @@ pub(crate) struct FirstContact<'a> {
     pub output: Result<Output, CallError>,
 }
 
-/// Logs in to a host, and has it do the step. Without `program`, the usual paths are tried. The
-/// caller holds a lock, see [`RootLogin::log_in_at_terminal`].
-pub(crate) fn first_step<'a>(
+/// Logs in to the hosts side by side, and has each do the step. Without `program`, the usual paths
+/// are tried. The caller holds a lock, see [`RootLogin::log_in_at_terminal`].
+pub(crate) fn first_steps<'a>(
     system: &'a dyn System,
     console: &dyn Console,
     us: &HostName,
-    host: &HostName,
+    hosts: &[HostName],
     program: Option<&String>,
     step: &impl RootStep,
-) -> Result<FirstContact<'a>, Message> {
-    let mut login = RootLogin::find_route(system, host);
+) -> Vec<Result<FirstContact<'a>, Message>> {
     let programs = match program {
         Some(program) => vec![program.clone()],
         None => unique([
@@ -51,30 +50,46 @@ pub(crate) fn first_step<'a>(
             PROGRAM.to_string(),
         ]),
     };
-    for program in programs {
-        // No report names its version. One login serves for both, and the first step only reads.
-        let with_version = format!("{program} --version && {program}");
-        let output = login.run_first(console.is_interactive(), |it| {
-            step_call(it, &with_version, step)
-        });
-        if let Ok(output) = &output {
-            check_version(output).map_err(|it| it.describe(us, host))?;
+    // No report names its version. One login serves for both, and the first step only reads.
+    let call = |login: &RootLogin<'_>, program: &str| {
+        step_call(login, &format!("{program} --version && {program}"), step)
+    };
+    let logins = Vec::from_iter(hosts.iter().map(|host| RootLogin::find_route(system, host)));
+    let calls = Vec::from_iter(logins.iter().map(|login| call(login, &programs[0])));
+    let outputs = system.run_all(&calls, calls.len());
+
+    let complete = |host: &HostName, mut login: RootLogin<'a>, first_output| {
+        let mut first_output = Some(first_output);
+        for program in &programs {
+            let output = first_output
+                .take()
+                .unwrap_or_else(|| system.run(&call(&login, program)));
+            let output =
+                login.repeat_if_refused(output, console.is_interactive(), |it| call(it, program));
+            if let Ok(output) = &output {
+                check_version(output).map_err(|it| it.describe(us, host))?;
+            }
+            if let Ok(Output { stderr, .. }) = &output
+                && SshFailure::of(stderr) == Some(SshFailure::HostKeyChanged)
+            {
+                let advice = changed_host_key_advice(system, host, stderr);
+                return Err(Note::new(msg!("its ssh host key has changed"), [advice]).to_message());
+            }
+            if !output.as_ref().is_ok_and(|it| it.code() == Some(NOT_FOUND)) {
+                let program = program.clone();
+                return Ok(FirstContact {
+                    login,
+                    program,
+                    output,
+                });
+            }
         }
-        if let Ok(Output { stderr, .. }) = &output
-            && SshFailure::of(stderr) == Some(SshFailure::HostKeyChanged)
-        {
-            let advice = changed_host_key_advice(system, host, stderr);
-            return Err(Note::new(msg!("its ssh host key has changed"), [advice]).to_message());
-        }
-        if !output.as_ref().is_ok_and(|it| it.code() == Some(NOT_FOUND)) {
-            return Ok(FirstContact {
-                login,
-                program,
-                output,
-            });
-        }
-    }
-    Err(msg!("xen-drbd is not installed there, or needs --program"))
+        Err(msg!("xen-drbd is not installed there, or needs --program"))
+    };
+    let begun = hosts.iter().zip(logins).zip(outputs);
+    begun
+        .map(|((host, login), output)| complete(host, login, output))
+        .collect()
 }
 
 fn check_version(output: &Output) -> Result<(), Unsupported> {

@@ -67,7 +67,11 @@ pub fn type_command(lab: &Lab, host: &str, words: &[&str]) -> String {
             let mut ran = lab.run(host, words);
             // A person has agreed to the failover that gave this advice, and agrees again.
             let is_for_fleet = words.contains(&"failover") && !words.contains(&"ALL");
-            let asks = is_for_fleet || words.contains(&"disk") || words.contains(&"--keep");
+            let asks = is_for_fleet
+                || ["disk", "create", "remove"]
+                    .iter()
+                    .any(|it| words.contains(it))
+                || words.contains(&"--keep");
             if asks && ran.err.contains("Without a terminal, add: --yes") {
                 ran = lab.run(host, &[words, &["--yes"]].concat());
             }

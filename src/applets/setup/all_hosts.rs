@@ -23,7 +23,7 @@ use crate::host::store::remembered_fleet;
 use crate::migration;
 use crate::msg;
 use crate::peer::root_login::RootLogin;
-use crate::peer::root_program::{first_step, is_silence, program_here, read_report, step_call};
+use crate::peer::root_program::{first_steps, is_silence, program_here, read_report, step_call};
 use crate::system::To;
 
 /// The most hosts that are followed.
@@ -301,7 +301,15 @@ impl<'a> FleetSetup<'a> {
             system, console, ..
         } = self.context;
         let us = hostname::host(system)?;
-        let contact = first_step(system, console, &us, name, program, &SetupStep::Describe)?;
+        let contact = first_steps(
+            system,
+            console,
+            &us,
+            std::slice::from_ref(name),
+            program,
+            &SetupStep::Describe,
+        )
+        .remove(0)?;
         if contact.output.as_ref().map_or(true, is_silence) {
             self.silent_hosts.push(name.clone());
         }

@@ -4,10 +4,12 @@ use super::choose::{Choices, free_minor, free_port};
 use super::edit::{FileChange, address_words, path_word};
 use super::job::{AddedDisk, DiskImage, DiskJob, DiskStep, DiskWork, NextStep};
 use super::new_replica::{
-    await_resync, conf_has_changed, connect_tasks, demotions, has_final_conf, volume_tasks,
+    FILL_BYTES, await_resync, conf_has_changed, connect_tasks, demotions, fills_after, fills_of,
+    has_final_conf, volume_tasks,
 };
+use super::removal::check_is_unused;
 use super::resync::undecided_options;
-use super::survey::{HostDisks, Survey};
+use super::survey::{HostDisks, Survey, volume_below};
 use crate::core::drbd::conf_text::head_of_our_resource;
 use crate::core::drbd::layout::Site;
 use crate::core::drbd::terms::{HMAC_ALGORITHM, HMAC_OPTION, SECRET_OPTION};
@@ -22,9 +24,10 @@ pub(super) fn choose_sites(
     resource: &ResourceName,
     hosts: &[HostName],
     choices: &Choices,
+    other_jobs: &[&DiskJob],
     survey: &Survey,
 ) -> Result<Vec<Site>, Note> {
-    let used = survey.used_anywhere(&survey.jobs());
+    let used = survey.used_anywhere(other_jobs);
     if used.names.contains(resource.as_str()) {
         return Err(msg!("There is a DRBD resource {} already.", resource).into());
     }
@@ -96,7 +99,10 @@ pub(super) fn next_step(
             return Err(obstacle);
         }
         if !host.never_written.contains(&job.resource) {
-            return await_resync(job, &job.sites, survey);
+            return match await_resync(job, &job.sites, survey)? {
+                NextStep::Done => copy_through_drbd(job, survey),
+                resync => Ok(resync),
+            };
         }
     }
     let step = match disk.image {
@@ -104,6 +110,23 @@ pub(super) fn next_step(
         None => DiskStep::DeclareEqual,
     };
     Ok(NextStep::Do(vec![(job.sites[0].host.clone(), step)]))
+}
+
+/// What is left to copy of a guest's image, once all replicas hold zeros.
+fn copy_through_drbd(job: &DiskJob, survey: &Survey) -> Result<NextStep, Note> {
+    let Some(image) = job.guest_disk().and_then(|it| it.image.as_ref()) else {
+        return Ok(NextStep::Done);
+    };
+    let site = &job.sites[0];
+    let volume = volume_below(&site.volumes[0], &site.host)?;
+    let all = fills_of(&volume, Some(&image.path), 0..image.size.0, FILL_BYTES);
+    let left = fills_after(survey.host(&site.host)?.last_fills.get(&job.id), all);
+    if left.is_empty() {
+        return Ok(NextStep::Done);
+    }
+    check_is_unused(&job.resource, &job.sites, survey)?;
+    let tasks = left.into_iter().map(|step| (site.host.clone(), step));
+    Ok(NextStep::Do(tasks.collect()))
 }
 
 pub(super) fn conf_changes(

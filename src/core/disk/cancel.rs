@@ -63,6 +63,9 @@ pub(crate) fn advice(job: &DiskJob, survey: &Survey) -> Option<Advice> {
     if job.follows.is_some() {
         return None;
     }
+    if let Some(guest) = job.guest_disk().filter(|it| it.config.is_some()) {
+        return Some(OwnCommand::Remove(&guest.domu).as_fix_if(msg!("it is no longer wanted")));
+    }
     plan(|it| it.resource == job.resource, survey).ok()?;
     Some(OwnCommand::CancelDiskJob(&job.resource).as_fix_if(msg!("it is no longer wanted")))
 }

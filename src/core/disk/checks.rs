@@ -185,7 +185,7 @@ pub(super) fn how_to_finish(job: &DiskJob, survey: &Survey) -> Advice {
     }
 }
 
-pub(super) fn unfinished(job: &DiskJob, survey: &Survey) -> Note {
+pub(crate) fn unfinished(job: &DiskJob, survey: &Survey) -> Note {
     if survey.is_cancelled(job) {
         let what = msg!(
             "The work on the disk {} was given up while a host was away.",

@@ -110,7 +110,10 @@ pub(super) fn check_can_part(
 }
 
 /// The steps for one domU that make the old host a mere standby.
-fn tasks_before(event: &ReplicaMove<'_>, survey: &Survey) -> Result<Vec<DiskTask>, Note> {
+pub(super) fn tasks_before(
+    event: &ReplicaMove<'_>,
+    survey: &Survey,
+) -> Result<Vec<DiskTask>, Note> {
     let writes = check_home_has_disks(event, survey)
         .and_then(|()| event.writes_before())
         .map_err(|why| {
@@ -151,7 +154,7 @@ fn check_home_has_disks(event: &ReplicaMove<'_>, survey: &Survey) -> Result<(), 
     ))
 }
 
-fn task_for(
+pub(super) fn task_for(
     domu: &DomuName,
     (name, write): (HostName, MoveWrite),
     survey: &Survey,

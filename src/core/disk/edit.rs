@@ -230,7 +230,7 @@ impl FileText {
         // An empty table is taken for an accident.
         let edited = FileText(lines.join("\n") + "\n");
         if edited.decoded().trim().is_empty() {
-            return FileText(format!("# {domu} has moved to another home.\n"));
+            return FileText(format!("# {domu} no longer has its home here.\n"));
         }
         edited
     }

@@ -1,6 +1,7 @@
 //! What is to become of one disk, and the steps that a host can be asked to do for that.
 
 use super::edit::FileChange;
+use crate::core::config::plain_text::FileText;
 use crate::core::drbd::layout::{ResourceLayout, Site};
 use crate::core::lifecycle::events::replica_move::MoveWrite;
 use crate::core::report::names::{DomuName, HostName, ResourceName};
@@ -56,6 +57,22 @@ pub(crate) struct AddedDisk {
     /// It is used unless `common` has a `shared-secret`.
     #[serde(default)]
     pub secret: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub guest: Option<GuestDisk>,
+}
+
+/// What `create` and `disk add --for` do with a disk of zeros. The job ends only when the domU has
+/// the disk, so the same command can finish all of it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct GuestDisk {
+    pub domu: DomuName,
+    /// The home comes first.
+    pub hosts: Vec<HostName>,
+    /// It is on the job's first host, and is written through DRBD, so the empty space needs no
+    /// resync. The hosts save the job without it before the domU gets the disk.
+    pub image: Option<DiskImage>,
+    /// For `create`.
+    pub config: Option<FileText>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -65,6 +82,36 @@ pub(crate) struct DiskImage {
     /// The time of a file's last change, or the uuid and the writes of a volume. A job of 0.6.0 has none.
     #[serde(default)]
     pub version: Option<String>,
+    #[serde(default, skip_serializing_if = "ImageFormat::is_raw")]
+    pub format: ImageFormat,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum ImageFormat {
+    #[default]
+    Raw,
+    /// A snapshot of a guest's disk. It is raw, whatever the guest has written to its first block.
+    Snapshot,
+    Qcow2,
+    Vhd,
+    Vmdk,
+}
+
+impl ImageFormat {
+    pub(crate) fn is_raw(&self) -> bool {
+        *self == ImageFormat::Raw
+    }
+
+    /// The driver of `qemu-img`, for a format that has to be converted.
+    pub(crate) fn driver(self) -> Option<&'static str> {
+        match self {
+            ImageFormat::Raw | ImageFormat::Snapshot => None,
+            ImageFormat::Qcow2 => Some("qcow2"),
+            ImageFormat::Vhd => Some("vpc"),
+            ImageFormat::Vmdk => Some("vmdk"),
+        }
+    }
 }
 
 impl DiskImage {
@@ -72,6 +119,7 @@ impl DiskImage {
         let versions = self.version.as_ref().zip(other.version.as_ref());
         self.path == other.path
             && self.size == other.size
+            && self.format == other.format
             && versions.is_none_or(|(own, theirs)| own == theirs)
     }
 }
@@ -139,7 +187,8 @@ pub(crate) enum DiskStep {
     /// Create the volume under its temporary name. The next two steps also act on that name.
     CreateVolume(VolumeName, Size),
     /// Copy these bytes of the image to the same place, or write zeros there. In a growing, it
-    /// acts on the added space of the volume itself.
+    /// acts on the added space of the volume itself, and for a [`GuestDisk`] the image goes to the
+    /// DRBD device.
     Fill {
         volume: VolumeName,
         image: Option<String>,
@@ -152,6 +201,8 @@ pub(crate) enum DiskStep {
         minor: u32,
     },
     LeaveBehind(VolumeName),
+    /// Only `remove --delete-volumes` has this.
+    DeleteVolume(VolumeName),
     WriteConf(FileChange),
     /// Write the drbd.conf that has both the old and the new replica of a move.
     Join(FileChange),
@@ -199,7 +250,96 @@ impl DiskWork {
     }
 }
 
+impl DiskStep {
+    /// Takes in the zeros of `next`, if they follow those of this step.
+    pub(crate) fn absorb_zeros(&mut self, next: &DiskStep) -> bool {
+        if let DiskStep::Fill {
+            volume,
+            image: None,
+            offset,
+            length,
+        } = self
+            && let DiskStep::Fill {
+                volume: next_volume,
+                image: None,
+                offset: next_offset,
+                length: next_length,
+            } = next
+            && volume == next_volume
+            && *offset + *length == *next_offset
+        {
+            *length += next_length;
+            return true;
+        }
+        false
+    }
+
+    /// For a fill: its volume, its image, and the first byte after it.
+    pub(crate) fn end_of_fill(&self) -> Option<(&VolumeName, &Option<String>, u64)> {
+        match self {
+            DiskStep::Fill {
+                volume,
+                image,
+                offset,
+                length,
+            } => Some((volume, image, offset + length)),
+            _ => None,
+        }
+    }
+}
+
 impl DiskJob {
+    /// A job without sites, for the steps of a command that saves none.
+    pub(crate) fn unsaved(resource: &ResourceName, id: u32, command: String) -> DiskJob {
+        let nothing = AddedDisk {
+            size: Size(0),
+            image: None,
+            secret: None,
+            guest: None,
+        };
+        DiskJob {
+            id,
+            run: id,
+            command,
+            resource: resource.clone(),
+            sites: Vec::new(),
+            domus: Vec::new(),
+            former_replicas: Vec::new(),
+            work: DiskWork::Add(nothing),
+            is_watched: true,
+            grows_by: None,
+            follows: None,
+            has_spare_slot: false,
+        }
+    }
+
+    pub(crate) fn guest_disk(&self) -> Option<&GuestDisk> {
+        match &self.work {
+            DiskWork::Add(disk) => disk.guest.as_ref(),
+            _ => None,
+        }
+    }
+
+    pub(crate) fn set_guest_image(&mut self, image: Option<DiskImage>) {
+        if let DiskWork::Add(AddedDisk {
+            guest: Some(guest), ..
+        }) = &mut self.work
+        {
+            guest.image = image;
+        }
+    }
+
+    /// The image that it copies, below DRBD or through it.
+    pub(crate) fn image(&self) -> Option<&DiskImage> {
+        match &self.work {
+            DiskWork::Add(AddedDisk {
+                guest: Some(guest), ..
+            }) => guest.image.as_ref(),
+            DiskWork::Add(disk) => disk.image.as_ref(),
+            _ => None,
+        }
+    }
+
     /// A host keeps one job under each name.
     pub(crate) fn name(&self) -> String {
         format!("{}-{}", self.work.verb(), self.resource)

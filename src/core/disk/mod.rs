@@ -5,8 +5,8 @@
 //! [`survey::Survey`] of the hosts. So an interrupted command and a new one take the same way.
 //!
 //! Data and metadata are written only to a volume that still has its temporary name, which contains
-//! the job's random number. Renaming it is the one step that hands it over to DRBD. The exception is
-//! the added space of a growing volume, see [`grow`].
+//! the job's random number. Renaming it is the one step that hands it over to DRBD. The exceptions are
+//! the added space of a growing volume, see [`grow`], and the image of a [`job::GuestDisk`].
 
 pub(crate) mod add;
 pub(crate) mod alike;
@@ -17,6 +17,7 @@ pub(crate) mod choose;
 pub(crate) mod domus;
 pub(crate) mod edit;
 pub(crate) mod grow;
+pub(crate) mod guests;
 pub(crate) mod job;
 pub(crate) mod left_volumes;
 pub(crate) mod listing;

@@ -16,7 +16,7 @@ use crate::msg;
 use std::ops::Range;
 
 /// How much one step writes. Even a slow disk does that within the time limit of a login.
-const FILL_BYTES: u64 = 1024 * MIB;
+pub(super) const FILL_BYTES: u64 = 1024 * MIB;
 
 /// The steps that the volumes of the new replicas still need.
 pub(super) fn volume_tasks(job: &DiskJob, survey: &Survey) -> Result<Vec<DiskTask>, Note> {
@@ -163,7 +163,8 @@ pub(super) fn fills_of(
 
 /// Those that follow the last one that has ended.
 pub(super) fn fills_after(last: Option<&DiskStep>, mut fills: Vec<DiskStep>) -> Vec<DiskStep> {
-    let last = fills.iter().position(|step| Some(step) == last);
+    let end = last.and_then(DiskStep::end_of_fill);
+    let last = fills.iter().position(|step| step.end_of_fill() == end);
     fills.split_off(last.map_or(0, |last| last + 1))
 }
 

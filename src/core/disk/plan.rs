@@ -49,12 +49,10 @@ struct DiskPlanner<'a> {
     plan: DiskPlan,
 }
 
-pub(crate) fn plan(request: &DiskRequest, survey: &Survey, run: u32) -> CommandResult<DiskPlan> {
-    if let Some(host) = request
-        .choices
-        .hosts()
-        .find(|host| survey.find(host).is_none())
-    {
+/// A new guest has one request for each of its disks.
+pub(crate) fn plan(requests: &[DiskRequest], survey: &Survey, run: u32) -> CommandResult<DiskPlan> {
+    let mut named = requests.iter().flat_map(|it| it.choices.hosts());
+    if let Some(host) = named.find(|host| survey.find(host).is_none()) {
         return Err(Failure::new(
             Exit::Usage,
             msg!(
@@ -63,24 +61,28 @@ pub(crate) fn plan(request: &DiskRequest, survey: &Survey, run: u32) -> CommandR
             ),
         ));
     }
-    let mut planner = DiskPlanner {
-        request,
-        survey,
-        run,
-        plan: DiskPlan::default(),
-    };
-    planner.resume_jobs()?;
-    if planner.plan.jobs.is_empty() || request.resource.is_none() {
-        planner.add_new_jobs()?;
+    let mut plan = DiskPlan::default();
+    for request in requests {
+        let earlier_jobs = plan.jobs.len();
+        let mut planner = DiskPlanner {
+            request,
+            survey,
+            run,
+            plan,
+        };
+        planner.resume_jobs()?;
+        if planner.plan.jobs.len() == earlier_jobs || request.resource.is_none() {
+            planner.add_new_jobs()?;
+        }
+        plan = planner.plan;
     }
-    let mut plan = planner.plan;
     add_table_changes(&mut plan, survey).map_err(refusal)?;
     let tasks = Vec::from_iter(plan.jobs.iter().flat_map(|it| it.volume_tasks.clone()));
     check_space(&tasks, survey).map_err(refusal)?;
     Ok(plan)
 }
 
-fn refusal(why: Note) -> Failure {
+pub(crate) fn refusal(why: Note) -> Failure {
     Failure::of_note(Exit::Refused, why)
 }
 
@@ -204,8 +206,12 @@ impl<'a> DiskPlanner<'a> {
         {
             self.plan.unseen_hosts = unseen_hosts(survey);
             let sites =
-                add::choose_sites(resource, hosts, &request.choices, survey).map_err(refusal)?;
-            return self.push(self.new_job(resource, sites, DiskWork::Add(disk.clone())));
+                add::choose_sites(resource, hosts, &request.choices, &self.all_jobs(), survey)
+                    .map_err(refusal)?;
+            let mut job = self.new_job(resource, sites, DiskWork::Add(disk.clone()));
+            job.domus
+                .extend(disk.guest.iter().map(|it| it.domu.clone()));
+            return self.push(job);
         }
 
         let mut disks = self.named_disks()?;
@@ -540,7 +546,7 @@ impl<'a> DiskPlanner<'a> {
 }
 
 /// The hosts with disks that have not answered, and do not count as dead.
-fn unseen_hosts(survey: &Survey) -> Vec<HostName> {
+pub(super) fn unseen_hosts(survey: &Survey) -> Vec<HostName> {
     let mut hosts = Vec::new();
     for disk in survey.disks() {
         for Site { host, .. } in disk.sites_with_disks() {

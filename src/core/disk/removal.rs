@@ -3,7 +3,7 @@
 
 use super::checks::{check_layout, unfinished};
 use super::edit::FileChange;
-use super::job::{AddedDisk, DiskJob, DiskStep, DiskTask, DiskWork};
+use super::job::{DiskJob, DiskStep, DiskTask};
 use super::plan::unreachable;
 use super::survey::{HostDisks, Survey, volume_names};
 use crate::core::drbd::layout::{ResourceLayout, Site};
@@ -12,7 +12,6 @@ use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::{CommandResult, Exit, Failure};
 use crate::core::report::message::Message;
 use crate::core::report::names::{HostName, ResourceName};
-use crate::core::report::size::Size;
 use crate::core::storage::lvm::VolumeName;
 use crate::msg;
 
@@ -36,25 +35,7 @@ pub(crate) struct Removal {
 
 impl Removal {
     pub(super) fn new(headline: Message, resource: &ResourceName, id: u32) -> Removal {
-        let nothing = AddedDisk {
-            size: Size(0),
-            image: None,
-            secret: None,
-        };
-        let job = DiskJob {
-            id,
-            run: id,
-            command: OwnCommand::RemoveDisk(resource).to_string(),
-            resource: resource.clone(),
-            sites: Vec::new(),
-            domus: Vec::new(),
-            former_replicas: Vec::new(),
-            work: DiskWork::Add(nothing),
-            is_watched: true,
-            grows_by: None,
-            follows: None,
-            has_spare_slot: false,
-        };
+        let job = DiskJob::unsaved(resource, id, OwnCommand::RemoveDisk(resource).to_string());
         Removal {
             headline,
             job,

@@ -51,6 +51,7 @@ impl DiskRequest {
                 };
                 disk.size == begun.size
                     && has_same_image
+                    && disk.guest == begun.guest
                     && hosts.len() == job.sites.len()
                     && hosts.iter().all(|host| job.site(host).is_some())
             }

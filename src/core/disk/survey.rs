@@ -108,6 +108,9 @@ pub(crate) struct HostDisks {
     /// It has `xl`, so it takes lists and configs as steps.
     #[serde(default)]
     pub takes_lists: bool,
+    /// It knows the orders of `create`, `edit` and `remove`.
+    #[serde(default)]
+    pub takes_guest_orders: bool,
     /// The files of drbd.conf and the table, by path.
     pub files: BTreeMap<String, FileText>,
     pub symlinks: Vec<String>,

@@ -127,6 +127,18 @@ impl Settings {
         differing
     }
 
+    /// One line for each key that an edit changes: `memory: 512 -> 1024`.
+    pub(crate) fn describe_changes(&self, after: &Settings) -> Vec<Message> {
+        let describe = |key| match (self.describe_value(key), after.describe_value(key)) {
+            (old, new) if old == new => msg!("{} differs", key),
+            (old, new) => msg!("{}: {} -> {}", key, old, new),
+        };
+        self.differing_keys(after)
+            .into_iter()
+            .map(describe)
+            .collect()
+    }
+
     fn describe_value(&self, key: &str) -> Message {
         match self.0.get(key) {
             None => msg!("not set"),

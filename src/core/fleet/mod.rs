@@ -116,7 +116,7 @@ pub(crate) use rehearsal::Rehearsal;
 pub(crate) use resync::{
     ResyncProgress, is_resyncing, resync_progress, stalled_resyncs, still_resyncs,
 };
-pub(crate) use room::{HostRoom, PlannedGuest};
+pub(crate) use room::{HostRoom, MemoryUse, PlannedGuest};
 pub(crate) use service_domains::{ServiceFacts, is_service_domain};
 pub(crate) use state_column::DomuState;
 pub(crate) use stuck_resync::{Remedy, Standstill, may_have_standstill, standstills};

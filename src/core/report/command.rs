@@ -67,6 +67,7 @@ pub(crate) enum OwnCommand<'a> {
     Stop(&'a DomuName),
     Restart(&'a DomuName),
     Forget(&'a DomuName),
+    Remove(&'a DomuName),
 
     // Migrating.
     Migrate {
@@ -207,6 +208,7 @@ impl fmt::Display for OwnCommand<'_> {
             OwnCommand::Stop(domu) => write!(f, "xen-migrate stop {domu}"),
             OwnCommand::Restart(domu) => write!(f, "xen-migrate restart {domu}"),
             OwnCommand::Forget(domu) => write!(f, "xen-migrate forget {domu}"),
+            OwnCommand::Remove(domu) => write!(f, "xen-migrate remove {domu}"),
             OwnCommand::Recover(domu) => write!(f, "xen-migrate recover {domu}"),
             OwnCommand::RecoverAll => write!(f, "xen-migrate recover"),
             OwnCommand::Reverse(domu) => write!(f, "xen-migrate reverse {domu}"),

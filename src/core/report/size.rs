@@ -7,7 +7,6 @@ use std::fmt;
 use std::str::FromStr;
 
 pub(crate) const MIB: u64 = 1 << 20;
-const LARGEST: u64 = 256 << 40;
 const UNITS: [(&str, u64); 3] = [("T", 1 << 40), ("G", 1 << 30), ("M", MIB)];
 
 /// In bytes.
@@ -15,6 +14,8 @@ const UNITS: [(&str, u64); 3] = [("T", 1 << 40), ("G", 1 << 30), ("M", MIB)];
 pub struct Size(pub u64);
 
 impl Size {
+    pub(crate) const LARGEST: Size = Size(256 << 40);
+
     /// As the value of an option. Unlike `Display`, this does not round a size that was typed.
     pub(crate) fn exactly(self) -> String {
         let fitting = UNITS
@@ -40,7 +41,7 @@ impl FromStr for Size {
             if matches!(
                 unit.trim().strip_prefix(letter),
                 Some("" | "B" | "IB" | "O" | "IO")
-            ) && (MIB as f64..=LARGEST as f64).contains(&size)
+            ) && (MIB as f64..=Size::LARGEST.0 as f64).contains(&size)
             {
                 return Ok(Size((size.ceil() as u64).next_multiple_of(MIB)));
             }

@@ -32,6 +32,10 @@ pub(crate) enum Operation {
     DiskRebuild,
     Snapshot,
     Rollback,
+    Create,
+    Edit,
+    MakeHome,
+    Remove,
 }
 
 impl Operation {
@@ -55,6 +59,10 @@ impl Operation {
             Operation::DiskRebuild => "disk-rebuild",
             Operation::Snapshot => "snapshot",
             Operation::Rollback => "rollback",
+            Operation::Create => "create",
+            Operation::Edit => "edit",
+            Operation::MakeHome => "make-home",
+            Operation::Remove => "remove",
         }
     }
 }

@@ -9,7 +9,7 @@ pub(crate) use rollback::rollback;
 
 use super::hosts::DiskHosts;
 use super::serve::DiskOrder;
-use super::{is_agreed, refused, unchanged, with_hosts};
+use super::{HostSearch, is_agreed, refused, unchanged};
 use crate::cli::disk::DiskConsent;
 use crate::cli::snapshot::SnapshotArgs;
 use crate::core::disk::snapshots::take::{self, SnapshotPlan, SnapshotWish};
@@ -41,7 +41,7 @@ pub(crate) fn run(context: Context<'_>, args: &SnapshotArgs) -> CommandResult {
         return Err(Failure::new(Exit::Usage, msg!("ALL is a reserved word")));
     }
     let command = format!("xen-migrate snapshot {domu}");
-    with_hosts(context, &command, args.program.as_ref(), |hosts| {
+    HostSearch::for_domus(args.program.as_ref()).run(context, &command, |hosts| {
         if args.delete {
             return ask_and_delete(hosts, domu, label, args.consent);
         }
@@ -75,7 +75,7 @@ pub(crate) fn delete(
 }
 
 /// Returns the hosts that have had one.
-fn delete_by_ids(hosts: &DiskHosts<'_>, ids: &[u32]) -> Result<Vec<HostName>, Message> {
+pub(super) fn delete_by_ids(hosts: &DiskHosts<'_>, ids: &[u32]) -> Result<Vec<HostName>, Message> {
     let mut holders = Vec::new();
     for host in &hosts.survey.hosts {
         if host.snapshots.iter().any(|it| ids.contains(&it.id)) {
@@ -95,7 +95,7 @@ fn order_each<'a>(
     hosts.order_all(&Vec::from_iter(names.into_iter().map(with_order)))
 }
 
-fn plan(
+pub(super) fn plan(
     hosts: &DiskHosts<'_>,
     domu: &DomuName,
     label: Option<&Label>,

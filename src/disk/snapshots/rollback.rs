@@ -17,7 +17,7 @@ use crate::disk::hosts::DiskHosts;
 use crate::disk::progress::DiskProgress;
 use crate::disk::serve::{DiskAnswer, DiskOrder};
 use crate::disk::steps::COPIES_FOLDER;
-use crate::disk::{is_agreed, unchanged, with_hosts};
+use crate::disk::{HostSearch, is_agreed, unchanged};
 use crate::host::context::Context;
 use crate::host::store::history::HistoryRecorder;
 use crate::msg;
@@ -25,7 +25,7 @@ use crate::msg;
 pub(crate) fn rollback(context: Context<'_>, args: &RollbackArgs) -> CommandResult {
     let domu = &args.domu;
     let command = OwnCommand::Rollback(domu).to_string();
-    with_hosts(context, &command, args.program.as_ref(), |hosts| {
+    HostSearch::for_domus(args.program.as_ref()).run(context, &command, |hosts| {
         let plan = usable(&hosts.survey, domu, args.label.as_ref())
             .and_then(|found| rollback::plan(&found, &hosts.survey))
             .map_err(|why| unchanged(Failure::of_note(Exit::Refused, why)))?;

@@ -192,6 +192,14 @@ pub(crate) fn sector_size(system: &dyn System, path: &str) -> Option<u32> {
         .ok()
 }
 
+/// Whether a device zeroes blocks without being sent the zeros.
+pub(crate) fn can_write_zeroes(system: &dyn System, path: &str) -> bool {
+    let device = system.resolve(Path::new(path)).unwrap_or_default();
+    let limit = device_name(system, &device)
+        .and_then(|name| attribute(system, &name, "queue/write_zeroes_max_bytes"));
+    limit.is_some_and(|bytes| bytes != "0")
+}
+
 /// The size of a device, in sectors of 512 bytes.
 pub(crate) fn sectors_of(system: &dyn System, path: &str) -> Option<u64> {
     let name = device_name(system, &system.resolve(Path::new(path)).ok()?)?;

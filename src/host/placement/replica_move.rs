@@ -108,7 +108,7 @@ pub(crate) fn save(
         if let Some(text) = read(system, path)? {
             keep(path, &text)?;
         }
-        system.log(&format!("{domu}: its disks move, removing {path}"));
+        system.log(&format!("{domu}: removing {path}"));
         // The folder of the boot often has symbolic links, which `delete` refuses.
         delete(system, path).or_else(|_| run(system, "rm", &["-f", "--", &system.real_path(path)]))
     };
@@ -166,6 +166,6 @@ fn create_config(
     if system.list(Path::new(folder_of(path))).is_err() {
         make_folder(system, folder_of(path))?;
     }
-    system.log(&format!("{domu}: its disks move, writing {path}"));
+    system.log(&format!("{domu}: writing {path}"));
     write(system, path, text)
 }

@@ -22,7 +22,7 @@ use std::time::Duration;
 
 pub(crate) const PATH: &str = "/var/lib/xen-migrate/history.jsonl";
 
-const NO_REQUESTER: &str = "system";
+pub(crate) const NO_REQUESTER: &str = "system";
 
 /// An operation that has begun. `end` writes it to the history; if it is dropped, nothing is
 /// written.

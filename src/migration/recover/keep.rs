@@ -410,7 +410,9 @@ impl SplitRepair<'_> {
         let mut login =
             RootLogin::find_route(self.context.system, self.fleet.contact_name_of(host));
         let may_ask = self.context.console.is_interactive();
-        let output = login.run_first(may_ask, |it| it.call_with_input("uname -n", Vec::new()));
+        let call = |login: &RootLogin<'_>| login.call_with_input("uname -n", Vec::new());
+        let output = self.context.system.run(&call(&login));
+        let output = login.repeat_if_refused(output, may_ask, call);
         if !output.is_ok_and(|it| it.stdout.lines().last() == Some(host.as_str())) {
             return Err(msg!("Root cannot log in to {} from here.", host));
         }

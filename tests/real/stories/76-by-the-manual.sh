@@ -33,7 +33,6 @@ types_block a first-migration.md 'check --sync'
 
 say "--- a second disk"
 types_block a guests.md 'disk add web-data'
-block_of guests.md drbd:web-data | dom0 a "sed -i /^disk/d $config && cat >>$config"
 types_quoted a guests.md 'xen-migrate restart web'
 in_the_guest 'mkfs.ext4 -q /dev/xvdb && echo /dev/xvdb /srv ext4 defaults 0 2 >>/etc/fstab && mount /srv &&
 	echo on the second disk >/srv/second && sync && touch /run/same-boot'

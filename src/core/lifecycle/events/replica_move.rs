@@ -467,7 +467,7 @@ fn writes_to_end_stay(records: &DomuRecords) -> Vec<MoveWrite> {
 }
 
 /// Removes all that would make the host a home, or have it start the domU.
-fn writes_to_stop_keeping(records: &DomuRecords) -> Vec<MoveWrite> {
+pub(crate) fn writes_to_stop_keeping(records: &DomuRecords) -> Vec<MoveWrite> {
     let files = records.config.iter().flat_map(|it| it.own_files.clone());
     let mut writes = Vec::from_iter(files.map(MoveWrite::SetAside));
     writes.extend(writes_to_end_stay(records));

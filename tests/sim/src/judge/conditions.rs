@@ -142,6 +142,7 @@ const CONDITIONS: &[(&str, Answering)] = &[
     // What such an operator does not want, although another may.
     ("it should be off", unwanted),
     ("it is no longer wanted", unwanted),
+    ("you accept that", unwanted),
     ("it is no longer needed", unwanted),
     ("a restart is acceptable", unwanted),
     ("it should run on a good disk meanwhile", unwanted),

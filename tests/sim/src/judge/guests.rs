@@ -195,7 +195,7 @@ impl Fleet {
                 "stop" if ran.code == 0 && !is_running => Wish::Off,
                 "rollback" if ran.code == 0 && !is_running => Wish::Off,
                 "rollback" if !is_running => Wish::Unclear,
-                "stop" | "forget" => Wish::Unclear,
+                "stop" | "forget" | "remove" => Wish::Unclear,
                 _ if is_start && ran.code == 0 && is_running => Wish::Running,
                 _ if is_start && guest.wish == Wish::Off => Wish::Unclear,
                 _ => guest.wish,
@@ -209,6 +209,14 @@ impl Fleet {
             if is_accepted || is_mentioned && could_not_know {
                 guest.may_start_on_old_data = true;
                 guest.may_fork = true;
+            }
+        }
+        if let ("remove", [name, ..]) = (verb, arguments) {
+            let resources = self.guests.get(*name).map(|it| it.resources.clone());
+            self.removed_disks.extend(resources.unwrap_or_default());
+            // A later guest of this name is another one.
+            if ran.code == 0 {
+                self.acknowledged.remove(*name);
             }
         }
         match (verb, arguments) {

@@ -313,6 +313,11 @@ impl Fleet {
             let sectors = volume.map_or(2048, |it| it.bytes / 512);
             files.push((format!("{folder}/stat"), format!("0 0 0 0 0 0 {writes}\n")));
             files.push((format!("{folder}/size"), format!("{sectors}\n")));
+            let zeroes = if self.disks_zero_blocks { 1 << 25 } else { 0 };
+            files.push((
+                format!("{folder}/queue/write_zeroes_max_bytes"),
+                format!("{zeroes}\n"),
+            ));
             files.push((
                 format!("{folder}/queue/logical_block_size"),
                 format!("{sector_bytes}\n"),

@@ -98,6 +98,9 @@ pub struct Fleet {
     /// How many MiB `dd` writes to a volume in a second. `None`: it takes no time.
     #[serde(default)]
     pub disk_speed: Option<u64>,
+    /// The disks zero their blocks themselves, in no time.
+    #[serde(default)]
+    pub disks_zero_blocks: bool,
     /// How long a peer takes to rewrite its bitmap in a resize.
     #[serde(default)]
     pub resize_takes: Millis,

@@ -65,6 +65,15 @@ impl Fleet {
         if disks.is_empty() {
             return;
         }
+        // A further disk has none of the guest's writes. Other disks in place of all its own are old data.
+        let earlier = self
+            .guests
+            .get(&guest)
+            .map_or(Vec::new(), |it| it.resources.clone());
+        let keeps_its_disks = !earlier.is_empty()
+            && earlier
+                .iter()
+                .all(|name| disks.iter().any(|(it, _)| it == name));
         if last_beat == 0 {
             self.note_start(
                 &guest,
@@ -79,7 +88,8 @@ impl Fleet {
                 continue;
             }
             let found = self.read_beat(host, resource, *volume, &guest);
-            if found < acknowledged {
+            let is_further = keeps_its_disks && found == 0 && !earlier.contains(resource);
+            if found < acknowledged && !is_further {
                 self.add_finding(
                     Kind::StaleData,
                     &format!("{guest}/{host}/{resource}"),

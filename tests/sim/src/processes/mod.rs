@@ -79,7 +79,10 @@ fn real_fence_agents() -> Vec<String> {
 }
 
 /// The programs that are simulated on every host.
-pub const SIMULATED: [&str; 28] = [
+pub const SIMULATED: [&str; 31] = [
+    "blkdiscard",
+    "cloud-localds",
+    "qemu-img",
     "drbdmeta",
     "lvcreate",
     "lvm",

@@ -210,7 +210,8 @@ pub(super) fn write_device(
     {
         return Err("Read-only file system".to_string());
     }
-    if start + 4096 != bytes {
+    let mut data = f.replica(host, &name).into_iter().flat_map(|it| &it.data);
+    if start + 4096 != bytes && data.any(|beats| !beats.is_empty()) {
         f.add_finding(
             Kind::Overwritten,
             &name,

@@ -66,6 +66,9 @@ pub(super) fn run(ctx: &Ctx<'_>, name: &str, args: &[&str]) -> Option<Printed> {
                 Ok(it) if it.metadata_end == Some(it.noted_end) => Err("Metadata was at the last known location, and seems to still be valid.\nNo valid meta data found".to_string()),
                 _ => Err("No valid meta data found".to_string()),
             },
+            ("blkdiscard", ["--zeroout", "--force", "--offset", offset, "--length", length, volume]) => {
+                lvm.write(volume, &[&format!("seek={offset}"), &format!("count={length}")])
+            }
             ("dd", _) => lvm.write(operand(args, "of=").filter(|it| *it != "/dev/null")?, args),
             ("stat", [.., path]) => match lvm.fleet.host(ctx.host).files.read(path) {
                 Ok(bytes) => Ok(format!("{} {} regular file\n", bytes.len(), time_of(&bytes))),

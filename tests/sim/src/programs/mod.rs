@@ -14,6 +14,7 @@ pub mod drbdadm_disk;
 pub mod drbdsetup;
 pub mod fence_agents;
 pub(crate) mod host_keys;
+mod images;
 mod lvm;
 pub mod misc;
 pub mod net_files;
@@ -155,7 +156,8 @@ pub fn run(ctx: &Ctx<'_>, argv: &[String]) -> Option<Printed> {
         "xen-migrate" | "xen-drbd-auto" | "migrate2" | "xen-drbd" => {
             Some(ssh::as_process(ctx, ctx.host, argv, None))
         }
-        other => volumes::run(ctx, other, &args)
+        other => images::run(ctx, other, &args)
+            .or_else(|| volumes::run(ctx, other, &args))
             .or_else(|| qdevice::run(ctx, other, &args))
             .or_else(|| misc::run(ctx, other, &args)),
     }

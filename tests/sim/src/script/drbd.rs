@@ -78,6 +78,7 @@ pub(super) fn apply(lab: &Lab, words: &[&str]) -> Result<bool, String> {
                 });
             });
         }
+        ["write-zeroes"] => lab.with(|fleet| fleet.disks_zero_blocks = true),
         ["disk-speed", mib] => {
             let mib = mib.parse().map_err(|_| "MiB are expected")?;
             lab.with(|fleet| fleet.disk_speed = Some(mib));

@@ -1,0 +1,79 @@
+//! What `edit` checks against the other guests and the other hosts, which the toolstack cannot.
+
+use super::Guest;
+use super::new_guest::known_cards;
+use crate::core::domu_config::{DomuConfig, resolve_resource};
+use crate::core::report::advice::Note;
+use crate::core::report::message::Message;
+use crate::msg;
+
+/// Returns the warnings. Only what the edit adds is judged, so an older mistake holds up no repair.
+pub(crate) fn check_edit(guest: &Guest<'_>, edited: &DomuConfig) -> Result<Vec<Message>, Note> {
+    let (domu, survey) = (guest.name, guest.survey);
+    let Some((keeper, present)) = guest.keeper() else {
+        return Ok(Vec::new());
+    };
+    if edited.name != domu.as_str() {
+        return Err(msg!(
+            "The name has to stay {}. The manual says how to rename a domU.",
+            domu
+        )
+        .into());
+    }
+    let earlier_cards = present
+        .settings
+        .as_ref()
+        .map_or(Vec::new(), |it| it.cards_with_mac());
+    for card in edited
+        .settings
+        .cards_with_mac()
+        .iter()
+        .filter(|it| !earlier_cards.contains(it))
+    {
+        for (other, bridge, mac) in known_cards(survey) {
+            if other != domu && (&bridge, &mac) == (&card.0, &card.1) {
+                return Err(msg!("{} has the MAC address {} on {}.", other, mac, bridge).into());
+            }
+        }
+    }
+
+    let (mut warnings, at_keeper) = (Vec::new(), survey.host(keeper.name)?);
+    for disk in edited
+        .disks
+        .iter()
+        .filter(|it| !present.targets.contains(&it.target))
+    {
+        let resource = disk
+            .drbd_use()
+            .and_then(|it| resolve_resource(&it, &at_keeper.configured));
+        let resource = resource.map_err(|why| msg!("{}: {}", disk.vdev, why))?;
+        let Some(layout) = resource.and_then(|it| at_keeper.own_layout(&it)) else {
+            if disk.writable {
+                warnings.push(msg!(
+                    "{} is no DRBD resource, so a standby may lack its data",
+                    disk.target
+                ));
+            }
+            continue;
+        };
+        let other = survey.domus_on(layout).into_iter().find(|it| it != domu);
+        if let Some(other) = other.filter(|_| disk.writable) {
+            return Err(msg!("{} is a disk of {}.", layout.name, other).into());
+        }
+        if let Some(job) = survey
+            .jobs()
+            .iter()
+            .find(|it| it.resource == layout.name && it.image().is_some())
+        {
+            return Err(crate::core::disk::checks::unfinished(job, survey));
+        }
+        for host in guest
+            .replica_hosts()
+            .iter()
+            .filter(|it| !layout.has_host(it))
+        {
+            warnings.push(msg!("DRBD {} has no disk on {}", layout.name, host));
+        }
+    }
+    Ok(warnings)
+}

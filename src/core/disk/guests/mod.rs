@@ -1,0 +1,209 @@
+//! The decisions of the commands that make, change and remove a whole guest: `create`, `disk add
+//! --for`, `edit`, `migrate --make-home` and `remove`. They work on the same [`Survey`] as the disk
+//! jobs, because they too write the operator's files, through root's own login.
+
+pub(crate) mod config_text;
+pub(crate) mod edited;
+pub(crate) mod home;
+pub(crate) mod new_guest;
+pub(crate) mod placing;
+pub(crate) mod removal;
+
+use super::choose::prefer;
+use super::edit::FileChange;
+use super::plan::{refusal, unreachable, unseen_hosts};
+use super::survey::{Survey, busy_domu};
+use crate::core::config::plain_text::FileText;
+use crate::core::drbd::layout::ResourceLayout;
+use crate::core::lifecycle::events::replica_move::{DomuHost, DomuRecords, RecordedConfig};
+use crate::core::protocol::decode_hex;
+use crate::core::report::advice::Note;
+use crate::core::report::command::OwnCommand;
+use crate::core::report::exit::{CommandResult, Exit, Failure};
+use crate::core::report::names::{DomuName, HostName, add_host, unique};
+use crate::core::report::similar::did_you_mean;
+use crate::msg;
+
+/// A domU, as the hosts that have answered know it.
+pub(crate) struct Guest<'a> {
+    pub name: &'a DomuName,
+    /// Those that have a domain, a file or a note of it.
+    pub hosts: Vec<DomuHost<'a>>,
+    survey: &'a Survey,
+}
+
+impl<'a> Guest<'a> {
+    /// It has no hosts if there is no such domU.
+    pub(crate) fn of(name: &'a DomuName, survey: &'a Survey) -> Guest<'a> {
+        let all = survey.hosts.iter().filter_map(|host| host.domu(name));
+        Guest {
+            name,
+            hosts: all.filter(|it| is_known_by(it.records)).collect(),
+            survey,
+        }
+    }
+
+    /// A domU that exists once, is at rest, and whose hosts all answer or count as dead.
+    pub(crate) fn to_change(name: &'a DomuName, survey: &'a Survey) -> CommandResult<Guest<'a>> {
+        let guest = Guest::of(name, survey);
+        if guest.hosts.is_empty() {
+            return Err(unknown_guest(name, survey));
+        }
+        for disk in guest.disks() {
+            survey
+                .check_answer_unless_dead(&disk.sites)
+                .map_err(unreachable)?;
+        }
+        guest.check_has_no_namesake().map_err(refusal)?;
+        if let Some(host) = survey.hosts.iter().find(|it| it.busy_domus.contains(name)) {
+            let recover = OwnCommand::Recover(name).as_fix_if(msg!("it was interrupted"));
+            return Err(refusal(Note::new(busy_domu(name, &host.host), [recover])));
+        }
+        Ok(guest)
+    }
+
+    fn check_has_no_namesake(&self) -> Result<(), Note> {
+        let Some((keeper, kept)) = self.keeper() else {
+            return Ok(());
+        };
+        for host in &self.hosts {
+            // A copy may lag behind the config that it is of.
+            if let Some(config) = &host.records.config
+                && (!config.is_copy() || host.records.has_domain)
+                && config.targets != kept.targets
+                && !config.shares_a_disk_with(kept)
+            {
+                let what = msg!(
+                    "{} and {} have different domUs called {}.",
+                    keeper.name,
+                    host.name,
+                    self.name
+                );
+                return Err(Note::new(what, [OwnCommand::Where(self.name).as_see()]));
+            }
+        }
+        Ok(())
+    }
+
+    pub(crate) fn runner(&self) -> Option<&'a HostName> {
+        let runner = self.hosts.iter().find(|it| it.records.has_domain)?;
+        Some(runner.name)
+    }
+
+    /// The host whose config counts, and that config. It is the home, if that has answered.
+    pub(crate) fn keeper(&self) -> Option<(DomuHost<'a>, &'a RecordedConfig)> {
+        let with_config = |host: &DomuHost<'a>| Some((*host, host.records.config.as_ref()?));
+        let mut configs = Vec::from_iter(self.hosts.iter().filter_map(with_config));
+        prefer(&mut configs, |(_, config)| !config.is_copy());
+        prefer(&mut configs, |(host, _)| host.is_home());
+        prefer(&mut configs, |(host, _)| host.records.has_domain);
+        prefer(&mut configs, |(host, _)| host.records.starts_at_boot);
+        configs.first().copied()
+    }
+
+    /// The same, if that is the operator's file, and no copy that the next list would replace.
+    pub(crate) fn editable_config(&self) -> CommandResult<(&'a HostName, &'a RecordedConfig)> {
+        if let Some((host, config)) = self.keeper().filter(|(_, it)| !it.is_copy()) {
+            return Ok((host.name, config));
+        }
+        for disk in self.disks() {
+            for site in disk.sites_with_disks() {
+                self.survey.host(&site.host).map_err(unreachable)?;
+            }
+        }
+        let what = msg!("No host has a config of {} that is not a copy.", self.name);
+        Err(refusal(Note::new(
+            what,
+            [OwnCommand::Where(self.name).as_see()],
+        )))
+    }
+
+    /// The DRBD resources in its config. A host that has given one up still names it as a target.
+    pub(crate) fn disks(&self) -> Vec<&'a ResourceLayout> {
+        let Some((keeper, kept)) = self.keeper() else {
+            return Vec::new();
+        };
+        let mut names = Vec::from_iter(kept.targets.iter().map(String::as_str));
+        for config in self.hosts.iter().flat_map(|it| &it.records.config) {
+            if config.targets == kept.targets {
+                names.extend(config.resources.iter().map(|it| it.as_str()));
+            }
+        }
+        let mut disks = self.survey.disks();
+        disks.retain(|disk| disk.has_host(keeper.name) && names.contains(&disk.name.as_str()));
+        disks
+    }
+
+    /// The hosts that have a replica of each of its disks. The keeper comes first.
+    pub(crate) fn replica_hosts(&self) -> Vec<HostName> {
+        let disks = self.disks();
+        let mut hosts = Vec::from_iter(self.keeper().map(|(host, _)| host.name.clone()));
+        for site in disks.iter().flat_map(|disk| disk.sites_with_disks()) {
+            let has_replica =
+                |disk: &&ResourceLayout| disk.site(&site.host).is_some_and(|it| it.has_disks());
+            if disks.iter().all(has_replica) {
+                let answering = self.survey.find(&site.host);
+                add_host(&mut hosts, answering.map_or(&site.host, |it| &it.host));
+            }
+        }
+        hosts
+    }
+
+    /// The changes that give it this config: at the keeper, and wherever the operator has put a file
+    /// with the same text, which would otherwise fall behind.
+    pub(crate) fn config_changes(
+        &self,
+        after: &FileText,
+    ) -> CommandResult<Vec<(HostName, FileChange)>> {
+        let (keeper, kept) = self.editable_config()?;
+        let mut changes = Vec::new();
+        for host in &self.hosts {
+            let Some(config) = &host.records.config else {
+                continue;
+            };
+            if !config.is_copy() && config.text == kept.text {
+                let change = FileChange {
+                    path: config.path.clone(),
+                    before: text_of(config),
+                    after: after.clone(),
+                };
+                changes.push((host.name.clone(), change));
+            }
+        }
+        if let Some(comment) = text_of(kept).mark_of_tool() {
+            let why = msg!("this comment says that a tool writes it ({})", comment);
+            let what = msg!("{} on {} is not edited: {}.", kept.path, keeper, why);
+            return Err(refusal(what.into()));
+        }
+        // The keeper comes last, so that a second run still finds the others by their text.
+        changes.sort_by_key(|(host, _)| host == keeper);
+        Ok(changes)
+    }
+}
+
+pub(crate) fn text_of(config: &RecordedConfig) -> FileText {
+    FileText::of_bytes(&decode_hex(&config.text).unwrap_or_default())
+}
+
+/// A stop mark alone does not count: it outlasts a removal for the sake of dead hosts.
+fn is_known_by(records: &DomuRecords) -> bool {
+    records.has_domain
+        || records.config.is_some()
+        || records.entry.is_some()
+        || records.state_entry.is_some()
+        || records.takeover.is_some()
+        || records.in_lists.values().any(|it| !it.is_removed)
+}
+
+fn unknown_guest(name: &DomuName, survey: &Survey) -> Failure {
+    if let Some(Err(why)) = unseen_hosts(survey).first().map(|host| survey.host(host)) {
+        return unreachable(why);
+    }
+    let configs = survey.hosts.iter().flat_map(|host| &host.configs);
+    let known = unique(configs.map(|config| &config.domu));
+    let advice = did_you_mean(name.as_str(), &known).unwrap_or(OwnCommand::StatusOfFleet.as_see());
+    Failure::of_note(
+        Exit::Usage,
+        Note::new(msg!("No host has a domU {}.", name), [advice]),
+    )
+}

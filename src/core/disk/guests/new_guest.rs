@@ -1,0 +1,253 @@
+//! The config and the entry of a new guest, and the disks that a guest is given.
+
+use super::Guest;
+use crate::core::config::plain_text::FileText;
+use crate::core::disk::choose::Choices;
+use crate::core::disk::domus::task_for;
+use crate::core::disk::job::{AddedDisk, DiskJob, DiskTask, DiskWork, GuestDisk};
+use crate::core::disk::request::{DiskRequest, DiskWish};
+use crate::core::disk::survey::Survey;
+use crate::core::domu_config::BOOT_FOLDER;
+use crate::core::lifecycle::events::replica_move::MoveWrite;
+use crate::core::protocol::hex;
+use crate::core::report::advice::Note;
+use crate::core::report::command::OwnCommand;
+use crate::core::report::message::Message;
+use crate::core::report::names::{DomuName, HostName, ResourceName, has_host, join, unique};
+use crate::core::report::size::Size;
+use crate::core::report::xen::{DEFAULT_BRIDGE, DomainDisk};
+use crate::core::stored::domu_list::ListedEntry;
+use crate::msg;
+
+/// A disk that a guest is to get.
+#[derive(Debug, Clone)]
+pub(crate) struct NewDisk {
+    pub resource: ResourceName,
+    pub size: Size,
+    pub secret: String,
+}
+
+impl NewDisk {
+    /// One of `sources`, which have its image, becomes the first host of the job.
+    pub(crate) fn request(
+        &self,
+        guest: &GuestDisk,
+        sources: &[HostName],
+        choices: &Choices,
+        command: &str,
+    ) -> DiskRequest {
+        let mut hosts = guest.hosts.clone();
+        hosts.sort_by_key(|host| !has_host(sources, host));
+        let disk = AddedDisk {
+            size: self.size,
+            image: None,
+            secret: Some(self.secret.clone()),
+            guest: Some(guest.clone()),
+        };
+        DiskRequest {
+            resource: Some(self.resource.clone()),
+            disks_of_domu: None,
+            wish: DiskWish::Add { hosts, disk },
+            choices: choices.clone(),
+            command: command.to_string(),
+        }
+    }
+}
+
+/// The unfinished jobs that give the domU a disk.
+pub(crate) fn jobs_for<'a>(domu: &DomuName, survey: &'a Survey) -> Vec<&'a DiskJob> {
+    let mut jobs = survey.jobs();
+    jobs.retain(|job| job.guest_disk().is_some_and(|it| it.domu == *domu));
+    jobs
+}
+
+/// The request that goes on with one of those.
+pub(crate) fn request_to_resume(job: &DiskJob) -> Option<DiskRequest> {
+    let DiskWork::Add(disk) = &job.work else {
+        return None;
+    };
+    Some(DiskRequest {
+        resource: Some(job.resource.clone()),
+        disks_of_domu: None,
+        wish: DiskWish::Add {
+            hosts: job.hosts(),
+            disk: disk.clone(),
+        },
+        choices: Choices::default(),
+        command: job.command.clone(),
+    })
+}
+
+pub(crate) fn check_name_is_free(name: &DomuName, survey: &Survey) -> Result<(), Note> {
+    let Some(host) = Guest::of(name, survey).hosts.first().copied() else {
+        return Ok(());
+    };
+    let what = msg!("{} has a domU {} already.", host.name, name);
+    Err(Note::new(what, [OwnCommand::Where(name).as_see()]))
+}
+
+/// The bridge and the MAC address of each network card that has a fixed one, with its domU.
+pub(crate) fn known_cards(survey: &Survey) -> Vec<(&DomuName, String, String)> {
+    let mut cards = Vec::new();
+    for (domu, records) in survey.hosts.iter().flat_map(|it| &it.domus).flatten() {
+        for settings in records.config.iter().flat_map(|it| &it.settings) {
+            let own = settings.cards_with_mac().into_iter();
+            cards.extend(own.map(|(bridge, mac)| (domu, bridge, mac)));
+        }
+    }
+    cards
+}
+
+/// The bridge of the other guests. A guess between two could put the guest on the wrong network.
+pub(crate) fn usual_bridge(survey: &Survey) -> Result<String, Note> {
+    let mut bridges = unique(known_cards(survey).into_iter().map(|(_, bridge, _)| bridge));
+    if bridges.len() > 1 {
+        let option = Message::command("--bridge BRIDGE");
+        bridges.sort();
+        return Err(msg!(
+            "The other domUs are on the bridges {}.\nChoose one with: {}",
+            join(bridges, ", "),
+            option
+        )
+        .into());
+    }
+    Ok(bridges.pop().unwrap_or(DEFAULT_BRIDGE.to_string()))
+}
+
+/// MAC addresses in Xen's range that no known guest has, from a random number on.
+pub(crate) fn free_macs(survey: &Survey, random: u32) -> impl Iterator<Item = String> {
+    let taken = Vec::from_iter(known_cards(survey).into_iter().map(|(_, _, mac)| mac));
+    let all = (0..1 << 24).map(move |step| {
+        let [_, first, second, third] = random.wrapping_add(step).to_be_bytes();
+        format!("00:16:3e:{first:02x}:{second:02x}:{third:02x}")
+    });
+    all.filter(move |mac| !taken.contains(mac))
+}
+
+/// It has no disks yet. An HVM guest boots the image's own loader, and logs to its serial port.
+pub(crate) fn fresh_config(name: &DomuName, guest_type: &str) -> FileText {
+    let boot = match guest_type {
+        "hvm" => "serial = \"pty\"",
+        _ => "bootloader = \"pygrub\"",
+    };
+    FileText(format!(
+        "name = \"{name}\"\ntype = \"{guest_type}\"\n{boot}\nmemory = 1024\nvcpus = 1\nvif = [ \"\" ]\n"
+    ))
+}
+
+/// Gives each network card an identity of its own, and the first one this bridge.
+pub(crate) fn with_own_cards(
+    config: &FileText,
+    bridge: Option<&str>,
+    macs: impl Iterator<Item = String>,
+) -> FileText {
+    let mut cards = Vec::new();
+    for (card, mac) in config.items("vif").into_iter().zip(macs) {
+        let bridge = bridge.filter(|_| cards.is_empty());
+        let mut options = vec![format!("mac={mac}")];
+        options.extend(bridge.map(|it| format!("bridge={it}")));
+        for option in card.split(',').map(str::trim) {
+            match option.split('=').next().unwrap_or_default().trim() {
+                "" | "mac" | "vifname" => {}
+                "bridge" if bridge.is_some() => {}
+                _ => options.push(option.to_string()),
+            }
+        }
+        cards.push(options.join(","));
+    }
+    config.with_items("vif", &cards)
+}
+
+/// Adds a disk under the device name after the highest of `present`.
+pub(crate) fn with_further_disk(
+    config: &FileText,
+    present: &[DomainDisk],
+    resource: &ResourceName,
+) -> Result<FileText, Note> {
+    let letter_of = |disk: &DomainDisk| {
+        let name = disk.vdev.trim_end_matches(|c: char| c.is_ascii_digit());
+        name.bytes().last()
+    };
+    let letter = present
+        .iter()
+        .filter_map(letter_of)
+        .max()
+        .map_or(b'a', |last| last + 1);
+    if !letter.is_ascii_lowercase() {
+        return Err(msg!("No device name is free for {}.", resource).into());
+    }
+    let mut disks = Vec::from_iter(config.items("disk").into_iter().map(String::from));
+    disks.push(format!("drbd:{resource},xvd{},w", char::from(letter)));
+    Ok(config.with_items("disk", &disks))
+}
+
+/// The name of a clone's disk: `web-data` of `web` becomes `shop-data`.
+pub(crate) fn name_in_clone(disk: &ResourceName, original: &DomuName, clone: &DomuName) -> String {
+    match disk.as_str().strip_prefix(original.as_str()) {
+        Some(rest) if !rest.starts_with(char::is_alphanumeric) => format!("{clone}{rest}"),
+        _ => format!("{clone}-{disk}"),
+    }
+}
+
+pub(crate) fn config_path(domu: &DomuName) -> String {
+    format!("{BOOT_FOLDER}/{domu}.cfg")
+}
+
+/// The steps that the home of a new guest still needs. `hosts` has the home first.
+pub(crate) fn home_tasks(
+    domu: &DomuName,
+    config: &FileText,
+    hosts: &[HostName],
+    survey: &Survey,
+) -> Result<Vec<DiskTask>, Note> {
+    let (home, standbys) = (&hosts[0], &hosts[1..]);
+    let present = survey.host(home)?.domu(domu).map(|it| it.records);
+    let mut writes = Vec::new();
+    if present.is_none_or(|it| it.config.is_none()) {
+        writes.push(MoveWrite::Config {
+            path: config_path(domu),
+            text: hex(&config.to_bytes()),
+            replaces: None,
+        });
+    }
+    if present.is_none_or(|it| it.entry.is_none()) {
+        writes.push(MoveWrite::Entry(Some(ListedEntry {
+            hosts: standbys.to_vec(),
+            options: Vec::new(),
+        })));
+    }
+    let tasks = writes
+        .into_iter()
+        .map(|write| task_for(domu, (home.clone(), write), survey));
+    tasks.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_clone_keeps_all_of_a_card_but_its_identity() {
+        let original =
+            "vif = ['bridge=br0, mac=00:16:3e:00:00:01,vifname=web0,rate=1Mb/s', 'bridge=dmz']";
+        let macs = ["A", "B"].map(String::from).into_iter();
+        let clone = with_own_cards(&FileText(original.into()), Some("test"), macs);
+        assert_eq!(
+            clone.0,
+            "vif = ['mac=A,bridge=test,rate=1Mb/s', 'mac=B,bridge=dmz']"
+        );
+    }
+
+    #[test]
+    fn the_disks_of_a_clone_are_named_after_it() {
+        let (web, shop) = ("web".parse().unwrap(), "shop".parse().unwrap());
+        for (disk, name) in [
+            ("web", "shop"),
+            ("web-data", "shop-data"),
+            ("web2", "shop-web2"),
+            ("r0", "shop-r0"),
+        ] {
+            assert_eq!(name_in_clone(&disk.parse().unwrap(), &web, &shop), name);
+        }
+    }
+}

@@ -1,0 +1,126 @@
+//! `remove`. The config is the only record of which disks are the guest's, so it goes last, and a
+//! second run finds what the first has left.
+
+use super::Guest;
+use super::new_guest::jobs_for;
+use crate::core::disk::cancel;
+use crate::core::disk::domus::task_for;
+use crate::core::disk::job::{DiskJob, DiskStep, DiskTask};
+use crate::core::disk::plan::refusal;
+use crate::core::disk::removal::{self, Removal};
+use crate::core::disk::survey::Survey;
+use crate::core::domu_config::is_drbd_device;
+use crate::core::drbd::layout::ResourceLayout;
+use crate::core::lifecycle::events::replica_move::writes_to_stop_keeping;
+use crate::core::report::exit::CommandResult;
+use crate::core::report::message::Message;
+use crate::core::report::names::{DomuName, HostName, add_host};
+use crate::msg;
+
+#[derive(Default)]
+pub(crate) struct GuestRemoval {
+    pub disks: Vec<Removal>,
+    /// Why its other disks stay.
+    pub kept: Vec<Message>,
+    /// These remove its configs and its entries.
+    pub tasks: Vec<DiskTask>,
+    /// Its hosts that count as dead.
+    pub dead_hosts: Vec<HostName>,
+}
+
+/// The plan as it is to be once the guest has stopped. `run` is a random number.
+pub(crate) fn plan(
+    guest: &Guest<'_>,
+    deletes_volumes: bool,
+    run: u32,
+) -> CommandResult<GuestRemoval> {
+    let (name, survey) = (guest.name, guest.survey);
+    let without_it = without_guest(guest);
+    let begun = jobs_for(name, survey);
+    let mut plan = GuestRemoval {
+        disks: cancel::plan(|job| begun.iter().any(|it| it.id == job.id), &without_it)
+            .map_err(refusal)?,
+        ..GuestRemoval::default()
+    };
+    let mut hosts = Vec::from_iter(begun.iter().flat_map(|job| job.hosts()));
+    for disk in guest.disks() {
+        hosts.extend(disk.hosts());
+        if begun.iter().any(|job| job.resource == disk.name) {
+            continue;
+        }
+        match why_it_stays(disk, name, survey) {
+            Some(why) => plan.kept.push(why),
+            None => {
+                let id = run.wrapping_add(plan.disks.len() as u32);
+                plan.disks.push(removal::plan(disk, &without_it, id)?);
+            }
+        }
+    }
+    for host in hosts.iter().filter(|it| survey.find(it).is_none()) {
+        add_host(&mut plan.dead_hosts, host);
+    }
+    if deletes_volumes {
+        for disk in &mut plan.disks {
+            delete_volumes(disk, &begun, survey);
+        }
+    }
+    for host in &guest.hosts {
+        for write in writes_to_stop_keeping(host.records) {
+            plan.tasks
+                .push(task_for(name, (host.name.clone(), write), survey).map_err(refusal)?);
+        }
+    }
+    let local_disk = guest
+        .keeper()
+        .and_then(|(_, config)| config.local_disk.as_ref());
+    // A resource that is gone counts as one too, but has no path.
+    let local_disk = local_disk.filter(|it| it.starts_with('/') && !is_drbd_device(it));
+    plan.kept
+        .extend(local_disk.map(|disk| msg!("{} stays: it is not on DRBD.", disk)));
+    Ok(plan)
+}
+
+fn why_it_stays(disk: &ResourceLayout, domu: &DomuName, survey: &Survey) -> Option<Message> {
+    if let Some(other) = survey.domus_on(disk).into_iter().find(|it| it != domu) {
+        return Some(msg!("{} stays: it is also a disk of {}.", disk.name, other));
+    }
+    let configs = survey.configs_on(disk);
+    let is_only_read = configs.iter().any(|it| it.read_only.contains(&disk.name));
+    is_only_read.then(|| msg!("{} stays: {} only reads it.", disk.name, domu))
+}
+
+/// The hosts as if the guest had stopped and were gone, so that its disks count as unused.
+fn without_guest(guest: &Guest<'_>) -> Survey {
+    let mut survey = guest.survey.clone();
+    for host in &mut survey.hosts {
+        if guest.runner() == Some(&host.host) {
+            host.left_promoted
+                .extend(guest.disks().iter().map(|it| it.name.clone()));
+        }
+        host.configs.retain(|config| config.domu != *guest.name);
+        if let Some(domus) = &mut host.domus {
+            domus.remove(guest.name);
+        }
+    }
+    survey
+}
+
+/// Only the volumes that are below its disks now, or that an unfinished job has begun for it.
+fn delete_volumes(disk: &mut Removal, begun: &[&DiskJob], survey: &Survey) {
+    for step in disk.steps.iter_mut().flat_map(|(_, steps)| steps) {
+        if let DiskStep::LeaveBehind(volume) = step {
+            *step = DiskStep::DeleteVolume(volume.clone());
+        }
+    }
+    if begun.iter().all(|job| job.id != disk.job.id) {
+        return;
+    }
+    for host in &survey.hosts {
+        for volume in &host.volumes {
+            if volume.is_incomplete() && volume.was_made_by(disk.job.id) {
+                let step = DiskStep::DeleteVolume(volume.name.clone());
+                disk.steps.push((host.host.clone(), vec![step]));
+            }
+        }
+    }
+}

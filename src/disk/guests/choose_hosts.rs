@@ -1,0 +1,229 @@
+//! Finds the hosts of a new guest: the first pair, by its spare memory, that passes every check.
+
+use super::create::command_line;
+use super::template::Template;
+use super::{new_disks, try_config};
+use crate::cli::guests::CreateArgs;
+use crate::core::disk::guests::new_guest::known_cards;
+use crate::core::disk::guests::placing::{Fit, Rooms, silent_partner};
+use crate::core::disk::job::GuestDisk;
+use crate::core::disk::plan::{DiskPlan, refusal, unreachable};
+use crate::core::domu_config::DomuConfig;
+use crate::core::fleet::Fleet;
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::command::OwnCommand;
+use crate::core::report::exit::{CommandResult, Failure};
+use crate::core::report::message::Message;
+use crate::core::report::names::{HostName, has_host, join, unique};
+use crate::disk::hosts::DiskHosts;
+use crate::disk::refused;
+use crate::disk::request::choices_of;
+use crate::{fleet, msg};
+use std::collections::BTreeMap;
+
+/// A refusal names the reasons of so many pairs.
+const MOST_REASONS: usize = 4;
+
+pub(super) struct Placed {
+    /// It has one job for each disk of the template, in that order.
+    pub plan: DiskPlan,
+    /// Only hosts that the operator has named can have any.
+    pub risks: Vec<Message>,
+}
+
+struct Chooser<'a> {
+    hosts: &'a DiskHosts<'a>,
+    args: &'a CreateArgs,
+    template: &'a Template,
+    fleet: Fleet,
+    /// Each host is asked once.
+    obstacles: BTreeMap<HostName, Option<Failure>>,
+}
+
+pub(super) fn place(
+    hosts: &DiskHosts<'_>,
+    args: &CreateArgs,
+    template: &Template,
+) -> CommandResult<Placed> {
+    let (domu, survey) = (&args.domu, &hosts.survey);
+    let mut named = Vec::new();
+    for host in &args.on {
+        named.push(survey.host(host).map_err(unreachable)?.host.clone());
+    }
+    let fleet = fleet::ask_all(hosts.context, &[])?;
+    if let Some(host) = fleet
+        .here
+        .remembered
+        .host_with(domu.as_str())
+        .filter(|it| survey.find(it).is_none())
+    {
+        let what = msg!("{} was on {}, which does not answer.", domu, host);
+        return Err(refusal(Note::new(what, [OwnCommand::Where(domu).as_see()])));
+    }
+    let config = try_config(hosts, &template.sources[0], domu, &template.config)?.config;
+    check_is_as_meant(hosts, &config, args, template)?;
+    let memory = config.settings.memory().unwrap_or(0);
+    let rooms = Rooms::new(fleet.memory_use());
+    let mut chooser = Chooser {
+        hosts,
+        args,
+        template,
+        fleet,
+        obstacles: BTreeMap::new(),
+    };
+    if named.is_empty() {
+        let all = Vec::from_iter(survey.hosts.iter().map(|it| it.host.clone()));
+        return chooser.first_that_works(rooms.pairs(domu, memory, &all, &template.sources));
+    }
+    if !named.iter().any(|it| has_host(&template.sources, it)) {
+        let sources = join(&template.sources, ", ");
+        return Err(refused(msg!(
+            "--on needs one of the hosts that have the data: {}",
+            sources
+        )));
+    }
+    let fit = rooms.fit(domu, memory, &named);
+    let plan = chooser.plan_on(&named, &fit)?;
+    Ok(Placed {
+        plan,
+        risks: fit.risks,
+    })
+}
+
+/// The config was edited as a text. If that has missed a line, a clone would use the original's disk.
+fn check_is_as_meant(
+    hosts: &DiskHosts<'_>,
+    config: &DomuConfig,
+    args: &CreateArgs,
+    template: &Template,
+) -> CommandResult<()> {
+    let mut written = Vec::from_iter(
+        config
+            .disks
+            .iter()
+            .filter(|it| it.writable)
+            .map(|it| it.target.as_str()),
+    );
+    let mut new = Vec::from_iter(template.disks.iter().map(|(it, _)| it.resource.as_str()));
+    written.sort();
+    new.sort();
+    let known = known_cards(&hosts.survey);
+    let is_taken = |(_, mac): &(String, String)| known.iter().any(|(.., it)| it == mac);
+    let wanted_type = args
+        .guest_type
+        .as_deref()
+        .or(args.image.as_ref().map(|_| "hvm"));
+    if config.name != args.domu.as_str()
+        || written != new
+        || config.settings.cards_with_mac().iter().any(is_taken)
+        || wanted_type.is_some_and(|it| config.settings.guest_type() != Some(it))
+    {
+        return Err(refused(msg!(
+            "Xen does not read the new config as it was meant. Write it by hand."
+        )));
+    }
+    Ok(())
+}
+
+impl Chooser<'_> {
+    fn first_that_works(&mut self, pairs: Vec<(Vec<HostName>, Fit)>) -> CommandResult<Placed> {
+        let mut failures = Vec::new();
+        for (pair, fit) in pairs {
+            let silent = pair
+                .iter()
+                .find_map(|host| silent_partner(host, &self.hosts.survey));
+            let risk =
+                silent.map(|it| msg!("{} does not answer, and its domUs may need the room", it));
+            match (
+                self.plan_on(&pair, &fit),
+                risk.or(fit.risks.into_iter().next()),
+            ) {
+                (Ok(plan), None) => {
+                    return Ok(Placed {
+                        plan,
+                        risks: Vec::new(),
+                    });
+                }
+                (Ok(_), Some(risk)) => {
+                    let accept =
+                        Advice::If(msg!("you accept that"), command_line(self.args, &pair));
+                    failures.push(Note::new(risk, [accept]));
+                }
+                (Err(failure), _) => failures.push(failure.to_note()),
+            }
+        }
+        let mut advice = failures
+            .iter()
+            .flat_map(|it| it.advice.clone())
+            .take(1)
+            .collect::<Vec<_>>();
+        if failures.is_empty() {
+            advice.push(Advice::See("xen-migrate hosts".to_string()));
+        }
+        let mut what = msg!(
+            "No pair of hosts can take {}. One of them has to be {}, to read the data.",
+            self.args.domu,
+            join(&self.template.sources, " / ")
+        );
+        for reason in unique(failures.into_iter().map(|it| it.what))
+            .into_iter()
+            .take(MOST_REASONS)
+        {
+            what = msg!("{}\n  {}", what, reason);
+        }
+        Err(refusal(Note::new(what, advice)))
+    }
+
+    /// The home comes first.
+    fn plan_on(&mut self, on: &[HostName], fit: &Fit) -> CommandResult<DiskPlan> {
+        if let Some(lack) = &fit.lack {
+            return Err(refused(lack.clone()));
+        }
+        let guest = GuestDisk {
+            domu: self.args.domu.clone(),
+            hosts: on.to_vec(),
+            image: None,
+            config: Some(self.template.config.clone()),
+        };
+        let (choices, command) = (choices_of(&self.args.place), command_line(self.args, on));
+        let disks = self.template.disks.iter();
+        let requests =
+            disks.map(|(disk, _)| disk.request(&guest, &self.template.sources, &choices, &command));
+        let plan = new_disks::plan(self.hosts, &Vec::from_iter(requests))?;
+        for host in on {
+            if !self.obstacles.contains_key(host) {
+                self.obstacles
+                    .insert(host.clone(), self.check_host(host).err());
+            }
+            if let Some(obstacle) = &self.obstacles[host] {
+                return Err(obstacle.clone());
+            }
+        }
+        Ok(plan)
+    }
+
+    fn check_host(&self, host: &HostName) -> CommandResult<()> {
+        let domu = &self.args.domu;
+        let cannot_take = |why: Message| msg!("{} could not take {}: {}", host, domu, why);
+        // Without the keys, a standby would never get the config.
+        let has_key = self
+            .hosts
+            .survey
+            .find(host)
+            .is_some_and(|it| it.has_migration_key);
+        let Some(inventory) = self.fleet.inventory_of(host).filter(|_| has_key) else {
+            let why = cannot_take(msg!("the migration keys do not reach it"));
+            return Err(refusal(Note::new(why, [OwnCommand::SetupAll.as_fix()])));
+        };
+        if let Some(maintenance) = &inventory.maintenance {
+            return Err(refused(cannot_take(Message::plain(maintenance))));
+        }
+        match try_config(self.hosts, host, domu, &self.template.config)?
+            .obstacles
+            .first()
+        {
+            Some(obstacle) => Err(refused(cannot_take(obstacle.to_message()))),
+            None => Ok(()),
+        }
+    }
+}

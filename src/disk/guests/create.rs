@@ -1,0 +1,313 @@
+//! `xen-migrate create`. All that the command has decided is in its disk jobs, so a second run needs
+//! neither the same host nor the same free memory.
+
+use super::choose_hosts::{self, Placed};
+use super::serve::{GuestOrder, seed_path};
+use super::template::{self, DiskSource, Template, label_for};
+use super::{do_tasks, new_disks, print_tasks, unfinished};
+use crate::cli::guests::CreateArgs;
+use crate::core::config::plain_text::FileText;
+use crate::core::disk::checks;
+use crate::core::disk::guests::new_guest::{check_name_is_free, home_tasks, jobs_for};
+use crate::core::disk::job::{DiskImage, DiskJob, DiskStep, DiskTask, GuestDisk, ImageFormat};
+use crate::core::disk::plan::{DiskPlan, refusal};
+use crate::core::disk::snapshots::usable;
+use crate::core::report::advice::Advice;
+use crate::core::report::command::OwnCommand;
+use crate::core::report::exit::{CommandResult, Exit, failed};
+use crate::core::report::names::{DomuName, HostName, ResourceName, join};
+use crate::core::stored::history::Operation;
+use crate::disk::hosts::DiskHosts;
+use crate::disk::request::{choices_of, examine_image, replica_hosts};
+use crate::disk::serve::DiskOrder;
+use crate::disk::{HostSearch, dry_run, is_agreed, output, refused, snapshots, unchanged, work};
+use crate::host::context::Context;
+use crate::host::store::history::HistoryRecorder;
+use crate::msg;
+use crate::peer::printable;
+use crate::system::{To, quoted};
+
+pub(crate) fn run(context: Context<'_>, args: &CreateArgs) -> CommandResult {
+    let search = HostSearch {
+        named: &replica_hosts(&args.on)?,
+        ..HostSearch::for_domus(args.how.program.as_ref())
+    };
+    search.run(context, &command_line(args, &args.on), |hosts| {
+        create(hosts, args)
+    })
+}
+
+/// The command as it can be typed again on any host.
+pub(super) fn command_line(args: &CreateArgs, on: &[HostName]) -> String {
+    let options = [
+        ("image", args.image.clone()),
+        ("from", args.from.as_ref().map(ToString::to_string)),
+        ("snapshot", args.snapshot.as_ref().map(ToString::to_string)),
+        ("size", args.size.map(|it| it.exactly())),
+        ("memory", args.resources.memory.map(|it| it.exactly())),
+        ("vcpus", args.resources.vcpus.map(|it| it.to_string())),
+        ("bridge", args.bridge.clone()),
+        ("type", args.guest_type.clone()),
+        ("user-data", args.user_data.clone()),
+        ("on", (!on.is_empty()).then(|| join(on, ","))),
+    ];
+    let mut command = format!("xen-migrate create {}", args.domu);
+    for (option, value) in options {
+        command.extend(value.map(|it| format!(" --{option} {}", quoted(&it))));
+    }
+    if args.no_start {
+        command += " --no-start";
+    }
+    command + &choices_of(&args.place).options()
+}
+
+fn create(hosts: &mut DiskHosts<'_>, args: &CreateArgs) -> CommandResult {
+    let (context, domu) = (hosts.context, &args.domu);
+    let (mut plan, template) = checked_plan(hosts, args).map_err(unchanged)?;
+    let first = plan.jobs.first().map(|it| it.job.clone());
+    let Some((job, guest)) = first
+        .as_ref()
+        .and_then(|job| Some((job, job.guest_disk()?)))
+    else {
+        return Err(refused(msg!("{} has no disk on DRBD.", domu)));
+    };
+    let config = guest.config.clone().unwrap_or_default();
+    print_plan(hosts, args, &plan, guest, &config).map_err(unchanged)?;
+    if !is_agreed(context, args.how.consent, true)? {
+        return Ok(Exit::Done);
+    }
+
+    let begun = template
+        .map_or(Ok(()), |it| add_images(hosts, args, &it, &mut plan))
+        .and_then(|()| work::begin(hosts, &plan));
+    if let Err(failure) = begun {
+        if jobs_for(domu, &hosts.survey).is_empty() {
+            // What stays is named by `snapshot --list`, and goes with the next try.
+            let _ = delete_sources(hosts, args, &job.sites[0].host);
+        }
+        return Err(failure);
+    }
+    let history =
+        HistoryRecorder::begin(context, Operation::Create, domu).with_target(&guest.hosts[0]);
+    let started = new_disks::fill(hosts, &mut plan)
+        .and_then(|()| delete_sources(hosts, args, &job.sites[0].host))
+        .and_then(|()| write_and_start(hosts, args, guest, &config))
+        .and_then(|started| new_disks::end(hosts, &plan).map(|()| started));
+    let remove = OwnCommand::Remove(domu).as_fix_if(msg!("it is no longer wanted"));
+    history.end_with(match started {
+        Ok(Exit::Done) => Ok(Exit::Done),
+        Ok(_) => {
+            let start = OwnCommand::Start(domu).as_fix_if(msg!("it can go on"));
+            Err(failed(msg!("{} was created, but not started.", domu))
+                .with_advice(start)
+                .with_advice(remove))
+        }
+        Err(failure) => Err(unfinished(&failure, domu, &job.command).with_advice(remove)),
+    })
+}
+
+/// The template is `None` if the plan goes on with saved jobs.
+fn checked_plan(
+    hosts: &DiskHosts<'_>,
+    args: &CreateArgs,
+) -> CommandResult<(DiskPlan, Option<Template>)> {
+    let survey = &hosts.survey;
+    let begun = jobs_for(&args.domu, survey);
+    if let Some(job) = begun.first() {
+        let chosen = job.guest_disk().map_or(&args.on, |it| &it.hosts);
+        let has_same_hosts = args
+            .on
+            .iter()
+            .zip(chosen)
+            .all(|(typed, it)| typed.same_host(it));
+        if !has_same_hosts || command_line(args, chosen) != job.command {
+            return Err(refusal(checks::unfinished(job, survey)));
+        }
+        return Ok((new_disks::plan_to_resume(hosts, &begun)?, None));
+    }
+
+    check_name_is_free(&args.domu, survey).map_err(refusal)?;
+    let template = template::read(hosts, args)?;
+    let Placed { plan, risks } = choose_hosts::place(hosts, args, &template)?;
+    work::probe_addresses(hosts, &plan)?;
+    dry_run::rehearse_plan(hosts, &plan)?;
+    for (planned, (_, source)) in plan.jobs.iter().zip(&template.disks) {
+        if let DiskSource::Seed(user_data) = source {
+            make_seed(hosts, &planned.job, &args.domu, user_data)?;
+            let delete = DiskOrder::Guest(GuestOrder::DeleteSeed(args.domu.clone()));
+            hosts
+                .order(&planned.job.sites[0].host, &delete)
+                .map_err(refused)?;
+        }
+    }
+    for risk in risks {
+        hosts.context.warn(msg!("Warning: {}", risk));
+    }
+    Ok((plan, Some(template)))
+}
+
+fn print_plan(
+    hosts: &DiskHosts<'_>,
+    args: &CreateArgs,
+    plan: &DiskPlan,
+    guest: &GuestDisk,
+    config: &FileText,
+) -> CommandResult<()> {
+    let context = hosts.context;
+    let tasks = home_tasks(&args.domu, config, &guest.hosts, &hosts.survey).map_err(refusal)?;
+    let source = args
+        .from
+        .as_ref()
+        .map(ToString::to_string)
+        .or(args.image.clone());
+    context.out(msg!(
+        "Create {} from {}, with the home {} and the standby {}:",
+        args.domu,
+        source.unwrap_or_default(),
+        guest.hosts[0],
+        join(&guest.hosts[1..], ", ")
+    ));
+    output::print_new_disks(context, plan, &hosts.survey);
+    let is_config = |(_, step): &DiskTask| matches!(step, DiskStep::WriteRecord(..));
+    let (configs, tables) = tasks.split_at(tasks.partition_point(is_config));
+    print_tasks(hosts, configs);
+    // The other lines of a clone's config may have passwords.
+    for key in ["type", "memory", "vcpus", "vif", "disk"] {
+        if let Some(value) = config.setting(key) {
+            context
+                .console
+                .say(To::Out, &format!("    {key} = {}", printable(value)));
+        }
+    }
+    print_tasks(hosts, tables);
+    if args.from.is_some() && !args.no_start {
+        context.out(msg!(
+            "It starts with the same system, and so with any fixed IP address of the original."
+        ));
+    }
+    Ok(())
+}
+
+/// Takes the snapshot and makes the seed, and gives each job its image.
+fn add_images(
+    hosts: &mut DiskHosts<'_>,
+    args: &CreateArgs,
+    template: &Template,
+    plan: &mut DiskPlan,
+) -> CommandResult<()> {
+    if let (Some(original), None) = (&args.from, &args.snapshot) {
+        snapshots::delete(hosts, original, Some(&label_for(&args.domu)))?;
+        snapshots::take(hosts, original, &label_for(&args.domu))?;
+    }
+    for (planned, (_, source)) in plan.jobs.iter_mut().zip(&template.disks) {
+        let job = &mut planned.job;
+        job.set_guest_image(Some(match source {
+            DiskSource::Image(image) => image.clone(),
+            DiskSource::Snapshot(resource) => {
+                snapshot_image(hosts, args, resource, &job.sites[0].host)?
+            }
+            DiskSource::Seed(user_data) => make_seed(hosts, job, &args.domu, user_data)?,
+        }));
+    }
+    Ok(())
+}
+
+fn snapshot_image(
+    hosts: &DiskHosts<'_>,
+    args: &CreateArgs,
+    resource: &ResourceName,
+    host: &HostName,
+) -> CommandResult<DiskImage> {
+    let label = args.snapshot.clone().unwrap_or(label_for(&args.domu));
+    let original = args.from.as_ref().unwrap_or(&args.domu);
+    let found = usable(&hosts.survey, original, Some(&label)).map_err(refusal)?;
+    let mut copies = found.copies.iter();
+    let Some(copy) = copies.find(|it| it.disk.resource == *resource && it.host.host == *host)
+    else {
+        return Err(refused(msg!("{} has no snapshot of {}.", host, resource)));
+    };
+    Ok(DiskImage {
+        path: copy.volume.name.path(),
+        size: copy.disk.size,
+        version: None,
+        format: ImageFormat::Snapshot,
+    })
+}
+
+fn make_seed(
+    hosts: &DiskHosts<'_>,
+    job: &DiskJob,
+    domu: &DomuName,
+    user_data: &FileText,
+) -> CommandResult<DiskImage> {
+    let host = &job.sites[0].host;
+    let order = DiskOrder::Guest(GuestOrder::MakeSeed(
+        domu.clone(),
+        user_data.clone(),
+        job.id,
+    ));
+    hosts.order(host, &order).map_err(refused)?;
+    examine_image(&seed_path(domu), host, hosts)
+}
+
+/// Deletes what [`add_images`] has made on this host and for it.
+fn delete_sources(
+    hosts: &mut DiskHosts<'_>,
+    args: &CreateArgs,
+    host: &HostName,
+) -> CommandResult<()> {
+    if args.user_data.is_some() {
+        let order = DiskOrder::Guest(GuestOrder::DeleteSeed(args.domu.clone()));
+        hosts.order(host, &order).map_err(failed)?;
+    }
+    match &args.from {
+        Some(original) => snapshots::delete(hosts, original, Some(&label_for(&args.domu))),
+        None => Ok(()),
+    }
+}
+
+/// Returns the exit code of the start.
+fn write_and_start(
+    hosts: &mut DiskHosts<'_>,
+    args: &CreateArgs,
+    guest: &GuestDisk,
+    config: &FileText,
+) -> CommandResult {
+    let (domu, home) = (&args.domu, &guest.hosts[0]);
+    hosts.refresh(&guest.hosts, true)?;
+    check_has_its_disks(hosts, domu, config, home)?;
+    let tasks = home_tasks(domu, config, &guest.hosts, &hosts.survey).map_err(refusal)?;
+    do_tasks(hosts, domu, &tasks)?;
+    let (verb, is_quiet) = (if args.no_start { "stop" } else { "start" }, false);
+    hosts.run_verb(home, verb, domu, is_quiet)
+}
+
+/// `disk cancel` may have taken one away between two runs, and the name may be another disk's since.
+fn check_has_its_disks(
+    hosts: &DiskHosts<'_>,
+    domu: &DomuName,
+    config: &FileText,
+    home: &HostName,
+) -> CommandResult<()> {
+    let survey = &hosts.survey;
+    if survey
+        .find(home)
+        .and_then(|it| it.domu(domu))
+        .is_some_and(|it| it.records.config.is_some())
+    {
+        return Ok(());
+    }
+    let jobs = jobs_for(domu, survey);
+    for item in config
+        .items("disk")
+        .into_iter()
+        .filter_map(|it| it.strip_prefix("drbd:"))
+    {
+        let name = item.split(',').next().unwrap_or_default();
+        if jobs.iter().all(|job| job.resource != *name) {
+            let again = Advice::Do(msg!("Remove {}, and create it anew.", domu));
+            return Err(failed(msg!("Its disk {} was given up.", name)).with_advice(again));
+        }
+    }
+    Ok(())
+}

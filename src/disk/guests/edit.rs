@@ -1,0 +1,221 @@
+//! `xen-migrate edit`.
+
+use super::serve::GuestOrder;
+use super::{try_config, with_resources};
+use crate::cli::guests::EditArgs;
+use crate::core::config::plain_text::FileText;
+use crate::core::disk::edit::FileChange;
+use crate::core::disk::guests::edited::check_edit;
+use crate::core::disk::guests::placing::Rooms;
+use crate::core::disk::guests::{Guest, text_of};
+use crate::core::disk::plan::refusal;
+use crate::core::domu_config::settings::Settings;
+use crate::core::report::command::OwnCommand;
+use crate::core::report::exit::{CommandResult, Exit, Failure, failed};
+use crate::core::report::message::Message;
+use crate::core::report::names::{DomuName, HostName};
+use crate::core::stored::history::Operation;
+use crate::disk::hosts::DiskHosts;
+use crate::disk::serve::DiskOrder;
+use crate::disk::{HostSearch, is_agreed, refused, unchanged};
+use crate::host::act::services::{delete, read, write};
+use crate::host::context::Context;
+use crate::host::store::history::HistoryRecorder;
+use crate::system::{Call, Input};
+use crate::{fleet, msg};
+
+/// Root's own variables may have options after the program, so a shell has to read them.
+const EDITOR: &str = "exec ${VISUAL:-${EDITOR:-$(command -v editor || echo vi)}} \"$1\"";
+
+/// What an edit would do.
+struct Review {
+    settings: Settings,
+    warnings: Vec<Message>,
+}
+
+pub(crate) fn run(context: Context<'_>, args: &EditArgs) -> CommandResult {
+    let (domu, command) = (&args.domu, format!("xen-migrate edit {}", args.domu));
+    let search = HostSearch::for_domus(args.how.program.as_ref());
+    let present_text = |hosts: &mut DiskHosts<'_>| {
+        let guest = Guest::to_change(domu, &hosts.survey).map_err(unchanged)?;
+        let text = text_of(guest.editable_config().map_err(unchanged)?.1);
+        guest.config_changes(&text).map_err(unchanged)?;
+        Ok(text)
+    };
+    if args.resources.memory.is_some() || args.resources.vcpus.is_some() {
+        return search.run(context, &command, |hosts| {
+            let before = present_text(hosts)?;
+            let after = with_resources(before.clone(), args.resources);
+            let review = review(hosts, domu, &before, &after).map_err(unchanged)?;
+            ask_and_save(hosts, args, &after, review)
+        });
+    }
+
+    // The editor may be open for hours, so the hosts are neither locked nor trusted to stay as they are.
+    let before = search.run(context, &command, present_text)?;
+    let mut after = before.clone();
+    loop {
+        after = let_person_edit(context, domu, &after).map_err(|why| unchanged(failed(why)))?;
+        let mut is_reviewed = false;
+        let result = search.run(context, &command, |hosts| {
+            let review = review(hosts, domu, &before, &after)?;
+            is_reviewed = true;
+            ask_and_save(hosts, args, &after, review)
+        });
+        match result {
+            Err(failure)
+                if !is_reviewed && !args.how.consent.yes && context.console.is_interactive() =>
+            {
+                context.err(failure.text());
+                context.confirm(&msg!(
+                    "Edit it again? Otherwise your changes are lost. [y/N]"
+                ))?;
+            }
+            Err(failure) if !is_reviewed => return Err(unchanged(failure)),
+            result => return result,
+        }
+    }
+}
+
+fn let_person_edit(
+    context: Context<'_>,
+    domu: &DomuName,
+    text: &FileText,
+) -> Result<FileText, Message> {
+    let system = context.system;
+    let draft = format!(
+        "/run/xen-migrate/edit-{:08x}-{domu}.cfg",
+        system.random_below(1 << 32)
+    );
+    write(system, &draft, &text.to_bytes())?;
+    let mut call = Call::new("sh", ["-c", EDITOR, "sh", &system.real_path(&draft)]);
+    (call.stdin, call.limit) = (Input::Inherited, None);
+    let ended = system.run(&call);
+    let edited = read(system, &draft);
+    delete(system, &draft)?;
+    let ended = ended?;
+    if !ended.is_success() {
+        return Err(msg!("The editor has failed: {}", ended.status));
+    }
+    Ok(FileText::of_bytes(&edited?.unwrap_or_default()))
+}
+
+/// Refuses a config that could not start where the domU is. What only a standby lacks is a warning.
+fn review(
+    hosts: &DiskHosts<'_>,
+    domu: &DomuName,
+    before: &FileText,
+    after: &FileText,
+) -> CommandResult<Review> {
+    let guest = Guest::to_change(domu, &hosts.survey)?;
+    let (keeper, present) = guest.editable_config()?;
+    if text_of(present) != *before {
+        return Err(refused(msg!(
+            "{} has just been changed by somebody else",
+            present.path
+        )));
+    }
+    let config = try_config(hosts, keeper, domu, after)?.config;
+    let mut warnings = check_edit(&guest, &config).map_err(refusal)?;
+
+    let place = guest.runner().unwrap_or(keeper);
+    let mut on = guest.replica_hosts();
+    on.retain(|host| hosts.survey.find(host).is_some());
+    on.sort_by_key(|host| host != place);
+    for host in &on {
+        for obstacle in try_config(hosts, host, domu, after)?.obstacles {
+            let what = msg!(
+                "{} could not take {}: {}",
+                host,
+                domu,
+                obstacle.to_message()
+            );
+            if host == place {
+                return Err(refused(what));
+            }
+            warnings.push(what);
+        }
+    }
+    let memory = config.settings.memory();
+    if let Some(memory) =
+        memory.filter(|_| memory > present.settings.as_ref().and_then(Settings::memory))
+    {
+        let fit =
+            Rooms::new(fleet::ask_all(hosts.context, &[])?.memory_use()).fit(domu, memory, &on);
+        if let Some(lack) = fit.lack {
+            return Err(refused(msg!(
+                "{} could not start with {} MiB: {}",
+                domu,
+                memory,
+                lack
+            )));
+        }
+        warnings.extend(fit.risks);
+    }
+    Ok(Review {
+        settings: config.settings,
+        warnings,
+    })
+}
+
+fn ask_and_save(
+    hosts: &DiskHosts<'_>,
+    args: &EditArgs,
+    after: &FileText,
+    review: Review,
+) -> CommandResult {
+    let (context, domu) = (hosts.context, &args.domu);
+    let guest = Guest::of(domu, &hosts.survey);
+    let earlier = guest
+        .editable_config()?
+        .1
+        .settings
+        .clone()
+        .unwrap_or_default();
+    let mut changes = guest.config_changes(after)?;
+    changes.retain(|(_, change)| change.before != change.after);
+    for (host, change) in &changes {
+        context.out(msg!("Change {} on {}:", change.path, host));
+    }
+    let differences = earlier.describe_changes(&review.settings);
+    for difference in &differences {
+        context.out(msg!("  {}", difference));
+    }
+    if differences.is_empty() && !changes.is_empty() {
+        context.out(msg!("  No setting changes, so it needs no restart."));
+    }
+    for warning in review.warnings {
+        context.warn(msg!("Warning: {}", warning));
+    }
+    if !is_agreed(context, args.how.consent, !changes.is_empty())? {
+        return Ok(Exit::Done);
+    }
+    let history = HistoryRecorder::begin(context, Operation::Edit, domu);
+    history.end_with(save(hosts, domu, changes).map(|()| Exit::Done))?;
+    context.out(msg!("Saved."));
+    if !differences.is_empty() {
+        print_restart_advice(hosts, domu);
+    }
+    Ok(Exit::Done)
+}
+
+pub(super) fn save(
+    hosts: &DiskHosts<'_>,
+    domu: &DomuName,
+    changes: Vec<(HostName, FileChange)>,
+) -> Result<(), Failure> {
+    for (host, change) in changes {
+        let order = DiskOrder::Guest(GuestOrder::ReplaceConfig(domu.clone(), change));
+        hosts.order(&host, &order).map_err(failed)?;
+    }
+    Ok(())
+}
+
+pub(super) fn print_restart_advice(hosts: &DiskHosts<'_>, domu: &DomuName) {
+    if Guest::of(domu, &hosts.survey).runner().is_some() {
+        hosts.context.out(msg!(
+            "That takes effect with: {}",
+            OwnCommand::Restart(domu)
+        ));
+    }
+}

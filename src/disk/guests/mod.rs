@@ -1,0 +1,101 @@
+//! `create`, `disk add --for`, `edit`, `migrate --make-home` and `remove`: the commands for a whole
+//! guest that need root's own login. [`crate::core::disk::guests`] decides.
+//!
+//! They are made of disk jobs, of the writes of a move, and of `start` and `stop` on the domU's
+//! host. So each start passes the gate.
+
+pub(super) mod add_disk;
+mod choose_hosts;
+pub(crate) mod create;
+pub(crate) mod edit;
+pub(crate) mod make_home;
+mod new_disks;
+pub(crate) mod remove;
+pub(super) mod serve;
+mod template;
+
+use super::hosts::DiskHosts;
+use super::serve::{DiskAnswer, DiskOrder};
+use super::{output, refused};
+use crate::cli::guests::GuestResources;
+use crate::core::config::plain_text::FileText;
+use crate::core::disk::job::{DiskJob, DiskStep, DiskTask};
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::exit::{CommandResult, Exit, Failure, failed};
+use crate::core::report::names::{DomuName, HostName, ResourceName};
+use crate::core::report::size::MIB;
+use crate::msg;
+use serve::{GuestOrder, TriedConfig};
+
+fn try_config(
+    hosts: &DiskHosts<'_>,
+    host: &HostName,
+    domu: &DomuName,
+    text: &FileText,
+) -> CommandResult<TriedConfig> {
+    check_takes_part(hosts, host)?;
+    let order = DiskOrder::Guest(GuestOrder::TryConfig(domu.clone(), text.clone()));
+    match hosts.order(host, &order).map_err(refused)? {
+        DiskAnswer::Config(tried) => Ok(*tried),
+        _ => Err(refused(DiskAnswer::unexpected())),
+    }
+}
+
+/// A host with 0.9.0 knows none of the orders, and would drop a guest's part of a job.
+fn check_takes_part(hosts: &DiskHosts<'_>, host: &HostName) -> CommandResult<()> {
+    if hosts
+        .survey
+        .find(host)
+        .is_some_and(|it| !it.takes_guest_orders)
+    {
+        return Err(refused(msg!("{} needs a newer xen-drbd for this.", host)));
+    }
+    Ok(())
+}
+
+fn with_resources(mut config: FileText, resources: GuestResources) -> FileText {
+    if let Some(memory) = resources.memory {
+        config = config.with_setting("memory", &(memory.0 / MIB).to_string());
+    }
+    if let Some(vcpus) = resources.vcpus {
+        config = config.with_setting("vcpus", &vcpus.to_string());
+    }
+    config
+}
+
+/// The lines of a plan for the steps that change the operator's files.
+fn print_tasks(hosts: &DiskHosts<'_>, tasks: &[DiskTask]) {
+    for task @ (host, step) in tasks {
+        match step {
+            DiskStep::WriteTable(change) => {
+                output::print_files(hosts.context, &[(host.clone(), change.clone())])
+            }
+            _ => {
+                if let Some(line) = output::line_about_config(task) {
+                    hosts.context.out(msg!("  {}", line));
+                }
+            }
+        }
+    }
+}
+
+/// Does steps that belong to no saved job. Those of one host share a login.
+fn do_tasks(hosts: &DiskHosts<'_>, domu: &DomuName, tasks: &[DiskTask]) -> CommandResult<()> {
+    // The job only names the steps in the log.
+    let name: ResourceName = domu.as_str().replace(':', "-").parse().map_err(failed)?;
+    let id = hosts.context.system.random_below(1 << 32) as u32;
+    let job = DiskJob::unsaved(&name, id, format!("xen-migrate, for {domu}"));
+    for own in tasks.chunk_by(|first, next| first.0 == next.0) {
+        let steps = own.iter().map(|(_, step)| step.clone()).collect();
+        let order = DiskOrder::TakeOut(Box::new(job.clone()), steps);
+        hosts.order(&own[0].0, &order).map_err(failed)?;
+    }
+    Ok(())
+}
+
+/// The failure of a command that has changed something, and that `command` finishes.
+fn unfinished(failure: &Failure, domu: &DomuName, command: &str) -> Failure {
+    let what = msg!("{}\nThe work on {} is not finished.", failure.text(), domu);
+    let again = Advice::If(msg!("it can go on"), command.to_string());
+    Failure::of_note(Exit::Failed, Note::new(what, [again]))
+}

@@ -1,0 +1,46 @@
+//! The disk jobs of `create` and `disk add --for`. They end only after the guest has got its disks.
+
+use crate::core::disk::guests::new_guest::request_to_resume;
+use crate::core::disk::job::DiskJob;
+use crate::core::disk::next_step;
+use crate::core::disk::plan::{self, DiskPlan};
+use crate::core::disk::request::DiskRequest;
+use crate::core::report::exit::{CommandResult, failed};
+use crate::disk::hosts::DiskHosts;
+use crate::disk::serve::DiskOrder;
+use crate::disk::work;
+
+pub(super) fn plan(hosts: &DiskHosts<'_>, requests: &[DiskRequest]) -> CommandResult<DiskPlan> {
+    let run = hosts.context.system.random_below(1 << 32) as u32;
+    plan::plan(requests, &hosts.survey, run)
+}
+
+pub(super) fn plan_to_resume(hosts: &DiskHosts<'_>, jobs: &[&DiskJob]) -> CommandResult<DiskPlan> {
+    let requests = jobs.iter().filter_map(|job| request_to_resume(job));
+    plan(hosts, &Vec::from_iter(requests))
+}
+
+/// Makes the disks, and copies their images. Afterwards no host has a job with an image, so no
+/// later run can write one over what the guest has written.
+pub(super) fn fill(hosts: &mut DiskHosts<'_>, plan: &mut DiskPlan) -> CommandResult<()> {
+    for planned in &mut plan.jobs {
+        let job = &mut planned.job;
+        work::do_steps(hosts, job, next_step)?;
+        if job.image().is_some() {
+            job.set_guest_image(None);
+            for site in &job.sites {
+                hosts
+                    .order(&site.host, &DiskOrder::Save(vec![job.clone()]))
+                    .map_err(failed)?;
+            }
+        }
+    }
+    Ok(())
+}
+
+pub(super) fn end(hosts: &mut DiskHosts<'_>, plan: &DiskPlan) -> CommandResult<()> {
+    for planned in &plan.jobs {
+        work::end_job(hosts, &planned.job)?;
+    }
+    Ok(())
+}

@@ -1,0 +1,241 @@
+//! What `create` makes a guest from: an image, or a snapshot of another guest.
+
+use super::{try_config, with_resources};
+use crate::cli::guests::CreateArgs;
+use crate::core::config::plain_text::FileText;
+use crate::core::disk::guests::Guest;
+use crate::core::disk::guests::new_guest::{
+    NewDisk, free_macs, fresh_config, name_in_clone, usual_bridge, with_further_disk,
+    with_own_cards,
+};
+use crate::core::disk::job::DiskImage;
+use crate::core::disk::plan::refusal;
+use crate::core::disk::snapshots::usable;
+use crate::core::domu_config::resolve_resource;
+use crate::core::report::exit::{CommandResult, Exit, Failure};
+use crate::core::report::message::Message;
+use crate::core::report::names::{DomuName, HostName, ResourceName};
+use crate::core::report::size::{MIB, Size};
+use crate::core::stored::guest_snapshot::{GuestSnapshot, Label};
+use crate::disk::hosts::DiskHosts;
+use crate::disk::request::{examine_image, size_to_hold};
+use crate::disk::{refused, snapshots};
+use crate::host::act::services::file_error;
+use crate::{drbd, msg};
+use std::path::Path;
+
+const LARGEST_USER_DATA: Size = Size(MIB);
+const SEED_DISK: Size = Size(3 * MIB);
+
+pub(super) struct Template {
+    /// It names the new disks.
+    pub config: FileText,
+    pub disks: Vec<(NewDisk, DiskSource)>,
+    /// The hosts that can read the data. One of them has to get a replica.
+    pub sources: Vec<HostName>,
+}
+
+pub(super) enum DiskSource {
+    Image(DiskImage),
+    /// This disk in the snapshot.
+    Snapshot(ResourceName),
+    /// With this user data.
+    Seed(FileText),
+}
+
+pub(super) fn read(hosts: &DiskHosts<'_>, args: &CreateArgs) -> CommandResult<Template> {
+    let mut bridge = args.bridge.clone();
+    let mut template = match (&args.from, &args.image) {
+        (Some(original), _) => of_guest(hosts, original, args)?,
+        (None, image) => {
+            if bridge.is_none() {
+                bridge = Some(usual_bridge(&hosts.survey).map_err(refusal)?);
+            }
+            of_image(hosts, image.as_deref().unwrap_or_default(), args)?
+        }
+    };
+    if let Some(path) = &args.user_data {
+        add_seed(hosts, &mut template, &args.domu, path)?;
+    }
+    if bridge.is_some() && template.config.items("vif").is_empty() {
+        template.config = template.config.with_items("vif", &[String::new()]);
+    }
+    let macs = free_macs(
+        &hosts.survey,
+        hosts.context.system.random_below(1 << 24) as u32,
+    );
+    if !template.config.items("vif").is_empty() {
+        template.config = with_own_cards(&template.config, bridge.as_deref(), macs);
+    }
+    template.config = with_resources(template.config, args.resources);
+    Ok(template)
+}
+
+/// The label of the snapshot that is made for this clone, and deleted again.
+pub(super) fn label_for(clone: &DomuName) -> Label {
+    Label(format!(
+        "for-clone-{:08x}",
+        crc32fast::hash(clone.as_str().as_bytes())
+    ))
+}
+
+fn new_disk(hosts: &DiskHosts<'_>, name: &str, size: Size) -> CommandResult<NewDisk> {
+    let resource = name.parse().map_err(|why| Failure::new(Exit::Usage, why))?;
+    let secret = drbd::new_secret(hosts.context.system);
+    Ok(NewDisk {
+        resource,
+        size,
+        secret,
+    })
+}
+
+fn of_image(hosts: &DiskHosts<'_>, path: &str, args: &CreateArgs) -> CommandResult<Template> {
+    // As with `disk add`, the image is looked for on the first host if this one gets no replica.
+    let elsewhere = args
+        .on
+        .first()
+        .filter(|_| args.on.iter().all(|it| !it.same_host(hosts.us())));
+    let source = elsewhere.unwrap_or(hosts.us());
+    let image = examine_image(path, source, hosts)?;
+    let disk = new_disk(
+        hosts,
+        args.domu.as_str(),
+        size_to_hold(path, image.size, args.size)?,
+    )?;
+    let config = fresh_config(&args.domu, args.guest_type.as_deref().unwrap_or("hvm"));
+    Ok(Template {
+        config: with_further_disk(&config, &[], &disk.resource).map_err(refusal)?,
+        disks: vec![(disk, DiskSource::Image(image))],
+        sources: vec![source.clone()],
+    })
+}
+
+/// The snapshot that is named or would be taken, and the hosts that have all of it.
+fn snapshot_of(
+    hosts: &DiskHosts<'_>,
+    original: &DomuName,
+    args: &CreateArgs,
+) -> CommandResult<(GuestSnapshot, Vec<HostName>)> {
+    let survey = &hosts.survey;
+    Guest::to_change(original, survey)?;
+    if args.snapshot.is_none() {
+        let plan = snapshots::plan(hosts, original, None, None)?;
+        let mut sources = Vec::from_iter(plan.volumes.keys().cloned());
+        sources.retain(|host| plan.volumes[host].len() == plan.snapshot.disks.len());
+        return Ok((plan.snapshot, sources));
+    }
+    let found = usable(survey, original, args.snapshot.as_ref()).map_err(refusal)?;
+    let mut sources = Vec::from_iter(survey.hosts.iter().map(|it| it.host.clone()));
+    sources.retain(|host| {
+        found
+            .copies
+            .iter()
+            .filter(|it| it.host.host == *host)
+            .count()
+            == found.saved.disks.len()
+    });
+    Ok((found.saved.clone(), sources))
+}
+
+fn of_guest(
+    hosts: &DiskHosts<'_>,
+    original: &DomuName,
+    args: &CreateArgs,
+) -> CommandResult<Template> {
+    let cannot_clone = |why: Message| refused(msg!("{} cannot be cloned: {}", original, why));
+    let (snapshot, sources) = snapshot_of(hosts, original, args)?;
+    let Some(source) = sources.first().and_then(|it| hosts.survey.find(it)) else {
+        return Err(cannot_clone(msg!("no host has all its disks")));
+    };
+    let present = try_config(hosts, &source.host, original, &snapshot.config)?
+        .config
+        .disks;
+    let mut items = Vec::from_iter(snapshot.config.items("disk").into_iter().map(String::from));
+    if items.len() != present.len() {
+        return Err(cannot_clone(msg!("its disks are not in one plain list")));
+    }
+
+    let mut disks = Vec::new();
+    for (item, disk) in items.iter_mut().zip(&present) {
+        let resource = disk
+            .drbd_use()
+            .and_then(|it| resolve_resource(&it, &source.configured));
+        let resource = resource.map_err(|why| cannot_clone(Message::plain(why)))?;
+        let saved = Vec::from_iter(
+            snapshot
+                .disks
+                .iter()
+                .filter(|it| Some(&it.resource) == resource.as_ref()),
+        );
+        match saved[..] {
+            [] if resource.is_none() && !disk.writable => {}
+            [saved] => {
+                let size = size_to_hold(
+                    original.as_str(),
+                    saved.size,
+                    args.size.filter(|_| disks.is_empty()),
+                )?;
+                let new = new_disk(
+                    hosts,
+                    &name_in_clone(&saved.resource, original, &args.domu),
+                    size,
+                )?;
+                *item = format!("drbd:{},{},w", new.resource, disk.vdev);
+                disks.push((new, DiskSource::Snapshot(saved.resource.clone())));
+            }
+            _ => {
+                return Err(cannot_clone(msg!(
+                    "{} is no writable DRBD resource with one volume",
+                    disk.target
+                )));
+            }
+        }
+    }
+    let config = snapshot
+        .config
+        .with_items("disk", &items)
+        .without_setting("uuid");
+    Ok(Template {
+        config: config.with_setting("name", &format!("\"{}\"", args.domu)),
+        disks,
+        sources,
+    })
+}
+
+/// A clone's new seed takes the place of the original's.
+fn add_seed(
+    hosts: &DiskHosts<'_>,
+    template: &mut Template,
+    domu: &DomuName,
+    path: &str,
+) -> CommandResult<()> {
+    let user_data = hosts
+        .context
+        .system
+        .read(Path::new(path))
+        .map_err(file_error(path))
+        .map_err(refused)?;
+    if user_data.len() as u64 > LARGEST_USER_DATA.0 {
+        return Err(refused(msg!(
+            "{} is larger than {}.",
+            path,
+            LARGEST_USER_DATA
+        )));
+    }
+    let seed = new_disk(hosts, &format!("{domu}-seed"), SEED_DISK)?;
+    let count = template.disks.len();
+    template
+        .disks
+        .retain(|(disk, _)| disk.resource != seed.resource);
+    if template.disks.len() == count {
+        let present = try_config(hosts, &template.sources[0], domu, &template.config)?
+            .config
+            .disks;
+        template.config =
+            with_further_disk(&template.config, &present, &seed.resource).map_err(refusal)?;
+    }
+    template
+        .disks
+        .push((seed, DiskSource::Seed(FileText::of_bytes(&user_data))));
+    Ok(())
+}

@@ -1,0 +1,78 @@
+//! The programs of `create` and `edit`: `qemu-img`, `cloud-localds`, `sync`, and the editor.
+//!
+//! An image is a real qcow2 header, or a text such as `conectix size=2G`, which may go on with
+//! `backing=FILE`.
+
+use crate::programs::{Ctx, Printed};
+use serde_json::{Value, json};
+use xen_drbd::core::report::size::Size;
+
+/// The editor saves this file of the host in place of the one that it opens.
+const EDITED: &str = "/root/edited";
+
+pub(super) fn run(ctx: &Ctx<'_>, name: &str, args: &[&str]) -> Option<Printed> {
+    Some(match (name, args) {
+        ("sync", [_]) => Printed::ok(""),
+        ("qemu-img", ["info", "--output=json", image]) => info(ctx, &options(image)),
+        ("qemu-img", ["convert", "-n", .., source, target]) => {
+            convert(ctx, &options(source), &options(target))?
+        }
+        ("qemu-img", _) => Printed::fail(1, "Only the calls of xen-migrate are simulated.\n"),
+        ("cloud-localds", [image, sources @ ..]) => {
+            let texts = sources.iter().filter_map(|it| ctx.lab.file(ctx.host, it));
+            ctx.lab.put(ctx.host, image, &texts.collect::<String>());
+            Printed::ok("")
+        }
+        ("sh", ["-c", script, "sh", draft]) if script.contains("EDITOR") => {
+            if let Some(text) = ctx.lab.file(ctx.host, EDITED) {
+                ctx.lab.put(ctx.host, draft, &text);
+            }
+            Printed::ok("")
+        }
+        _ => return None,
+    })
+}
+
+fn options(word: &str) -> Value {
+    serde_json::from_str(word.trim_start_matches("json:")).unwrap_or_default()
+}
+
+fn info(ctx: &Ctx<'_>, image: &Value) -> Printed {
+    let path = image["file"]["filename"].as_str().unwrap_or_default();
+    let bytes = ctx.lab.with(|f| f.host(ctx.host).files.read(path));
+    let bytes = bytes.unwrap_or_default();
+    let text = String::from_utf8_lossy(&bytes);
+    let value = |key| text.split_whitespace().find_map(|it| it.strip_prefix(key));
+    let size = match image["driver"].as_str() {
+        Some("qcow2") => bytes
+            .get(24..32)
+            .map(|it| u64::from_be_bytes(it.try_into().unwrap())),
+        _ => value("size=")
+            .and_then(|it| it.parse::<Size>().ok())
+            .map(|it| it.0),
+    };
+    match size {
+        Some(size) => Printed::ok(
+            json!({ "virtual-size": size, "backing-filename": value("backing=") }).to_string(),
+        ),
+        None => Printed::fail(
+            1,
+            format!("qemu-img: Could not open '{path}': invalid header\n"),
+        ),
+    }
+}
+
+/// It takes as long as `dd`, and writes the same part.
+fn convert(ctx: &Ctx<'_>, source: &Value, target: &Value) -> Option<Printed> {
+    assert_eq!(
+        source["file"].get("backing"),
+        Some(&Value::Null),
+        "{source}"
+    );
+    let words = [
+        format!("of={}", target["file"]["filename"].as_str()?),
+        format!("seek={}", target["offset"]),
+        format!("count={}", target["size"]),
+    ];
+    super::lvm::run(ctx, "dd", &words.each_ref().map(String::as_str))
+}
