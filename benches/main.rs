@@ -8,6 +8,7 @@ mod disk;
 mod dom0;
 mod failover;
 mod fleet;
+mod guests;
 mod helper;
 mod link;
 mod migration;
@@ -26,7 +27,7 @@ use table::Row;
 type Measure = fn() -> Vec<Row>;
 
 /// The comparisons by name, in the order of the table.
-const GROUPS: [(&str, Measure); 14] = [
+const GROUPS: [(&str, Measure); 15] = [
     ("migration", migration::one),
     ("stream", stream::rows),
     ("link", link::rows),
@@ -37,6 +38,7 @@ const GROUPS: [(&str, Measure); 14] = [
     ("fleet", fleet::rows),
     ("plan", plan::rows),
     ("disk", disk::rows),
+    ("guests", guests::rows),
     ("snapshots", snapshots::rows),
     ("start", start::rows),
     ("daemon", daemon::rows),
