@@ -1,7 +1,7 @@
 //! `xen-migrate disk add --for DOMU`.
 
-use super::edit::{print_restart_advice, save};
-use super::{new_disks, try_config, unfinished};
+use super::edit::print_restart_advice;
+use super::{new_disks, save_config, try_config, unfinished};
 use crate::cli::disk::DiskAddArgs;
 use crate::core::disk::checks;
 use crate::core::disk::edit::FileChange;
@@ -128,7 +128,7 @@ fn finish(
 ) -> CommandResult {
     new_disks::fill(hosts, plan)?;
     hosts.refresh(&Guest::of(domu, &hosts.survey).replica_hosts(), true)?;
-    save(hosts, domu, config_changes(hosts, domu, resource)?)?;
+    save_config(hosts, domu, &config_changes(hosts, domu, resource)?)?;
     new_disks::end(hosts, plan)?;
     hosts
         .context

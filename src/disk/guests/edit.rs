@@ -1,22 +1,19 @@
 //! `xen-migrate edit`.
 
-use super::serve::GuestOrder;
-use super::{try_config, with_resources};
+use super::{save_config, try_config, with_resources};
 use crate::cli::guests::EditArgs;
 use crate::core::config::plain_text::FileText;
-use crate::core::disk::edit::FileChange;
 use crate::core::disk::guests::edited::check_edit;
 use crate::core::disk::guests::placing::Rooms;
 use crate::core::disk::guests::{Guest, text_of};
 use crate::core::disk::plan::refusal;
 use crate::core::domu_config::settings::Settings;
 use crate::core::report::command::OwnCommand;
-use crate::core::report::exit::{CommandResult, Exit, Failure, failed};
+use crate::core::report::exit::{CommandResult, Exit, failed};
 use crate::core::report::message::Message;
-use crate::core::report::names::{DomuName, HostName};
+use crate::core::report::names::DomuName;
 use crate::core::stored::history::Operation;
 use crate::disk::hosts::DiskHosts;
-use crate::disk::serve::DiskOrder;
 use crate::disk::{HostSearch, is_agreed, refused, unchanged};
 use crate::host::act::services::{delete, read, write};
 use crate::host::context::Context;
@@ -191,24 +188,12 @@ fn ask_and_save(
         return Ok(Exit::Done);
     }
     let history = HistoryRecorder::begin(context, Operation::Edit, domu);
-    history.end_with(save(hosts, domu, changes).map(|()| Exit::Done))?;
+    history.end_with(save_config(hosts, domu, &changes).map(|()| Exit::Done))?;
     context.out(msg!("Saved."));
     if !differences.is_empty() {
         print_restart_advice(hosts, domu);
     }
     Ok(Exit::Done)
-}
-
-pub(super) fn save(
-    hosts: &DiskHosts<'_>,
-    domu: &DomuName,
-    changes: Vec<(HostName, FileChange)>,
-) -> Result<(), Failure> {
-    for (host, change) in changes {
-        let order = DiskOrder::Guest(GuestOrder::ReplaceConfig(domu.clone(), change));
-        hosts.order(&host, &order).map_err(failed)?;
-    }
-    Ok(())
 }
 
 pub(super) fn print_restart_advice(hosts: &DiskHosts<'_>, domu: &DomuName) {

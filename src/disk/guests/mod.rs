@@ -19,6 +19,8 @@ use super::serve::{DiskAnswer, DiskOrder};
 use super::{output, refused};
 use crate::cli::guests::GuestResources;
 use crate::core::config::plain_text::FileText;
+use crate::core::disk::edit::FileChange;
+use crate::core::disk::guests::Guest;
 use crate::core::disk::job::{DiskJob, DiskStep, DiskTask};
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::exit::{CommandResult, Exit, Failure, failed};
@@ -91,6 +93,32 @@ fn do_tasks(hosts: &DiskHosts<'_>, domu: &DomuName, tasks: &[DiskTask]) -> Comma
         hosts.order(&own[0].0, &order).map_err(failed)?;
     }
     Ok(())
+}
+
+pub(super) fn save_config(
+    hosts: &DiskHosts<'_>,
+    domu: &DomuName,
+    changes: &[(HostName, FileChange)],
+) -> CommandResult<()> {
+    for (host, change) in changes {
+        let order = DiskOrder::Guest(GuestOrder::ReplaceConfig(domu.clone(), change.clone()));
+        hosts.order(host, &order).map_err(failed)?;
+    }
+    Ok(())
+}
+
+/// Has a host shut the guest down, and keep it off.
+pub(super) fn stop(hosts: &DiskHosts<'_>, host: &HostName, domu: &DomuName) -> CommandResult<()> {
+    if Guest::of(domu, &hosts.survey).runner().is_some() {
+        hosts
+            .context
+            .warn(msg!("Shutting down {} on {} ...", domu, host));
+    }
+    let is_quiet = true;
+    match hosts.run_verb(host, "stop", domu, is_quiet)? {
+        Exit::Done => Ok(()),
+        _ => Err(failed(msg!("{} has not stopped.", domu))),
+    }
 }
 
 /// The failure of a command that has changed something, and that `command` finishes.

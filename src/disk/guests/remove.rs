@@ -112,7 +112,7 @@ fn print_plan(hosts: &DiskHosts<'_>, args: &RemoveArgs, plan: &GuestRemoval) {
 fn carry_out(hosts: &mut DiskHosts<'_>, args: &RemoveArgs) -> CommandResult {
     let (context, domu) = (hosts.context, &args.domu);
     let agreed = Vec::from_iter(Guest::of(domu, &hosts.survey).disks().into_iter().cloned());
-    stop(hosts, domu)?;
+    keep_off(hosts, domu)?;
     let all_hosts = Vec::from_iter(hosts.survey.hosts.iter().map(|it| it.host.clone()));
     // The question may have been open for long, so another guest may have one of the disks by now.
     hosts.refresh(&all_hosts, true)?;
@@ -161,23 +161,14 @@ fn carry_out(hosts: &mut DiskHosts<'_>, args: &RemoveArgs) -> CommandResult {
 }
 
 /// The mark of a `stop` also keeps a guest from starting at a boot, while its disks are taken away.
-fn stop(hosts: &DiskHosts<'_>, domu: &DomuName) -> CommandResult<()> {
+fn keep_off(hosts: &DiskHosts<'_>, domu: &DomuName) -> CommandResult<()> {
     let guest = Guest::of(domu, &hosts.survey);
     let unmarked = guest
         .keeper()
         .filter(|(host, _)| !host.records.mark.as_ref().is_some_and(|it| it.off));
     let unmarked = unmarked.filter(|_| !guest.disks().is_empty());
-    let Some(host) = guest.runner().or(unmarked.map(|(host, _)| host.name)) else {
-        return Ok(());
-    };
-    if guest.runner().is_some() {
-        hosts
-            .context
-            .warn(msg!("Shutting down {} on {} ...", domu, host));
-    }
-    let is_quiet = true;
-    match hosts.run_verb(host, "stop", domu, is_quiet)? {
-        Exit::Done => Ok(()),
-        _ => Err(failed(msg!("{} has not stopped.", domu))),
+    match guest.runner().or(unmarked.map(|(host, _)| host.name)) {
+        Some(host) => super::stop(hosts, host, domu),
+        None => Ok(()),
     }
 }

@@ -13,6 +13,7 @@ use crate::core::report::names::HostName;
 use crate::core::report::size::describe_kib;
 use crate::core::stored::guest_snapshot::FIRST_BLOCK;
 use crate::core::stored::history::Operation;
+use crate::disk::guests;
 use crate::disk::hosts::DiskHosts;
 use crate::disk::progress::DiskProgress;
 use crate::disk::serve::{DiskAnswer, DiskOrder};
@@ -68,11 +69,11 @@ fn print_plan(context: Context<'_>, plan: &RollbackPlan) {
             ));
         }
     }
-    for (host, path) in &plan.config_files {
+    for (host, change) in &plan.config_files {
         context.out(msg!(
             "  {}: write back {}, and keep the present one in {}/",
             host,
-            path,
+            change.path,
             COPIES_FOLDER
         ));
     }
@@ -92,7 +93,7 @@ fn carry_out(hosts: &DiskHosts<'_>, plan: &RollbackPlan) -> Result<(), Message> 
     let snapshot = &plan.snapshot;
     let order = |host, order| hosts.order(host, &DiskOrder::Snapshot(order));
     if let Some(host) = &plan.runs_on {
-        order(host, SnapshotOrder::Stop(snapshot.domu.clone()))?;
+        guests::stop(hosts, host, &snapshot.domu).map_err(|why| why.text())?;
     }
     for (host, resource) in &plan.other_primaries {
         order(host, SnapshotOrder::Demote(vec![resource.clone()]))?;
@@ -114,12 +115,7 @@ fn carry_out(hosts: &DiskHosts<'_>, plan: &RollbackPlan) -> Result<(), Message> 
             hosts.context.out(line);
         }
     }
-    for (host, path) in &plan.config_files {
-        order(
-            host,
-            SnapshotOrder::WriteConfig(path.clone(), snapshot.config.clone()),
-        )?;
-    }
+    guests::save_config(hosts, &snapshot.domu, &plan.config_files).map_err(|why| why.text())?;
     for (host, disks) in &plan.writers {
         order(
             host,

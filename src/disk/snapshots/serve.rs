@@ -1,6 +1,5 @@
 //! What a host does for a snapshot or a rollback.
 
-use crate::core::config::plain_text::FileText;
 use crate::core::disk::snapshots::rollback::DiskToWrite;
 use crate::core::disk::snapshots::take::NewVolume;
 use crate::core::drbd::Role;
@@ -13,7 +12,6 @@ use crate::core::stored::guest_snapshot::{
 };
 use crate::disk::inspect::read_drbd;
 use crate::disk::serve::{DiskAnswer, step_lock};
-use crate::disk::steps::COPIES_FOLDER;
 use crate::host::act::actions;
 use crate::host::act::services::{self, file_error};
 use crate::host::context::Context;
@@ -23,10 +21,9 @@ use crate::host::observe::{hostname, inspect::DrbdState};
 use crate::host::snapshots::mark_on;
 use crate::host::store::{domu_lock, record};
 use crate::host::write_hold;
-use crate::peer::root_program::own_call;
+use crate::msg;
 use crate::start::promotion::{check_promoted, promote, set_fencing};
 use crate::system::{Call, LockGuard, System};
-use crate::{msg, standby};
 use serde::{Deserialize, Serialize};
 use std::path::Path;
 use std::time::Duration;
@@ -51,7 +48,6 @@ pub(in crate::disk) enum SnapshotOrder {
     Release(u32),
     Delete(Vec<u32>),
 
-    Stop(DomuName),
     /// Give up the role that an interrupted rollback has left.
     Demote(Vec<ResourceName>),
     /// Promote the disks, and mark them as half-written.
@@ -61,7 +57,6 @@ pub(in crate::disk) enum SnapshotOrder {
         disk: DiskToWrite,
         offset: u64,
     },
-    WriteConfig(String, FileText),
     /// Replace the marks by the first blocks, and demote the disks.
     EndRollback(GuestSnapshot, Vec<DiskToWrite>),
 }
@@ -86,18 +81,10 @@ pub(in crate::disk) fn perform(
         SnapshotOrder::Create(id, volumes) => create(system, *id, volumes)?,
         SnapshotOrder::Release(id) => write_hold::end(system, *id)?,
         SnapshotOrder::Delete(ids) => delete(system, ids)?,
-        SnapshotOrder::Stop(domu) => {
-            let call = own_call(system, &["stop", domu.as_str()], context.common_options());
-            output_of(&call, system.run(&call)?)?;
-        }
         SnapshotOrder::Demote(resources) => demote(system, resources)?,
         SnapshotOrder::BeginRollback(snapshot, disks) => begin_rollback(system, snapshot, disks)?,
         SnapshotOrder::WriteBack { id, disk, offset } => {
             return write_back(system, *id, disk, *offset);
-        }
-        SnapshotOrder::WriteConfig(path, text) => {
-            write_config(system, path, text)?;
-            standby::send::sync_after_command(context);
         }
         SnapshotOrder::EndRollback(snapshot, disks) => end_rollback(system, snapshot, disks)?,
     }
@@ -292,14 +279,4 @@ fn write_first_block(system: &dyn System, disk: &DiskToWrite, block: &[u8]) -> R
     let device = device_of(disk);
     let written = system.write_part(Path::new(&device), 0, block);
     written.map_err(file_error(&device))
-}
-
-/// The boot folder may have only a link to the config.
-fn write_config(system: &dyn System, path: &str, text: &FileText) -> Result<(), Message> {
-    let path = system.resolve(Path::new(path)).map_err(file_error(path))?;
-    let name = path.rsplit('/').next().unwrap_or_default();
-    let present = services::read(system, &path)?.unwrap_or_default();
-    let copy = format!("{COPIES_FOLDER}/{name}.before-rollback");
-    services::keep_copy(system, copy, &present)?;
-    services::write(system, &path, &text.to_bytes())
 }

@@ -149,19 +149,34 @@ impl<'a> Guest<'a> {
         hosts
     }
 
-    /// The changes that give it this config: at the keeper, and wherever the operator has put a file
-    /// with the same text, which would otherwise fall behind.
+    /// The changes that give it this config, unless a tool would undo them.
     pub(crate) fn config_changes(
         &self,
         after: &FileText,
     ) -> CommandResult<Vec<(HostName, FileChange)>> {
         let (keeper, kept) = self.editable_config()?;
+        if let Some(comment) = text_of(kept).mark_of_tool() {
+            let why = msg!("this comment says that a tool writes it ({})", comment);
+            let what = msg!("{} on {} is not edited: {}.", kept.path, keeper, why);
+            return Err(refusal(what.into()));
+        }
+        Ok(self.changes_from(kept, keeper, after))
+    }
+
+    /// One change for each host on which the operator has a file with the text of `kept`. The keeper
+    /// comes last, so that a second run still finds the others by that text.
+    pub(crate) fn changes_from(
+        &self,
+        kept: &RecordedConfig,
+        keeper: &HostName,
+        after: &FileText,
+    ) -> Vec<(HostName, FileChange)> {
         let mut changes = Vec::new();
         for host in &self.hosts {
-            let Some(config) = &host.records.config else {
-                continue;
-            };
-            if !config.is_copy() && config.text == kept.text {
+            if let Some(config) = &host.records.config
+                && !config.is_copy()
+                && config.text == kept.text
+            {
                 let change = FileChange {
                     path: config.path.clone(),
                     before: text_of(config),
@@ -170,14 +185,8 @@ impl<'a> Guest<'a> {
                 changes.push((host.name.clone(), change));
             }
         }
-        if let Some(comment) = text_of(kept).mark_of_tool() {
-            let why = msg!("this comment says that a tool writes it ({})", comment);
-            let what = msg!("{} on {} is not edited: {}.", kept.path, keeper, why);
-            return Err(refusal(what.into()));
-        }
-        // The keeper comes last, so that a second run still finds the others by their text.
         changes.sort_by_key(|(host, _)| host == keeper);
-        Ok(changes)
+        changes
     }
 }
 

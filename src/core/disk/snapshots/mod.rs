@@ -10,9 +10,7 @@ pub(crate) mod take;
 
 use super::choose::prefer;
 use super::survey::{HostDisks, Survey, busy_domu};
-use crate::core::config::plain_text::FileText;
 use crate::core::lifecycle::events::replica_move::RecordedConfig;
-use crate::core::protocol::decode_hex;
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;
 use crate::core::report::message::Message;
@@ -150,10 +148,6 @@ pub(crate) fn present_config<'a>(
 
 fn runs(host: &HostDisks, domu: &DomuName) -> bool {
     host.domu(domu).is_some_and(|it| it.records.has_domain)
-}
-
-fn text_of(config: &RecordedConfig) -> FileText {
-    FileText::of_bytes(&decode_hex(&config.text).unwrap_or_default())
 }
 
 fn check_is_at_rest(

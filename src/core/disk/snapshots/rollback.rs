@@ -1,7 +1,9 @@
 //! Plans a rollback: which host writes each disk back, and what becomes of the config.
 
-use super::{FoundSnapshot, SnapshotCopy, check_is_at_rest, present_config, runs, text_of};
+use super::{FoundSnapshot, SnapshotCopy, check_is_at_rest, present_config, runs};
 use crate::core::disk::choose::prefer;
+use crate::core::disk::edit::FileChange;
+use crate::core::disk::guests::{Guest, text_of};
 use crate::core::disk::survey::{HostDisks, Survey};
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::names::{DomuName, HostName, ResourceName, unique};
@@ -23,7 +25,7 @@ pub(crate) struct RollbackPlan {
     pub other_primaries: Vec<(HostName, ResourceName)>,
     pub writers: BTreeMap<HostName, Vec<DiskToWrite>>,
     /// The operator's files that get the text of the snapshot.
-    pub config_files: Vec<(HostName, String)>,
+    pub config_files: Vec<(HostName, FileChange)>,
     /// The config has changed, and the hosts that answer have only copies of it.
     pub keeps_other_config: bool,
 }
@@ -69,15 +71,9 @@ pub(crate) fn plan(found: &FoundSnapshot<'_>, survey: &Survey) -> Result<Rollbac
             disks.push(disk);
         }
     }
-    let present = text_of(config);
-    if present != snapshot.config {
-        for host in &survey.hosts {
-            let config = host.domu(domu).and_then(|it| it.records.config.as_ref());
-            if let Some(own) = config.filter(|it| !it.is_copy() && text_of(it) == present) {
-                plan.config_files
-                    .push((host.host.clone(), own.path.clone()));
-            }
-        }
+    if text_of(config) != snapshot.config {
+        plan.config_files =
+            Guest::of(domu, survey).changes_from(config, &keeper.host, &snapshot.config);
         plan.keeps_other_config = plan.config_files.is_empty();
     }
     Ok(plan)

@@ -1,6 +1,7 @@
 //! Plans a new snapshot: which replicas get it, and which hosts hold the writes meanwhile.
 
-use super::{check_is_at_rest, of_domu, present_config, runs, text_of};
+use super::{check_is_at_rest, of_domu, present_config, runs};
+use crate::core::disk::guests::text_of;
 use crate::core::disk::job::DiskStep;
 use crate::core::disk::plan::unreachable;
 use crate::core::disk::space::check_space;
