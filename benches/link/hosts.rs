@@ -11,10 +11,10 @@ use std::io::{BufRead, BufReader};
 use std::process::{Child, ChildStdout, Command, Stdio};
 use std::time::Instant;
 use xen_drbd::core::action::ReceiveChecks;
-use xen_drbd::core::wire::WireTotals;
-use xen_drbd::core::wire::options::WireOptions;
+use xen_drbd::core::memory_stream::WireTotals;
+use xen_drbd::core::memory_stream::options::WireOptions;
 use xen_drbd::host::context::{Context, Environment};
-use xen_drbd::migration::wire::XlTransport;
+use xen_drbd::migration::memory_stream::XlTransport;
 use xen_drbd::system::System;
 use xen_drbd::system::real::RealSystem;
 

@@ -6,7 +6,7 @@ use rand::{Rng, RngExt, SeedableRng};
 use sim::programs::xl_stream;
 use std::fs::{self, File};
 use std::io::{self, Read, Write};
-use xen_drbd::core::wire::frames::{FrameEncoder, MAX_FRAME_CONTENT, Packing};
+use xen_drbd::core::memory_stream::frames::{FrameEncoder, MAX_FRAME_CONTENT, Packing};
 
 pub const PAGE: usize = 4096;
 

@@ -22,7 +22,7 @@ use std::env;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode, Stdio};
-use xen_drbd::core::wire::frames::Packing;
+use xen_drbd::core::memory_stream::frames::Packing;
 
 /// The first argument of the process in the namespace. The namespace outside and the name of the
 /// benchmark follow.

@@ -6,7 +6,7 @@
 //! `--shared` before the stream ends.
 
 use crate::cli::send_stream::SendStreamCli;
-use crate::core::wire::frames::Packing;
+use crate::core::memory_stream::frames::Packing;
 use crate::host::context::Context;
 use crate::migration::governor::PauseGovernor;
 use crate::system::{Call, Input, StreamFollower, To};

@@ -1,11 +1,11 @@
 //! Options and value parsers that several applets use.
 
 use crate::core::config::settings::LONGEST_TIME;
+use crate::core::memory_stream::options::{Compression, Rate, WireOptions};
 use crate::core::report::exit::{Exit, Failure};
 use crate::core::report::message::Message;
 use crate::core::report::names::{BadName, DomuName, HostName};
 use crate::core::report::xen::Toolstack;
-use crate::core::wire::options::{Compression, Rate, WireOptions};
 use crate::msg;
 use clap::Args;
 use std::num::NonZeroU8;

@@ -10,12 +10,12 @@
 use crate::cli::common::{
     BadValue, Verbosity, WireFlags, check_all_or_names, domu, expected, host, jobs, reason, time,
 };
+use crate::core::memory_stream::options::WireOptions;
 use crate::core::migration::Transfer;
 use crate::core::pause::MaxPause;
 use crate::core::report::check::Check;
 use crate::core::report::exit::Failure;
 use crate::core::report::names::{DomuName, HostName, unique};
-use crate::core::wire::options::WireOptions;
 use clap::Args;
 use std::num::NonZeroU8;
 use std::time::Duration;

@@ -59,7 +59,7 @@
 //!   last generation that a disk had in common with a peer (`BitmapUuids`).
 //! * A disk is **ahead** of an absent host if it has begun a generation without it. That does not
 //!   make it the newest: in a split brain both sides are ahead (`is_ahead_of_absent_peers`).
-//! * A generation is **left behind** when a replica goes on from it without another (`LeftBehind`).
+//! * A generation is **left behind** when a replica goes on from it without another (`StaleGenerations`).
 //!   **old data**: a disk has such a generation, although DRBD may call it UpToDate.
 //! * **outlived disk**: a peer's disk that has failed while the guest ran on without it.
 //!
@@ -135,6 +135,7 @@ pub mod host_facts;
 pub mod inventory;
 pub(crate) mod lifecycle;
 pub(crate) mod login;
+pub mod memory_stream;
 pub mod migration;
 pub(crate) mod packing;
 pub mod pause;
@@ -150,4 +151,3 @@ pub mod standby;
 pub mod start;
 pub mod storage;
 pub mod stored;
-pub mod wire;

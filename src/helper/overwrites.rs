@@ -1,21 +1,21 @@
 //! Keeps DRBD from overwriting writes that the operator has not given up.
-//! [`crate::core::replication::lone_writes`] has the rules.
+//! [`crate::core::replication::unreplicated_writes`] has the rules.
 
 use super::{FORCE_DISCONNECT, start_task};
 use crate::core::drbd::{Connection, Peer, Role};
 use crate::core::fencing::DataState;
-use crate::core::replication::lone_writes::{self, CONSENT_PREFIX, consent_path};
+use crate::core::replication::unreplicated_writes::{self, CONSENT_PREFIX, consent_path};
 use crate::core::report::message::Message;
 use crate::core::report::names::{HostName, ResourceName};
 use crate::core::snapshot::ResourceSnapshot;
-use crate::core::stored::left_behind::{Entry, EntryCause};
+use crate::core::stored::stale_generations::{Entry, EntryCause};
 use crate::core::stored::state_file::Moment;
 use crate::drbd::{PeerConnection, get_gi, replica_of};
 use crate::host::act::services::{delete, exists, write};
 use crate::host::context::Context;
-use crate::host::left_behind;
 use crate::host::observe::inspect::{DrbdState, host_state_without_domains};
 use crate::host::observe::{cluster_drbd, hostname};
+use crate::host::stale_generations;
 use crate::host::store::record::{self, LOCK_WAIT_IN_HANDLER};
 use crate::host::store::resync_sources;
 use crate::host::store::{domu_lists, refused_resyncs};
@@ -129,7 +129,7 @@ impl<'a> EventLink<'a> {
         let refuses = if exists(self.system, &self.path_of(ResyncAnswer::Refuse)) {
             // The operator may have chosen since, or the first look may have failed.
             !self.inspect().is_ok_and(|it| {
-                lone_writes::is_given_up(&it.resource.replica) || !self.is_guarded(&it)
+                unreplicated_writes::is_given_up(&it.resource.replica) || !self.is_guarded(&it)
             })
         } else {
             !exists(self.system, &self.path_of(ResyncAnswer::Allow)) && self.is_third_a_danger()
@@ -153,7 +153,7 @@ impl<'a> EventLink<'a> {
         delete(self.system, &consent_path(here.name()))?;
         if has_ended_split_brain
             && let Some(current) = here.drbd.disks(self.system, &here.us).current(here.name())
-            && left_behind::read(self.system)
+            && stale_generations::read(self.system)
                 .of_failovers()
                 .any(|it| it.resource == current.resource)
         {
@@ -214,7 +214,7 @@ impl<'a> EventLink<'a> {
         let may_peer_be = |role: Role| {
             peer_state.is_none_or(|it| (it == DataState::Primary) == (role == Role::Primary))
         };
-        lone_writes::is_at_risk(&here.resource, may_peer_be) && self.is_guarded(here)
+        unreplicated_writes::is_at_risk(&here.resource, may_peer_be) && self.is_guarded(here)
     }
 
     /// Whether a resync without a split brain at the handshake would end one. An ordinary resync
@@ -224,8 +224,8 @@ impl<'a> EventLink<'a> {
             return false;
         }
         let is_ordinary = replica_of(self.system, self.operand).is_some_and(|it| {
-            !lone_writes::would_leave_its_primary(&it)
-                && !lone_writes::has_lone_writes(&it, |_| true)
+            !unreplicated_writes::would_leave_its_primary(&it)
+                && !unreplicated_writes::has_lone_writes(&it, |_| true)
         });
         if is_ordinary {
             return false;
@@ -234,8 +234,8 @@ impl<'a> EventLink<'a> {
             return true;
         };
         let replica = &here.resource.replica;
-        (lone_writes::would_leave_its_primary(replica)
-            || lone_writes::has_lone_writes(replica, |it| self.is_ahead_of(&here, it)))
+        (unreplicated_writes::would_leave_its_primary(replica)
+            || unreplicated_writes::has_lone_writes(replica, |it| self.is_ahead_of(&here, it)))
             && self.is_guarded(&here)
     }
 
@@ -243,7 +243,7 @@ impl<'a> EventLink<'a> {
     pub(super) fn leave_thirds(&self) -> Result<(), Message> {
         let here = self.inspect()?;
         let configured = &here.resource.configured;
-        let mut thirds = lone_writes::thirds_to_leave(&here.resource);
+        let mut thirds = unreplicated_writes::thirds_to_leave(&here.resource);
         thirds.retain(|peer| self.is_ahead_of(&here, peer) && self.is_guarded(&here));
         for peer in thirds {
             PeerConnection { configured, peer }.disconnect(self.system)?;

@@ -6,15 +6,15 @@ use crate::core::drbd::links::DrbdLink;
 use crate::core::drbd::outdating::{OutdateKind, OutdateRequest, may_go_on_alone, needs_outdating};
 use crate::core::drbd::{Disk, Replica, Role};
 use crate::core::inventory::Inventory;
-use crate::core::replication::lone_writes::consent_path;
 use crate::core::replication::mismatch::{HostReplica, has_gone_on_alone};
+use crate::core::replication::unreplicated_writes::consent_path;
 use crate::core::report::message::Message;
 use crate::core::report::names::{HostName, ResourceName, unique};
-use crate::core::stored::left_behind::{LeftBehind, OldGeneration};
+use crate::core::stored::stale_generations::{OldGeneration, StaleGenerations};
 use crate::core::stored::state_file::Moment;
 use crate::host::act::services::{delete, exists};
-use crate::host::left_behind::{Disks, own_notes};
 use crate::host::observe::inspect::{DrbdState, drbd_state};
+use crate::host::stale_generations::{Disks, own_notes};
 use crate::host::store::boot_record;
 use crate::host::store::brief_lock::brief_lock;
 use crate::host::store::record;
@@ -58,7 +58,11 @@ pub(crate) fn may_have_slept_through_writes(
 }
 
 /// Whether the replica has every write, although DRBD calls it Outdated.
-pub(crate) fn is_unwritten(disks: Disks<'_>, record: &LeftBehind, name: &ResourceName) -> bool {
+pub(crate) fn is_unwritten(
+    disks: Disks<'_>,
+    record: &StaleGenerations,
+    name: &ResourceName,
+) -> bool {
     let is_current = |own: &OldGeneration| {
         let mut old = record.old_generations(name).into_iter();
         disks.current(name).as_ref() == Some(own) && !old.any(|it| it.uuids.overlaps(&own.uuids))

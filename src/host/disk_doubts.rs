@@ -2,7 +2,7 @@
 //!
 //! * A *stale mapping*: a logical volume on a shared resource is mapped here in another way than
 //!   LVM's metadata says, as after a change on the other host.
-//! * *Old data*: the disk has a generation that was [`left_behind`], whatever DRBD calls it.
+//! * *Old data*: the disk has a generation that was [`stale_generations`], whatever DRBD calls it.
 //! * An *old copy*: `disk move` has replaced the replica while this host was dead.
 
 use crate::core::drbd::links::{DrbdLink, links};
@@ -13,13 +13,13 @@ use crate::core::start::{DiskDoubt, PeerAnswers};
 use crate::core::storage::{
     DiskKind, DiskSnapshot, MappingFault, all_resources_of, own_resources_of,
 };
-use crate::core::stored::left_behind::{LeftBehind, OldGeneration};
-use crate::host::left_behind::Disks;
-use crate::host::left_behind::own_notes::left_with;
+use crate::core::stored::stale_generations::{OldGeneration, StaleGenerations};
 use crate::host::observe::inspect::HostState;
 use crate::host::observe::lvm::MappingCheck;
 use crate::host::old_copies;
 use crate::host::snapshots;
+use crate::host::stale_generations::Disks;
+use crate::host::stale_generations::own_notes::left_with;
 use crate::host::store::autostart_files::PlannedStart;
 use crate::host::store::record;
 use crate::host::store::{dead_hosts, growing_disks};
@@ -57,7 +57,7 @@ pub(super) fn stale_mappings(
 /// The doubt about one resource, if it has old data by this `record`, or that cannot be ruled out.
 pub(crate) fn old_data_doubt(
     disks: Disks<'_>,
-    record: &LeftBehind,
+    record: &StaleGenerations,
     name: &ResourceName,
 ) -> Option<DiskDoubt> {
     let (system, (replica, file)) = (disks.system, disks.find(name)?);
@@ -107,7 +107,7 @@ pub(super) fn newer_config(
 /// The disks of peers that may have failed, and that the guest has outlived by this `record`.
 pub(super) fn outlived_disks(
     disks: Disks<'_>,
-    record: &LeftBehind,
+    record: &StaleGenerations,
     names: &[&ResourceName],
     answers: &PeerAnswers,
     may_ask: bool,

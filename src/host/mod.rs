@@ -6,7 +6,7 @@
 //! * `placement` saves where a domU belongs, and `peers` asks the other hosts.
 //! * `context` is what every command is given: the system, the console and the common options.
 //! * `start_facts` collects what the gate needs to know before a start. `disk_doubts`,
-//!   `left_behind`, `local_disks` and `old_copies` look at the disks of a domU that is to be
+//!   `stale_generations`, `local_disks` and `old_copies` look at the disks of a domU that is to be
 //!   started.
 
 pub(crate) mod act;
@@ -14,7 +14,6 @@ pub mod context;
 pub(crate) mod cut_links;
 pub(crate) mod demotion;
 pub(crate) mod disk_doubts;
-pub(crate) mod left_behind;
 pub(crate) mod local_disks;
 pub(crate) mod merged_volumes;
 pub(crate) mod observe;
@@ -23,6 +22,7 @@ pub(crate) mod peers;
 pub(crate) mod placement;
 pub(crate) mod remember;
 pub(crate) mod snapshots;
+pub(crate) mod stale_generations;
 pub(crate) mod start_facts;
 pub(crate) mod store;
 pub mod write_hold;

@@ -8,11 +8,11 @@ use crate::core::report::message::Message;
 use crate::core::report::names::{HostName, ResourceName, join};
 use crate::core::start::DiskDoubt;
 use crate::core::stored::former_replica::{FormerReplica, MoveNews};
-use crate::core::stored::left_behind::OldGeneration;
+use crate::core::stored::stale_generations::OldGeneration;
 use crate::host::act::services::{exists, write};
-use crate::host::left_behind;
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::{DrbdState, read_drbd_conf};
+use crate::host::stale_generations;
 use crate::host::store::disk_jobs;
 use crate::host::store::record;
 use crate::msg;
@@ -81,7 +81,7 @@ pub(crate) fn all(system: &dyn System, us: &HostName, drbd: &DrbdState) -> Vec<F
 
 /// What failovers have left behind on hosts that DRBD has not met since.
 pub(crate) fn abandoned_by_failovers(system: &dyn System, drbd: &DrbdState) -> Vec<OldGeneration> {
-    let mut notes = Vec::from_iter(left_behind::read(system).of_failovers().cloned());
+    let mut notes = Vec::from_iter(stale_generations::read(system).of_failovers().cloned());
     // A note outlasts the return of its host, but the bitmap's UUIDs do not.
     notes.retain(|note| {
         let name = &note.resource;

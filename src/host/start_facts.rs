@@ -19,10 +19,10 @@ use crate::core::storage::{all_resources_of, own_resources_of, shared_resources_
 use crate::core::stored::dead_host::DeadHost;
 use crate::core::stored::domu_list::volume_missing_from_config;
 use crate::host::disk_doubts;
-use crate::host::left_behind::own_notes;
 use crate::host::observe::inspect::HostState;
 use crate::host::peers::before_joining;
 use crate::host::peers::signs_of_life;
+use crate::host::stale_generations::own_notes;
 use crate::host::store::autostart_files::{self, PlannedStart};
 use crate::host::store::{disk_jobs, domu_lock, maintenance};
 use crate::msg;

@@ -12,10 +12,10 @@
 //! then the limit holds, and the cap is lifted.
 
 use crate::cli::send_stream::SendStreamCli;
+use crate::core::memory_stream::options::WireOptions;
 use crate::core::pause::controller::{PauseController, PauseLimit};
 use crate::core::pause::{MaxPause, MemoryCopyEvent, StreamControl, TransportNote};
 use crate::core::report::xen::Toolstack;
-use crate::core::wire::options::WireOptions;
 use crate::host::act::cap::Throttle;
 use crate::migration::handover::HandoverGuard;
 use crate::system::{Background, System};

@@ -8,7 +8,7 @@
 //!   inspects both hosts, and settles the migration.
 //! * The transfer: `transfer` runs `xl migrate`, and `receive` is its other end. `fetch` asks the
 //!   other host to send, and `cold` shuts the domU down and starts it on the target.
-//! * The transport of the memory: `wire` chooses it, and `governor` and `handover` run in it.
+//! * The transport of the memory: `memory_stream` chooses it, and `governor` and `handover` run in it.
 //! * The output: `progress`, `events`, `json` and `verbosity`.
 
 pub(crate) mod checks;
@@ -21,6 +21,7 @@ mod fetch;
 pub mod governor;
 mod handover;
 pub(crate) mod json;
+pub mod memory_stream;
 pub(crate) mod migrate;
 mod pause;
 mod peer_options;
@@ -38,7 +39,6 @@ pub(crate) mod send;
 pub(crate) mod session;
 pub(crate) mod transfer;
 pub(crate) mod verbosity;
-pub mod wire;
 
 use crate::core::report::exit::{Failure, failed};
 use crate::core::report::names::DomuName;

@@ -5,12 +5,12 @@
 
 use crate::cli::migrate::MigrateFlags;
 use crate::core::config::migrate_options::{self, BadOption, CheckedOptions};
+use crate::core::memory_stream::options::WireOptions;
 use crate::core::pause::MaxPause;
 use crate::core::report::check::Check;
 use crate::core::report::names::DomuName;
 use crate::core::report::xen::Toolstack;
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::wire::options::WireOptions;
 use crate::host::context::Context;
 use crate::host::observe::inspect::HostState;
 use crate::msg;

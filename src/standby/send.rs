@@ -30,13 +30,13 @@ use crate::host::act::connections::{joined_sides, stuck};
 use crate::host::act::routine_verify;
 use crate::host::context::Context;
 use crate::host::cut_links;
-use crate::host::left_behind::{self, Disks, own_notes};
 use crate::host::merged_volumes;
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::HostState;
 use crate::host::peers::{self};
 use crate::host::placement::end_starts_as_standby;
 use crate::host::remember::inspect_host;
+use crate::host::stale_generations::{self, Disks, own_notes};
 use crate::host::store::domu_lists;
 use crate::host::store::record;
 use crate::msg;
@@ -290,7 +290,7 @@ fn deliver(
     let now = Moment::from(system.now());
     let fleet = memory::remember_this_host(system, host_state, &RememberedFleet::default());
     let moves = record::known(system).former_replicas.clone();
-    let record = left_behind::read(system);
+    let record = stale_generations::read(system);
     let mut due = Vec::new();
     for host in standbys {
         let mut transfer = transfer_for(host_state, host, &own.list, texts);

@@ -23,6 +23,7 @@ pub(crate) mod console;
 pub(crate) mod fake;
 pub(crate) mod files;
 pub(crate) mod lock;
+mod memory_stream;
 pub(crate) mod poll;
 pub(crate) mod process;
 pub(crate) mod progress_bar;
@@ -38,15 +39,14 @@ mod text;
 pub(crate) mod transport;
 mod wait;
 pub(crate) mod watch;
-mod wire;
 pub(crate) mod workers;
 mod xenstore;
 
 pub use crate::core::host_facts::lock_holder::{LockHolder, LockHolderState};
+use crate::core::memory_stream::frames::Packing;
+use crate::core::memory_stream::options::WireOptions;
 use crate::core::pause::{MemoryCopyEvent, StreamControl};
 use crate::core::report::message::Message;
-use crate::core::wire::frames::Packing;
-use crate::core::wire::options::WireOptions;
 pub use call::{
     Call, CallError, ExitStatus, Input, Output, SilenceLimitAfterLine, silence_limit_in_force,
 };
@@ -144,7 +144,7 @@ pub trait System {
     ) -> Result<Output, CallError>;
 
     /// Like [`System::relay`], for a stream that was packed into *frames*, pieces that may be
-    /// compressed ([`crate::core::wire`]). It ends before a bad frame, which [`Output::stderr`]
+    /// compressed ([`crate::core::memory_stream`]). It ends before a bad frame, which [`Output::stderr`]
     /// names.
     ///
     /// A simulated system carries no bytes, so frames make no difference to it.

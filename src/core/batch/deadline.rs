@@ -7,12 +7,12 @@
 
 use crate::core::batch::PlannedMigration;
 use crate::core::config::settings::SettingsFile;
+use crate::core::memory_stream::options::Rate;
 use crate::core::report::advice::Advice;
 use crate::core::report::command::OwnCommand;
 use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, HostName, join};
 use crate::core::stored::history::{HistoryRecord, MemoryCopy};
-use crate::core::wire::options::Rate;
 use crate::msg;
 use std::collections::BTreeMap;
 use std::time::Duration;

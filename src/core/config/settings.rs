@@ -10,10 +10,10 @@
 
 use crate::core::config::file_error::{Fault, quoted};
 use crate::core::config::plain_text;
+use crate::core::memory_stream::options::WireOptions;
 use crate::core::pause::MaxPause;
 use crate::core::report::advice::Advice;
 use crate::core::report::message::Message;
-use crate::core::wire::options::WireOptions;
 use crate::msg;
 use std::time::Duration;
 

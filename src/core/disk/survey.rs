@@ -21,7 +21,7 @@ use crate::core::storage::superblock::BitmapSlots;
 use crate::core::stored::former_replica::{FormerReplica, last_move_number, was_replaced};
 use crate::core::stored::guest_snapshot::GuestSnapshot;
 use crate::core::stored::last_primary::LastPrimaries;
-use crate::core::stored::left_behind::OldGeneration;
+use crate::core::stored::stale_generations::OldGeneration;
 use crate::core::stored::watched_peers::WatchedPeer;
 use crate::msg;
 use serde::{Deserialize, Serialize};

@@ -19,7 +19,7 @@ use crate::core::report::advice::{Advice, Note};
 use crate::core::report::finding::Severity::{self, Critical, Unknown, Warning};
 use crate::core::report::names::{DomuName, HostName, ResourceName};
 use crate::core::report::xen::{Domain, Toolstack};
-use crate::core::stored::left_behind::OldGeneration;
+use crate::core::stored::stale_generations::OldGeneration;
 use crate::core::stored::state_file::{Moment, StateEntry};
 use std::net::IpAddr;
 use strum::{IntoStaticStr, VariantNames};

@@ -46,9 +46,9 @@ use crate::core::stored::domu_list::ReceivedLists;
 use crate::core::stored::domu_record::{StopMark, Takeover};
 use crate::core::stored::former_replica::FormerReplica;
 use crate::core::stored::last_primary::LastPrimaries;
-use crate::core::stored::left_behind::LeftBehind;
 use crate::core::stored::lost_replicas::LostReplicas;
 use crate::core::stored::remembered_fleet::RememberedFleet;
+use crate::core::stored::stale_generations::StaleGenerations;
 use crate::core::stored::state_file::{Moment, StateEntry};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -184,8 +184,8 @@ pub struct Inventory {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub with_outdated_data: Vec<ResourceName>,
     /// The host's record of the generations that were left behind.
-    #[serde(default, skip_serializing_if = "LeftBehind::is_empty")]
-    pub left_behind: LeftBehind,
+    #[serde(default, skip_serializing_if = "StaleGenerations::is_empty")]
+    pub left_behind: StaleGenerations,
     /// For each resource with two Primaries that is not connected: the domUs that run on top of it
     /// here.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]

@@ -7,7 +7,7 @@ use crate::core::report::finding::{Finding, Severity};
 use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, HostName, ResourceName, has_host};
 use crate::core::stored::former_replica::FormerReplica;
-use crate::core::stored::left_behind::OldGeneration;
+use crate::core::stored::stale_generations::OldGeneration;
 use crate::msg;
 use serde::{Deserialize, Serialize};
 use strum::{IntoStaticStr, VariantNames};

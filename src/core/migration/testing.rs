@@ -6,13 +6,13 @@ use crate::core::drbd::Fencing;
 use crate::core::drbd::testing::{configured, healthy};
 use crate::core::drbd::*;
 use crate::core::host_facts::asked::IfRequested;
+use crate::core::memory_stream::WireAbilities;
 use crate::core::migration::Migration;
 use crate::core::report::names::join;
 use crate::core::report::xen::*;
 use crate::core::snapshot::*;
 use crate::core::storage::{DiskSnapshot, Promoter};
 use crate::core::stored::state_file::{MigrationState, Moment, StateEntry};
-use crate::core::wire::WireAbilities;
 
 pub(crate) use crate::core::drbd::testing::volume;
 

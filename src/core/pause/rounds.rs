@@ -9,7 +9,7 @@
 //! seconds that the guest would have needed at full speed. Two seconds at a quarter of its speed
 //! are half a second of work. The names `MAX_BATCH_SIZE` and `SPP_…` are from Xen's source.
 
-use crate::core::wire::receipts::BYTES_PER_RECEIPT;
+use crate::core::memory_stream::receipts::BYTES_PER_RECEIPT;
 use std::time::Duration;
 
 /// The most rounds that Xen copies while the guest runs (`SPP_MAX_ITERATIONS`).

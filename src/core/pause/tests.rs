@@ -2,8 +2,8 @@
 
 use super::controller::{PauseController, PauseLimit};
 use super::*;
+use crate::core::memory_stream::receipts::BYTES_PER_RECEIPT;
 use crate::core::property::check;
-use crate::core::wire::receipts::BYTES_PER_RECEIPT;
 
 const MIB: f64 = 1024.0 * 1024.0;
 const PAGE: u64 = 4096;

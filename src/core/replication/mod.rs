@@ -12,11 +12,11 @@
 pub(crate) mod absent_host;
 pub(crate) mod connect;
 pub(crate) mod forgotten_writes;
-pub(crate) mod lone_writes;
 pub(crate) mod mismatch;
 mod missing_in_kernel;
 pub(crate) mod routine_verify;
 pub(crate) mod shared;
 pub(crate) mod thirds;
+pub(crate) mod unreplicated_writes;
 pub(crate) mod verify;
 pub(crate) mod write_reach;

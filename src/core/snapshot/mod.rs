@@ -47,6 +47,7 @@ use crate::core::drbd::DrbdVersion;
 use crate::core::host_facts::asked::IfRequested;
 use crate::core::host_facts::lock_holder::LockHolder;
 use crate::core::host_facts::needs::Needs;
+use crate::core::memory_stream::WireAbilities;
 use crate::core::report::advice::Advice;
 use crate::core::report::check::Check;
 use crate::core::report::command::OwnCommand;
@@ -57,10 +58,9 @@ use crate::core::storage::{self, DiskSnapshot};
 use crate::core::stored::dead_host::DeadHost;
 use crate::core::stored::domu_list::KeptConfig;
 use crate::core::stored::domu_record::{DomuRecord, StopMark, Takeover};
-use crate::core::stored::left_behind::{LeftBehind, OldGeneration};
 use crate::core::stored::lost_replicas::LostReplicas;
+use crate::core::stored::stale_generations::{OldGeneration, StaleGenerations};
 use crate::core::stored::state_file::{MigrationState, StateEntry};
-use crate::core::wire::WireAbilities;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -220,9 +220,9 @@ pub struct DomuSnapshot {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub old_data: Vec<OldGeneration>,
     /// The host's record for the domU's resources.
-    #[serde(default, skip_serializing_if = "LeftBehind::is_empty")]
+    #[serde(default, skip_serializing_if = "StaleGenerations::is_empty")]
     #[serde(rename = "outdated_data")]
-    pub left_behind: LeftBehind,
+    pub left_behind: StaleGenerations,
     /// In the answer for a start: the config that the asker has last sent with its list.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kept_config: Option<KeptConfig>,

@@ -15,7 +15,7 @@ use crate::core::storage::{DiskSnapshot, MappingFault, all_resources_of, writabl
 use crate::core::stored::domu_list::{ConfigVersion, DomuList};
 use crate::core::stored::former_replica::FormerReplica;
 use crate::core::stored::guest_snapshot::{advice_to_end_rollback, half_written};
-use crate::core::stored::left_behind::OldGeneration;
+use crate::core::stored::stale_generations::OldGeneration;
 use crate::msg;
 use std::collections::BTreeSet;
 

@@ -11,8 +11,8 @@ use crate::core::domu_config::{BOOT_FOLDER, is_config_file_name};
 use crate::core::report::names::{DomuName, HostName, ResourceName};
 use crate::core::storage::volumes::{SharedVolume, first_not_in};
 use crate::core::stored::domu_record::StopMark;
-use crate::core::stored::left_behind::LeftBehind;
 use crate::core::stored::remembered_fleet::RememberedFleet;
+use crate::core::stored::stale_generations::StaleGenerations;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -128,8 +128,8 @@ pub struct ListTransfer {
     #[serde(skip_serializing_if = "RememberedFleet::is_empty")]
     pub fleet: RememberedFleet,
     /// The sender's record for the resources of this standby.
-    #[serde(skip_serializing_if = "LeftBehind::is_empty")]
-    pub left_behind: LeftBehind,
+    #[serde(skip_serializing_if = "StaleGenerations::is_empty")]
+    pub left_behind: StaleGenerations,
 }
 
 /// A standby's answer to a list: what it has not taken, and what it misses in the list.

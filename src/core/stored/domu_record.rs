@@ -4,7 +4,7 @@
 use crate::core::report::message::Message;
 use crate::core::report::names::HostName;
 use crate::core::stored::dead_host::BitmapUuids;
-use crate::core::stored::left_behind::OldGeneration;
+use crate::core::stored::stale_generations::OldGeneration;
 use crate::core::stored::state_file::Moment;
 use crate::msg;
 use serde::{Deserialize, Serialize};
@@ -29,7 +29,7 @@ pub struct DomuRecord {
     /// visitor, until it is stopped or runs elsewhere.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_started_as_standby: bool,
-    /// What failovers have left behind, until `host/left_behind` has moved it into its record.
+    /// What failovers have left behind, until `host/stale_generations` has moved it into its record.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub abandoned: Vec<OldGeneration>,
     /// Likewise, what this host has written without its peer.

@@ -4,7 +4,7 @@ use crate::core::drbd::links::links;
 use crate::core::fleet::Fleet;
 use crate::core::report::names::{ResourceName, add_missing};
 use crate::drbd::get_gi::ReadAhead;
-use crate::host::left_behind::Disks;
+use crate::host::stale_generations::Disks;
 use crate::system::System;
 
 /// Saves the records of the others, because they may not answer at the next start. Each inventory then

@@ -7,7 +7,7 @@ use crate::core::snapshot::DomuSnapshot;
 use crate::host::act::{actions, cap};
 use crate::host::context::Context;
 use crate::host::demotion;
-use crate::host::left_behind::own_notes;
+use crate::host::stale_generations::own_notes;
 use crate::{msg, xen};
 use std::time::Duration;
 

@@ -2,17 +2,17 @@
 //!
 //! * With three or more disks, two connected ones can disagree although DRBD does not show it.
 //!   Their generations reveal that.
-//! * A replica whose generation is in the record [`LeftBehind`] lacks all that was written since.
+//! * A replica whose generation is in the record [`StaleGenerations`] lacks all that was written since.
 
 use crate::core::drbd::{Connection, Peer, Replica, Role};
 use crate::core::inventory::Inventory;
 use crate::core::replication::forgotten_writes;
 use crate::core::report::names::{HostName, ResourceName, unique};
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::stored::left_behind::LeftBehind;
+use crate::core::stored::stale_generations::StaleGenerations;
 use crate::host::cut_links;
-use crate::host::left_behind::{self, Disks};
 use crate::host::observe::inspect::{DrbdState, HostState};
+use crate::host::stale_generations::{self, Disks};
 use crate::host::store::record;
 use crate::host::store::resync_sources;
 use crate::system::System;
@@ -93,8 +93,9 @@ pub(crate) fn add_to_inventory(system: &dyn System, drbd: &DrbdState, inventory:
 
 impl HostState {
     /// The record as it was when this state first needed it.
-    pub(crate) fn left_behind(&self, system: &dyn System) -> &LeftBehind {
-        self.left_behind.get_or_init(|| left_behind::read(system))
+    pub(crate) fn left_behind(&self, system: &dyn System) -> &StaleGenerations {
+        self.left_behind
+            .get_or_init(|| stale_generations::read(system))
     }
 
     /// Whether the disk has the newest data, although DRBD does not call it UpToDate.

@@ -1,7 +1,7 @@
 //! Notes the roles that DRBD shows of the other hosts, for the time when it has lost them.
 
 use crate::core::drbd::DrbdVersion;
-use crate::core::replication::lone_writes::consent_path;
+use crate::core::replication::unreplicated_writes::consent_path;
 use crate::core::report::names::{HostName, ResourceName};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::storage::all_resources_of;

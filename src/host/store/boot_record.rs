@@ -8,7 +8,7 @@ use crate::core::failover::LastProbe;
 use crate::core::fleet::ResyncProgress;
 use crate::core::report::message::Message;
 use crate::core::report::names::ResourceName;
-use crate::core::stored::left_behind::OldGeneration;
+use crate::core::stored::stale_generations::OldGeneration;
 use crate::core::stored::watched_peers::WatchedPeer;
 use crate::host::act::services::{discard, write};
 use crate::host::store::brief_lock::brief_lock;

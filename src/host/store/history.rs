@@ -5,12 +5,12 @@
 use crate::core::batch::deadline::MigrationSpeeds;
 use crate::core::config::settings::SettingsFile;
 use crate::core::inventory::damage::OwnFile;
+use crate::core::memory_stream::options::WireOptions;
 use crate::core::pause::millis;
 use crate::core::report::exit::{CommandResult, Exit};
 use crate::core::report::names::{DomuName, HostName};
 use crate::core::stored::history::{self, HistoryRecord, MemoryCopy, Operation};
 use crate::core::stored::state_file::Moment;
-use crate::core::wire::options::WireOptions;
 use crate::host::context::Context;
 use crate::host::store::audit::FileAudit;
 use crate::host::store::brief_lock::brief_lock;

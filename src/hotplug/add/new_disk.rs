@@ -11,10 +11,10 @@ use crate::core::start::hotplug::{
 };
 use crate::core::stored::dead_host::DiskDeclaration;
 use crate::host::disk_doubts;
-use crate::host::left_behind::{self, Disks};
 use crate::host::local_disks;
 use crate::host::observe::hostname;
 use crate::host::peers::before_joining;
+use crate::host::stale_generations::{self, Disks};
 use crate::host::start_facts;
 use crate::host::store::{autostart_files, domu_lock, state_file};
 use crate::hotplug::caller::XlProcess;
@@ -230,7 +230,7 @@ impl<'a> NewDisk<'a> {
             metadata: &Default::default(),
         };
         // This script asks no other host, so only the record of this one counts.
-        let record = left_behind::read(self.system);
+        let record = stale_generations::read(self.system);
         disk_doubts::old_data_doubt(disks, &record, self.resource.name())
     }
 }

@@ -25,7 +25,7 @@ use crate::host::act::login_scope;
 use crate::host::store::history::HistoryRecorder;
 use crate::migration::search::DomuSearchResult;
 use crate::migration::session::Session;
-use crate::migration::{crash, events, wire};
+use crate::migration::{crash, events, memory_stream};
 use crate::msg;
 use crate::peer::{PeerFault, RemoteHost};
 use crate::system::To;
@@ -65,7 +65,7 @@ pub(super) fn fetch_live(
     let has_receiver = !is_keyless && found.there.toolstack == Toolstack::Xl;
     let timeout = context.migrate_flags.live_timeout();
     if timeout.is_some() && !has_receiver {
-        wire::warn_that_option_has_no_effect(context, "timeout");
+        memory_stream::warn_that_option_has_no_effect(context, "timeout");
     }
     let reply = ask_to_send(session, &found.peer, words, timeout);
     recording.note_pause(reply.pause);

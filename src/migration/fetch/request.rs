@@ -10,7 +10,7 @@ use crate::host::context::Context;
 use crate::host::store::domu_lock;
 use crate::migration::progress::Progress;
 use crate::migration::session::Session;
-use crate::migration::{transfer, wire};
+use crate::migration::{memory_stream, transfer};
 use crate::msg;
 use crate::peer::{PeerError, RemoteHost};
 use crate::system::console::RedirectedConsole;
@@ -105,7 +105,7 @@ impl SenderOutput<'_> {
             To::Step => console.say(to, line),
             To::CopyTotals { sent_mib, wire_mib } => {
                 console.say(to, line);
-                wire::emit_totals_event(context, domu, sent_mib, wire_mib);
+                memory_stream::emit_totals_event(context, domu, sent_mib, wire_mib);
             }
             To::PauseTime { pause_ms } => {
                 self.progress.pause = Some(Duration::from_millis(pause_ms.into()));

@@ -16,14 +16,14 @@ use crate::core::report::exit::{CommandResult, Exit, Failure, combined_exit, fai
 use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, HostName, ResourceName, add_host, join, unique};
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::stored::left_behind::{Entry, EntryCause, LeftBehind};
+use crate::core::stored::stale_generations::{Entry, EntryCause, StaleGenerations};
 use crate::drbd::messages;
 use crate::host::act::connections::stuck;
 use crate::host::context::Context;
-use crate::host::left_behind::own_notes;
 use crate::host::observe::inspect::{self, SnapshotPurpose};
 use crate::host::peers::Peers;
 use crate::host::remember::inspect_host;
+use crate::host::stale_generations::own_notes;
 use crate::migration::replicas::LONGEST_RESYNC;
 use crate::migration::{self, session, verbosity};
 use crate::peer::printable;
@@ -245,7 +245,7 @@ impl SplitRepair<'_> {
             let what = msg!("{} has not answered, or lacks its disks", self.keeper);
             return Err(Note::new(what, [OwnCommand::Where(&domu.name).as_see()]));
         };
-        let mut record = LeftBehind::default();
+        let mut record = StaleGenerations::default();
         for end in ends {
             record.merge(&end.left_behind);
         }

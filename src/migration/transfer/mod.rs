@@ -22,10 +22,10 @@ use crate::host::act::hotplug_tasks;
 use crate::host::context::Context;
 use crate::host::store::{domu_lock, settings};
 use crate::migration::early_demotion;
+use crate::migration::memory_stream::{self, XlTransport};
 use crate::migration::pause::{self, TransportPauseLimit};
 use crate::migration::progress::Progress;
 use crate::migration::session::{self, Session};
-use crate::migration::wire::{self, XlTransport};
 use crate::msg;
 use crate::system::{Call, ExitStatus};
 use crate::xen;
@@ -93,7 +93,7 @@ pub(crate) fn run<'a>(
     let timeout = context.migrate_flags.live_timeout();
     let mut monitor = TransferMonitor::new(context, here, to, timeout.filter(|_| is_xl), progress);
     if timeout.is_some() && !is_xl {
-        wire::warn_that_option_has_no_effect(context, "timeout");
+        memory_stream::warn_that_option_has_no_effect(context, "timeout");
     }
     let output = monitor.run(&call).map_err(Message::from)?;
 
@@ -123,7 +123,11 @@ fn own_transport(
     let is_xl = here.toolstack == Toolstack::Xl;
     let has_migration_key = session.peer.is_some();
     if !is_xl || !has_migration_key || transfer.options.has_custom_transport {
-        wire::warn_of_options_needing_our_transport(context, wire_options, pause_limit.is_some());
+        memory_stream::warn_of_options_needing_our_transport(
+            context,
+            wire_options,
+            pause_limit.is_some(),
+        );
         return None;
     }
     let transport = XlTransport {

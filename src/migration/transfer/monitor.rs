@@ -15,6 +15,7 @@ use super::progress_lines::ProgressLines;
 use super::{TransferFailure, timeout_message, why_stopping};
 use crate::core::config::migrate_options::CheckedOptions;
 use crate::core::drbd::{DrbdVersion, ResourceConfig};
+use crate::core::memory_stream::WireTotals;
 use crate::core::protocol::{REFUSAL_PREFIX, STOPPED_AS_ASKED};
 use crate::core::replication::thirds;
 use crate::core::report::event::Event;
@@ -22,14 +23,13 @@ use crate::core::report::message::Message;
 use crate::core::report::names::HostName;
 use crate::core::report::xen::Toolstack;
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::wire::WireTotals;
 use crate::drbd;
 use crate::host::context::Context;
 use crate::migration::early_demotion::EarlyDemotion;
 use crate::migration::handover;
+use crate::migration::memory_stream;
 use crate::migration::pause::{self, PauseWatch};
 use crate::migration::progress::Progress;
-use crate::migration::wire;
 use crate::msg;
 use crate::peer::retry::RETRY_DELAY_SECONDS;
 use crate::system::{Call, CallError, Flow, Output, ProgramEvent, SleepEnd};
@@ -222,7 +222,7 @@ impl<'a, 'p> TransferMonitor<'a, 'p> {
         let (context, here) = (self.context, self.here);
         if let Some(totals) = self.totals {
             self.progress.wire_mib = Some(totals.wire.div_ceil(1 << 20));
-            wire::print_totals(context, &here.host, &here.domu, totals);
+            memory_stream::print_totals(context, &here.host, &here.domu, totals);
         }
         if let Some(time) = self.pause_watch.measured_pause
             && !options.leave_paused

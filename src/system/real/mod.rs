@@ -8,8 +8,8 @@ pub(crate) use crate::system::service::{
     EXIT_TIMED_OUT, close_inherited_fds_on_exec, exec_bound_to_parent,
 };
 
-use crate::core::wire::frames::Packing;
-use crate::core::wire::options::WireOptions;
+use crate::core::memory_stream::frames::Packing;
+use crate::core::memory_stream::options::WireOptions;
 use crate::messages::Language;
 use crate::system::StreamFollower;
 use crate::system::background::BackgroundProgram;
@@ -20,7 +20,9 @@ use crate::system::{
     Background, Call, CallError, FileAccess, Flow, LockError, LockGuard, LockHolder, LockSignal,
     Output, ProgramEvent, SleepEnd, StreamStage, System, Task, To, WorkerEvent,
 };
-use crate::system::{files, lock, process, relay, service, tasks, wait, watch, wire, workers};
+use crate::system::{
+    files, lock, memory_stream, process, relay, service, tasks, wait, watch, workers,
+};
 use std::env;
 use std::ffi::OsString;
 use std::io;
@@ -165,7 +167,7 @@ impl System for RealSystem {
         strongest: Packing,
         follower: StreamFollower<'_>,
     ) -> Result<Output, CallError> {
-        wire::sender::send(self, ssh, options, strongest, follower)
+        memory_stream::sender::send(self, ssh, options, strongest, follower)
     }
 
     fn own_executable(&self) -> String {
@@ -189,7 +191,7 @@ impl System for RealSystem {
     }
 
     fn has_aes(&self) -> bool {
-        wire::has_aes()
+        memory_stream::has_aes()
     }
 
     #[expect(

@@ -2,7 +2,7 @@
 //! the domU runs. Receipts may be added, which tell the source how much has reached xl.
 
 use super::Gate;
-use crate::core::wire::receipts::{BYTES_PER_RECEIPT, RECEIPT};
+use crate::core::memory_stream::receipts::{BYTES_PER_RECEIPT, RECEIPT};
 use crate::system::real::steady_now;
 use crate::system::signals::is_readable;
 use crate::system::{Flow, StreamStage};

@@ -6,7 +6,7 @@
 //! other (splice(2)).
 
 use super::Gate;
-use crate::core::wire::stream::{StreamMark, StreamParser};
+use crate::core::memory_stream::stream::{StreamMark, StreamParser};
 use crate::system::{Flow, StreamStage};
 use rustix::event::PollFlags;
 use rustix::io::Errno;

@@ -3,11 +3,11 @@
 
 pub(crate) mod files;
 pub(crate) mod lock;
+pub(crate) mod memory_stream;
 pub(crate) mod process;
 pub(crate) mod relay;
 pub(crate) mod tasks;
 mod watch;
-pub(crate) mod wire;
 pub(crate) mod workers;
 
 use crate::system::real::{RealSystem, Timeouts};

@@ -70,7 +70,7 @@ fn in_its_place(root: &TempDir, mut call: Call) -> Call {
 
 /// A stream with half a megabyte of memory.
 fn stream() -> Vec<u8> {
-    crate::core::wire::stream::example(500_000)
+    crate::core::memory_stream::stream::example(500_000)
 }
 
 #[test]
@@ -150,7 +150,7 @@ fn a_sender_that_waits_for_xl_is_not_given_up() {
     real.timeouts.sender_silence = Duration::from_millis(100);
     let (_, back, _sender) = pipes();
     // More than the pipe to xl holds. A file is never silent.
-    let stream = crate::core::wire::stream::example(3_000_000);
+    let stream = crate::core::memory_stream::stream::example(3_000_000);
     let path = root.path().join("stream");
     fs::write(&path, &stream).unwrap();
     let mut call = in_its_place(&root, receiver(stream.len()));

@@ -20,7 +20,7 @@ use crate::core::replication::shared::how_to_prepare;
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;
 use crate::core::report::names::HostName;
-use crate::core::stored::left_behind::OldGeneration;
+use crate::core::stored::stale_generations::OldGeneration;
 use crate::core::stored::state_file::MigrationState;
 use crate::msg;
 use std::slice;

@@ -8,7 +8,7 @@ use super::is_standalone;
 use crate::core::drbd::links::DrbdLink;
 use crate::core::drbd::{DrbdVersion, Peer};
 use crate::core::replication::connect::{LinkEnd, guard_adjust_advice};
-use crate::core::replication::lone_writes::{consent_path, may_choose_a_loser};
+use crate::core::replication::unreplicated_writes::{consent_path, may_choose_a_loser};
 use crate::core::report::advice::Advice;
 use crate::core::report::names::{ResourceName, join};
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};

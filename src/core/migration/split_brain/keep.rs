@@ -8,13 +8,13 @@ use super::{are_unrelated, is_connected};
 use crate::core::drbd::{Connection, Disk, DrbdVersion, Peer, Role};
 use crate::core::fleet::is_resyncing;
 use crate::core::replication::connect::{ConnectIntent, ConnectPermit, LinkEnd, may_connect};
-use crate::core::replication::lone_writes::{consent_path, may_choose_a_loser};
+use crate::core::replication::unreplicated_writes::{consent_path, may_choose_a_loser};
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;
 use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, HostName, ResourceName};
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
-use crate::core::stored::left_behind::{LeftBehind, OldGeneration};
+use crate::core::stored::stale_generations::{OldGeneration, StaleGenerations};
 use crate::msg;
 use std::collections::BTreeSet;
 
@@ -138,7 +138,7 @@ fn needs_forcing(keeper: &DomuSnapshot, kept: &ResourceSnapshot) -> bool {
         && volumes.any(|volume| volume.disk == Disk::Outdated)
 }
 
-/// See [`crate::core::replication::lone_writes`].
+/// See [`crate::core::replication::unreplicated_writes`].
 fn is_exposed_to(kept: &ResourceSnapshot, loser: &Peer) -> bool {
     kept.configured.has_three_disks()
         && kept.replica.role == Role::Secondary
@@ -241,7 +241,7 @@ impl Discard {
 pub(crate) fn plan(
     keeper: &DomuSnapshot,
     ends: &[DomuSnapshot],
-    record: &LeftBehind,
+    record: &StaleGenerations,
 ) -> Result<KeepPlan, Note> {
     check_is_not_shared(ends)?;
     let mut plan = KeepPlan::default();

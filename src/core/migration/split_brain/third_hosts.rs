@@ -17,7 +17,7 @@ use crate::core::drbd::{Connection, Peer, Role};
 use crate::core::replication::connect::{
     self, ConnectIntent, ConnectRefusal, LinkEnd, guard_connect_advice, may_connect,
 };
-use crate::core::replication::lone_writes::may_join_a_third;
+use crate::core::replication::unreplicated_writes::may_join_a_third;
 use crate::core::report::advice::Advice;
 use crate::core::report::command::OwnCommand;
 use crate::core::report::names::{DomuName, HostName, ResourceName};
@@ -257,7 +257,7 @@ impl<'a> ReplicaWithThirds<'a> {
         self.thirds.iter().any(|third| third.out_of_sync_kib() > 0)
     }
 
-    /// See [`crate::core::replication::lone_writes`].
+    /// See [`crate::core::replication::unreplicated_writes`].
     fn has_gone_on_with_neighbor(&self) -> bool {
         may_join_a_third(&self.resource.configured) && !self.is_alone() && self.has_changes()
     }

@@ -15,7 +15,7 @@ use crate::core::start::{DiskDoubt, StartCause};
 use crate::core::storage;
 use crate::core::storage::DiskSnapshot;
 use crate::core::stored::dead_host::{DeadHost, DiskDeclaration};
-use crate::core::stored::left_behind::OldGeneration;
+use crate::core::stored::stale_generations::OldGeneration;
 use crate::core::stored::state_file::{MigrationState, StateEntry};
 use crate::msg;
 use std::collections::BTreeMap;

@@ -6,13 +6,13 @@ use crate::core::drbd::links::DrbdLink;
 use crate::core::drbd::{Peer, Replica, ResourceConfig};
 use crate::core::replication::connect::{ConnectIntent, LinkEnd, may_connect};
 use crate::core::replication::forgotten_writes::peers_passed_over;
-use crate::core::replication::lone_writes::joined_rivals;
+use crate::core::replication::unreplicated_writes::joined_rivals;
 use crate::core::report::message::Message;
 use crate::core::report::names::HostName;
 use crate::drbd::{PeerConnection, get_gi};
-use crate::host::left_behind;
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::DrbdState;
+use crate::host::stale_generations;
 use crate::host::store::refused_resyncs;
 use crate::msg;
 use crate::peer::RemoteHost;
@@ -52,7 +52,7 @@ pub(crate) fn peers_to_resync<'a>(
     let mut peers = peers_passed_over(replica);
     peers.retain(|peer| {
         let (record, link) = (
-            left_behind::read(system),
+            stale_generations::read(system),
             DrbdLink::of(peer, Some(configured)),
         );
         let mut left = record.of_failovers();

@@ -4,12 +4,12 @@
 use crate::core::config::migrate_options::{self, CheckedOptions};
 use crate::core::host_facts::asked::IfRequested;
 use crate::core::host_facts::needs::Needs;
+use crate::core::memory_stream::WireAbilities;
 use crate::core::report::names::{DomuName, ResourceName};
 use crate::core::report::xen::Domain;
 use crate::core::report::xen::NO_DOMAIN_NAME;
 use crate::core::snapshot::{DomainSnapshot, DomuSnapshot, PROTOCOL, domain_name_kind};
 use crate::core::storage::{DiskSnapshot, own_resources_of};
-use crate::core::wire::WireAbilities;
 use crate::host::observe::inspect::HostState;
 use crate::host::observe::{hostname, inventory};
 use crate::host::store::domu_lock::{lock_name, receive_lock_name};

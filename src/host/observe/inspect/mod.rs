@@ -20,7 +20,7 @@ use crate::core::snapshot::{Offers, domain_name_kind};
 use crate::core::storage::{DiskSnapshot, DiskUser};
 use crate::core::stored::domu_list::{DomuList, ReceivedLists};
 use crate::core::stored::domu_record::Takeover;
-use crate::core::stored::left_behind::LeftBehind;
+use crate::core::stored::stale_generations::StaleGenerations;
 use crate::core::stored::state_file::StateFile;
 use crate::drbd;
 use crate::host::observe::config_search::ConfigIndex;
@@ -80,7 +80,7 @@ pub(crate) struct HostState {
     /// The lists that other hosts have sent.
     pub(super) received_lists: Rc<OnceCell<ReceivedLists>>,
     /// The record of the generations that were left behind.
-    pub(super) left_behind: Rc<OnceCell<LeftBehind>>,
+    pub(super) left_behind: Rc<OnceCell<StaleGenerations>>,
 
     // The domains and their disks.
     /// The output of `xl list -l`.

@@ -10,9 +10,9 @@ use crate::core::stored::domu_record::{DomuRecord, StopMark};
 use crate::core::stored::former_replica::FormerReplica;
 use crate::core::stored::guest_snapshot::GuestSnapshot;
 use crate::core::stored::last_primary::{LastPrimaries, LastWriters};
-use crate::core::stored::left_behind::LeftBehind;
 use crate::core::stored::lost_replicas::LostReplicas;
 use crate::core::stored::remembered_fleet::RememberedFleet;
+use crate::core::stored::stale_generations::StaleGenerations;
 use crate::core::stored::state_file::Moment;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -28,7 +28,7 @@ pub(crate) struct HostRecord {
 
     // Replicas.
     /// The generations with old data, until all replicas have newer data or the old is accepted.
-    pub left_behind: LeftBehind,
+    pub left_behind: StaleGenerations,
     /// Which other host has last used each resource. An entry keeps `disk` from giving up its data.
     pub last_primaries: LastPrimaries,
     /// If the replicas may differ, only an entry that names this host permits a start.

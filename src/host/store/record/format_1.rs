@@ -11,7 +11,7 @@ use crate::core::report::advice::Note;
 use crate::core::report::message::Message;
 use crate::core::report::names::DomuName;
 use crate::core::stored::domu_record::DomuRecord;
-use crate::core::stored::left_behind::{Entry, EntryCause};
+use crate::core::stored::stale_generations::{Entry, EntryCause};
 use crate::host::act::services::{self, delete, discard, file_error, keep_copy, write};
 use crate::msg;
 use crate::system::System;

@@ -13,7 +13,7 @@ use std::fs::File;
 use std::io::{Read, Write};
 use std::sync::mpsc::{Receiver, channel};
 use std::thread;
-use xen_drbd::core::wire::stream::{StreamMark, StreamParser};
+use xen_drbd::core::memory_stream::stream::{StreamMark, StreamParser};
 
 /// The sender sends this in place of the domU's config, followed by the index of the migration.
 pub(crate) const MIGRATION_MARK: &str = "simulated migration ";

@@ -6,8 +6,8 @@ use crate::model::{Life, Quirk, Stdin, Version};
 use crate::programs::{Ctx, Printed, Watching, sh_split, xl};
 use clap::Parser;
 use xen_drbd::cli::send_stream::{self, SendStreamCli};
-use xen_drbd::core::wire::WireTotals;
-use xen_drbd::core::wire::options::Compression;
+use xen_drbd::core::memory_stream::WireTotals;
+use xen_drbd::core::memory_stream::options::Compression;
 
 const HELP: &str = "Usage: xl migrate [OPTIONS] DOMAIN HOST\n";
 

@@ -65,7 +65,7 @@ fn record_header(kind: u32, body: u32) -> [u8; 8] {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use xen_drbd::core::wire::stream::{StreamMark, StreamParser};
+    use xen_drbd::core::memory_stream::stream::{StreamMark, StreamParser};
 
     #[test]
     fn it_is_complete_at_its_last_byte() {

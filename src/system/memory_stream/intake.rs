@@ -16,12 +16,12 @@
 //!   code choose that moment.
 //! * At the end of the whole stream, for a last check before the handover.
 
-use crate::core::wire::pace;
-use crate::core::wire::stream::{CopyRound, StreamMark, StreamParser};
+use crate::core::memory_stream::pace;
+use crate::core::memory_stream::stream::{CopyRound, StreamMark, StreamParser};
 use crate::system::Flow;
-use crate::system::wire::events::Reporter;
-use crate::system::wire::queue::QueueInlet;
-use crate::system::wire::read_some;
+use crate::system::memory_stream::events::Reporter;
+use crate::system::memory_stream::queue::QueueInlet;
+use crate::system::memory_stream::read_some;
 use std::fs::File;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};

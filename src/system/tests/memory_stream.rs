@@ -1,14 +1,14 @@
 //! Both ends of the wire, with two named pipes in place of the connection.
 
+use crate::core::memory_stream::WireTotals;
+use crate::core::memory_stream::frames::{self, FrameEncoder, Packing};
+use crate::core::memory_stream::options::WireOptions;
+use crate::core::memory_stream::pace::MAX_IN_FLIGHT;
+use crate::core::memory_stream::stream::{example, example_of};
 use crate::core::pause::{MemoryCopyEvent, StreamControl};
-use crate::core::wire::WireTotals;
-use crate::core::wire::frames::{self, FrameEncoder, Packing};
-use crate::core::wire::options::WireOptions;
-use crate::core::wire::pace::MAX_IN_FLIGHT;
-use crate::core::wire::stream::{example, example_of};
+use crate::system::memory_stream::sender::{XlPipes, send_between};
 use crate::system::relay::relay_framed_stream;
 use crate::system::tests::*;
-use crate::system::wire::sender::{XlPipes, send_between};
 use crate::system::{
     ExitStatus, Input, Output, StreamFollower, StreamStage, silence_limit_in_force,
 };

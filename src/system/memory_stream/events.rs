@@ -18,9 +18,9 @@
 //! passes the event on, and later sends the follower a *tick*, which says that it now knows all
 //! that has happened. Only the answer to a tick counts: to go on, to keep holding, or to stop.
 
+use crate::core::memory_stream::receipts::BYTES_PER_RECEIPT;
+use crate::core::memory_stream::stream::{CopyRound, StreamMark, StreamParser};
 use crate::core::pause::{MemoryCopyEvent, StreamControl};
-use crate::core::wire::receipts::BYTES_PER_RECEIPT;
-use crate::core::wire::stream::{CopyRound, StreamMark, StreamParser};
 use crate::system::signals::is_readable;
 use crate::system::{Flow, StreamFollower};
 use std::io::{self, PipeReader, PipeWriter, Read, Write};

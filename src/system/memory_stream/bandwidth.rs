@@ -6,8 +6,8 @@
 //! target books nothing, so the others get its share. Each limit has its own file, because
 //! otherwise the lowest limit would hold for all.
 
-use crate::core::wire::options::Rate;
-use crate::core::wire::pace;
+use crate::core::memory_stream::options::Rate;
+use crate::core::memory_stream::pace;
 use crate::system::files::FileInFolder;
 use crate::system::real::RealSystem;
 use fs2::FileExt as _;

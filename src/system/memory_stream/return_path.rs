@@ -11,9 +11,9 @@
 //! Otherwise the stream would stand still, which makes the round longer, and the guest seem busier
 //! than it is.
 
-use crate::core::wire::receipts::ReceiptFilter;
+use crate::core::memory_stream::receipts::ReceiptFilter;
+use crate::system::memory_stream::read_some;
 use crate::system::signals::is_readable;
-use crate::system::wire::read_some;
 use std::fs::File;
 use std::io::Write;
 use std::iter;

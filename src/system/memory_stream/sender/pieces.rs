@@ -4,16 +4,16 @@
 //! bytes that were sent and that no receipt of the target has confirmed yet. Whatever is under way
 //! when the domU is suspended makes its pause longer.
 
-use crate::core::wire::choice::{Backlog, PackingChooser};
-use crate::core::wire::frames::{FrameEncoder, Packing, Piece};
-use crate::core::wire::options::{Compression, WireOptions};
-use crate::core::wire::receipts::RecentReceipts;
-use crate::core::wire::stream::CopyRound;
-use crate::core::wire::{WireTotals, pace};
+use crate::core::memory_stream::choice::{Backlog, PackingChooser};
+use crate::core::memory_stream::frames::{FrameEncoder, Packing, Piece};
+use crate::core::memory_stream::options::{Compression, WireOptions};
+use crate::core::memory_stream::receipts::RecentReceipts;
+use crate::core::memory_stream::stream::CopyRound;
+use crate::core::memory_stream::{WireTotals, pace};
+use crate::system::memory_stream::bandwidth::Bandwidth;
+use crate::system::memory_stream::intake::PieceLabel;
+use crate::system::memory_stream::return_path::ReturnPath;
 use crate::system::real::{RealSystem, steady_now};
-use crate::system::wire::bandwidth::Bandwidth;
-use crate::system::wire::intake::PieceLabel;
-use crate::system::wire::return_path::ReturnPath;
 use std::fs::File;
 use std::io::{self, Write};
 use std::process::ChildStdin;

@@ -45,7 +45,7 @@ pub enum Compression {
     Auto,
     Always,
     /// The stream stays as `xl` writes it. Otherwise it is sent in pieces with a header each (see
-    /// [`frames`](crate::core::wire::frames)), even while it is not compressed.
+    /// [`frames`](crate::core::memory_stream::frames)), even while it is not compressed.
     Never,
 }
 

@@ -12,8 +12,8 @@
 //! When the processor falls behind, the link runs empty and the choice goes back down. So no speed
 //! has to be known or measured.
 
-use crate::core::wire::frames::Packing;
-use crate::core::wire::options::Compression;
+use crate::core::memory_stream::frames::Packing;
+use crate::core::memory_stream::options::Compression;
 use std::collections::VecDeque;
 
 const KIB: u64 = 1024;

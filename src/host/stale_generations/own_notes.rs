@@ -7,7 +7,7 @@ use crate::core::drbd::{Replica, ResourceConfig, Role};
 use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, HostName, ResourceName};
 use crate::core::stored::dead_host::BitmapUuids;
-use crate::core::stored::left_behind::{Entry, EntryCause, OldGeneration};
+use crate::core::stored::stale_generations::{Entry, EntryCause, OldGeneration};
 use crate::drbd::get_gi::ReadAhead;
 use crate::host::observe::inspect::HostState;
 use crate::host::store::record;

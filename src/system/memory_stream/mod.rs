@@ -3,7 +3,7 @@
 //! On the source, `sender` sits between `xl migrate` and its ssh, and cuts the stream into
 //! *frames*. On the target, `receiver` sits behind sshd, and turns them back into the stream for
 //! the `xl` there. The target sends *receipts* for what it has passed on, so that the source knows
-//! how much is still under way. [`crate::core::wire`] has the format and the decisions.
+//! how much is still under way. [`crate::core::memory_stream`] has the format and the decisions.
 
 mod bandwidth;
 mod events;
@@ -27,7 +27,10 @@ const LARGE_PIPE_FRAMES: usize = 4;
 
 /// Makes room for so many frames. A failure is ignored, because a smaller pipe works too.
 fn resize_pipe(pipe: impl AsFd, frames: usize) {
-    let _ = fcntl_setpipe_size(pipe, frames * crate::core::wire::frames::MAX_FRAME_CONTENT);
+    let _ = fcntl_setpipe_size(
+        pipe,
+        frames * crate::core::memory_stream::frames::MAX_FRAME_CONTENT,
+    );
 }
 
 /// Reads what is there, and waits if nothing is. `None` at the end of the input.

@@ -10,9 +10,9 @@
 //!
 //! Whatever is queued or on its way when the domU is suspended makes its pause longer.
 
-use crate::core::wire::options::Rate;
-use crate::core::wire::receipts::RecentReceipts;
-use crate::core::wire::stream::{CopyRound, StreamParser};
+use crate::core::memory_stream::options::Rate;
+use crate::core::memory_stream::receipts::RecentReceipts;
+use crate::core::memory_stream::stream::{CopyRound, StreamParser};
 use std::time::Duration;
 
 const MIB: u64 = 1024 * 1024;

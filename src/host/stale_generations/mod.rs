@@ -1,5 +1,5 @@
 //! Keeps this host's record of the generations that were left behind, and compares the disks here
-//! with it. [`crate::core::stored::left_behind`] has the rules.
+//! with it. [`crate::core::stored::stale_generations`] has the rules.
 //!
 //! [`own_notes`] writes what this host sees and does.
 
@@ -10,7 +10,7 @@ use crate::core::drbd::{Peer, Replica, ResourceConfig, Role};
 use crate::core::report::message::Message;
 use crate::core::report::names::{HostName, ResourceName};
 use crate::core::stored::dead_host::BitmapUuids;
-use crate::core::stored::left_behind::{LeftBehind, OldGeneration};
+use crate::core::stored::stale_generations::{OldGeneration, StaleGenerations};
 use crate::core::stored::state_file::Moment;
 use crate::drbd::DrbdError;
 use crate::drbd::get_gi::ReadAhead;
@@ -18,11 +18,14 @@ use crate::host::store::record;
 use crate::system::System;
 
 /// What can be read of them. A permission also needs [`record::read`] to succeed.
-pub(crate) fn read(system: &dyn System) -> LeftBehind {
+pub(crate) fn read(system: &dyn System) -> StaleGenerations {
     record::known(system).left_behind.clone()
 }
 
-fn change(system: &dyn System, edit: impl Fn(&mut LeftBehind, Moment)) -> Result<(), Message> {
+fn change(
+    system: &dyn System,
+    edit: impl Fn(&mut StaleGenerations, Moment),
+) -> Result<(), Message> {
     let now = Moment::from(system.now());
     record::note(system, |record| edit(&mut record.left_behind, now))
 }
@@ -71,7 +74,7 @@ impl<'a> Disks<'a> {
     /// record has an old generation of the resource.
     pub(crate) fn old_data(
         self,
-        record: &LeftBehind,
+        record: &StaleGenerations,
         name: &ResourceName,
     ) -> Result<Option<OldGeneration>, DrbdError> {
         // The target of a resync keeps its generation until that ends.
@@ -99,7 +102,7 @@ impl<'a> Disks<'a> {
     /// The resources with old data, or of which that cannot be ruled out.
     pub(crate) fn with_old_data(
         self,
-        record: &LeftBehind,
+        record: &StaleGenerations,
         is_wanted: impl Fn(&ResourceName) -> bool,
     ) -> Vec<ResourceName> {
         let mut names = Vec::from_iter(record.resources().cloned());
@@ -108,14 +111,19 @@ impl<'a> Disks<'a> {
     }
 
     /// The generations that may have outgrown entries of the `record`.
-    fn newer_generations(self, record: &LeftBehind) -> Vec<OldGeneration> {
+    fn newer_generations(self, record: &StaleGenerations) -> Vec<OldGeneration> {
         let replicas = self.replicas.iter().filter(|it| record.may_be_outgrown(it));
         Vec::from_iter(replicas.filter_map(|it| self.current(&it.resource)))
     }
 
     /// Ends the entries that those have outgrown. With `may_accept`, data that is in use counts as
     /// chosen.
-    fn end_outgrown(self, record: &mut LeftBehind, newer: &[OldGeneration], may_accept: bool) {
+    fn end_outgrown(
+        self,
+        record: &mut StaleGenerations,
+        newer: &[OldGeneration],
+        may_accept: bool,
+    ) {
         let now = Moment::from(self.system.now());
         for current in newer {
             if let Some((replica, file)) = self.find(&current.resource) {
@@ -130,9 +138,9 @@ impl<'a> Disks<'a> {
     /// whether that was news.
     pub(crate) fn learn<'t>(
         self,
-        told: impl IntoIterator<Item = (&'t HostName, LeftBehind)>,
+        told: impl IntoIterator<Item = (&'t HostName, StaleGenerations)>,
     ) -> bool {
-        let mut news = LeftBehind::default();
+        let mut news = StaleGenerations::default();
         for (host, record) in told {
             let is_shared = |name: &ResourceName| {
                 let mut files = self.configured.iter();

@@ -469,7 +469,7 @@ mod tests {
 
     #[test]
     fn a_plain_stream_is_no_frame() {
-        let plain = crate::core::wire::stream::example(100);
+        let plain = crate::core::memory_stream::stream::example(100);
         assert_eq!(decoded(plain.as_slice()), (vec![], Err(BadFrame::Damaged)));
     }
 

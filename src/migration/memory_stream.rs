@@ -11,11 +11,11 @@
 
 use crate::cli::send_stream;
 use crate::core::action::ReceiveChecks;
+use crate::core::memory_stream::WireTotals;
+use crate::core::memory_stream::options::{Compression, WireOptions};
 use crate::core::protocol;
 use crate::core::report::event::Event;
 use crate::core::report::names::{DomuName, HostName, ResourceName};
-use crate::core::wire::WireTotals;
-use crate::core::wire::options::{Compression, WireOptions};
 use crate::host::context::Context;
 use crate::migration::pause::TransportPauseLimit;
 use crate::msg;

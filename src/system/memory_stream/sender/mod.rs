@@ -25,14 +25,14 @@
 mod pieces;
 mod supervisor;
 
-use crate::core::wire::frames::Packing;
-use crate::core::wire::options::{Compression, WireOptions};
+use crate::core::memory_stream::frames::Packing;
+use crate::core::memory_stream::options::{Compression, WireOptions};
+use crate::system::memory_stream::events;
+use crate::system::memory_stream::intake::StreamReader;
+use crate::system::memory_stream::queue::queue;
+use crate::system::memory_stream::return_path::ReturnPath;
+use crate::system::memory_stream::{LARGE_PIPE_FRAMES, SMALL_PIPE_FRAMES, resize_pipe};
 use crate::system::real::RealSystem;
-use crate::system::wire::events;
-use crate::system::wire::intake::StreamReader;
-use crate::system::wire::queue::queue;
-use crate::system::wire::return_path::ReturnPath;
-use crate::system::wire::{LARGE_PIPE_FRAMES, SMALL_PIPE_FRAMES, resize_pipe};
 use crate::system::{Call, CallError, Output, StreamFollower};
 use crate::system::{process, transport};
 use pieces::{PieceSender, TotalsCounter};

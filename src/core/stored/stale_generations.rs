@@ -67,7 +67,7 @@ pub(crate) struct Entry {
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "Vec<StoredGeneration>", into = "Vec<StoredGeneration>")]
-pub struct LeftBehind(BTreeMap<ResourceName, Vec<Entry>>);
+pub struct StaleGenerations(BTreeMap<ResourceName, Vec<Entry>>);
 
 impl OldGeneration {
     /// The warning for a disk that has this data.
@@ -138,7 +138,7 @@ impl Entry {
     }
 }
 
-impl LeftBehind {
+impl StaleGenerations {
     pub(crate) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
@@ -199,7 +199,7 @@ impl LeftBehind {
         }
     }
 
-    pub(crate) fn merge(&mut self, other: &LeftBehind) {
+    pub(crate) fn merge(&mut self, other: &StaleGenerations) {
         for entry in other.entries() {
             self.insert(entry.clone());
         }
@@ -213,9 +213,9 @@ impl LeftBehind {
     }
 
     /// The part that is about these resources.
-    pub(crate) fn about(&self, is_wanted: impl Fn(&ResourceName) -> bool) -> LeftBehind {
+    pub(crate) fn about(&self, is_wanted: impl Fn(&ResourceName) -> bool) -> StaleGenerations {
         let wanted = self.0.iter().filter(|(name, _)| is_wanted(name));
-        LeftBehind(
+        StaleGenerations(
             wanted
                 .map(|(name, all)| (name.clone(), all.clone()))
                 .collect(),
@@ -223,7 +223,11 @@ impl LeftBehind {
     }
 
     /// The part that counts for a domU with these `shared` resources.
-    pub(crate) fn for_domu(mut self, domu: &DomuName, shared: &[&ResourceName]) -> LeftBehind {
+    pub(crate) fn for_domu(
+        mut self,
+        domu: &DomuName,
+        shared: &[&ResourceName],
+    ) -> StaleGenerations {
         self.retain(|it| it.concerns(domu) || !shared.contains(&&it.data.resource));
         self
     }
@@ -278,7 +282,7 @@ impl LeftBehind {
         about(&left.host).iter().any(is_witnessed) && about(us).is_empty()
     }
 
-    /// Whether [`LeftBehind::end_outgrown`] has anything to do for this replica.
+    /// Whether [`StaleGenerations::end_outgrown`] has anything to do for this replica.
     pub(crate) fn may_be_outgrown(&self, replica: &Replica) -> bool {
         let mut entries = self.entries_of(&replica.resource).iter();
         replica.is_up_to_date()
@@ -338,9 +342,9 @@ struct StoredGeneration {
     serial: u64,
 }
 
-impl From<Vec<StoredGeneration>> for LeftBehind {
-    fn from(stored: Vec<StoredGeneration>) -> LeftBehind {
-        let mut record = LeftBehind::default();
+impl From<Vec<StoredGeneration>> for StaleGenerations {
+    fn from(stored: Vec<StoredGeneration>) -> StaleGenerations {
+        let mut record = StaleGenerations::default();
         for entry in stored {
             record.insert(Entry {
                 data: OldGeneration {
@@ -360,8 +364,8 @@ impl From<Vec<StoredGeneration>> for LeftBehind {
     }
 }
 
-impl From<LeftBehind> for Vec<StoredGeneration> {
-    fn from(record: LeftBehind) -> Vec<StoredGeneration> {
+impl From<StaleGenerations> for Vec<StoredGeneration> {
+    fn from(record: StaleGenerations) -> Vec<StoredGeneration> {
         let mut stored = Vec::new();
         for entry in record.0.into_values().flatten() {
             let (uuids, current) = if entry.calls_it_current() {
@@ -396,15 +400,15 @@ mod tests {
         }
     }
 
-    fn record(entries: &[(EntryCause, &str, u64, u64)]) -> LeftBehind {
-        let mut record = LeftBehind::default();
+    fn record(entries: &[(EntryCause, &str, u64, u64)]) -> StaleGenerations {
+        let mut record = StaleGenerations::default();
         for (cause, host, uuid, now) in entries {
             record.note(Entry::new(*cause, data(host, *uuid)), Moment(*now));
         }
         record
     }
 
-    fn old(record: &LeftBehind) -> Vec<u64> {
+    fn old(record: &StaleGenerations) -> Vec<u64> {
         let old = record.old_generations(&"r0".parse().unwrap());
         old.iter().map(|it| it.uuids.0[0]).collect()
     }
@@ -440,6 +444,9 @@ mod tests {
             (EntryCause::Accepted, "a", 8, 2),
         ]);
         let text = serde_json::to_string(&record).unwrap();
-        assert_eq!(serde_json::from_str::<LeftBehind>(&text).unwrap(), record);
+        assert_eq!(
+            serde_json::from_str::<StaleGenerations>(&text).unwrap(),
+            record
+        );
     }
 }

@@ -6,10 +6,10 @@
 //! it, it does not. So a stop first closes the [`ReturnPath`], to keep that answer from xl. If xl
 //! may have heard it already, the path stays open.
 
+use crate::system::memory_stream::events::Listener;
+use crate::system::memory_stream::return_path::ReturnPath;
 use crate::system::process;
 use crate::system::real::{RealSystem, steady_now};
-use crate::system::wire::events::Listener;
-use crate::system::wire::return_path::ReturnPath;
 use crate::system::{Call, CallError, Flow, System};
 use rustix::process::{Pid, Signal};
 use std::os::fd::{AsFd, OwnedFd};

@@ -7,10 +7,10 @@
 //! `xl` alternates between reading a *batch* of the guest's memory and mapping it. With the queue,
 //! the unpacking goes on while `xl` maps and reads nothing.
 
-use crate::core::wire::frames::{BadFrame, FrameDecoder};
-use crate::core::wire::pace::MAX_QUEUED_BYTES;
-use crate::system::wire::queue::{QueueInlet, queue};
-use crate::system::wire::{LARGE_PIPE_FRAMES, resize_pipe};
+use crate::core::memory_stream::frames::{BadFrame, FrameDecoder};
+use crate::core::memory_stream::pace::MAX_QUEUED_BYTES;
+use crate::system::memory_stream::queue::{QueueInlet, queue};
+use crate::system::memory_stream::{LARGE_PIPE_FRAMES, resize_pipe};
 use std::fs::File;
 use std::io::{self, BufReader, Write};
 use std::os::fd::OwnedFd;

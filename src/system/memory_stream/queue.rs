@@ -8,8 +8,8 @@
 //! other takes it from the [`QueueOutlet`], passes it on, and gives the buffer back. So the inlet
 //! can use it again, and knows how much is still queued.
 
-use crate::core::wire::frames::{MAX_FRAME_CONTENT, Piece};
-use crate::core::wire::pace::MAX_QUEUED_BYTES;
+use crate::core::memory_stream::frames::{MAX_FRAME_CONTENT, Piece};
+use crate::core::memory_stream::pace::MAX_QUEUED_BYTES;
 use std::sync::mpsc::{Receiver, Sender, channel};
 
 /// The most pieces in a queue. A limit on the bytes alone would not bound the memory, since a short
