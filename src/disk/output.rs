@@ -127,7 +127,7 @@ fn warn_of_unseen_hosts(context: Context<'_>, plan: &DiskPlan) {
 fn effect_on_snapshots(job: &DiskJob, survey: &Survey) -> Vec<Message> {
     let resource = &job.resource;
     match &job.work {
-        DiskWork::Add(_) => Vec::new(),
+        DiskWork::Add(_) | DiskWork::Remove(_) => Vec::new(),
         DiskWork::Grow(_) if with_resource(survey, resource).is_empty() => Vec::new(),
         DiskWork::Grow(_) => vec![msg!(
             "Its snapshots stay. A rollback to one of them leaves the added space as it is."
@@ -286,6 +286,7 @@ fn headline(job: &DiskJob, survey: &Survey) -> Message {
             to
         ),
         DiskWork::Rebuild(host) => msg!("Rebuild the replica of {} on {}:", resource, host),
+        DiskWork::Remove(domu) => msg!("Remove {}:", domu),
     }
 }
 
@@ -334,7 +335,9 @@ pub(super) fn history_details(job: &DiskJob) -> String {
     match &job.work {
         DiskWork::Add(disk) => format!("DRBD {}, {}", job.resource, disk.size),
         DiskWork::Grow(size) => format!("DRBD {}, {size}", job.resource),
-        DiskWork::Move(_) | DiskWork::Rebuild(_) => format!("DRBD {}", job.resource),
+        DiskWork::Move(_) | DiskWork::Rebuild(_) | DiskWork::Remove(_) => {
+            format!("DRBD {}", job.resource)
+        }
     }
 }
 

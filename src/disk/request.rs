@@ -9,6 +9,7 @@ use crate::core::disk::choose::Choices;
 use crate::core::disk::job::{AddedDisk, DiskImage};
 use crate::core::disk::plan::unreachable;
 use crate::core::disk::request::{DiskRequest, DiskWish};
+use crate::core::disk::survey::{HostDisks, Survey};
 use crate::core::report::exit::{CommandResult, Exit, Failure};
 use crate::core::report::names::{HostName, has_host, join};
 use crate::core::report::similar::did_you_mean;
@@ -188,26 +189,40 @@ pub(super) fn read(verb: &DiskVerb, hosts: &DiskHosts<'_>) -> CommandResult<Disk
 /// All must answer, but for a known host that a replica is to leave.
 fn check_named_hosts(verb: &DiskVerb, hosts: &DiskHosts<'_>) -> CommandResult<()> {
     let survey = &hosts.survey;
-    let known = Vec::from_iter(survey.hosts.iter().flat_map(|it| it.peers.clone()));
     for host in named_hosts(verb)? {
-        let Err(mut why) = survey.host(&host) else {
-            continue;
-        };
-        if !has_host(&known, &host) {
-            why.advice.extend(did_you_mean(host.as_str(), &known));
-        } else if matches!(verb, DiskVerb::Move { from, .. } if *from == host) {
-            continue;
+        let is_left = matches!(verb, DiskVerb::Move { from, .. } if *from == host);
+        if !is_left || !has_host(&known_hosts(survey), &host) {
+            named_host(&host, survey)?;
         }
-        return Err(unreachable(why));
     }
     Ok(())
+}
+
+fn known_hosts(survey: &Survey) -> Vec<HostName> {
+    survey
+        .hosts
+        .iter()
+        .flat_map(|it| it.peers.clone())
+        .collect()
+}
+
+/// A host of the command line, which has to answer. Its name may be mistyped.
+pub(super) fn named_host<'a>(host: &HostName, survey: &'a Survey) -> CommandResult<&'a HostDisks> {
+    survey.host(host).map_err(|mut why| {
+        let known = known_hosts(survey);
+        if !has_host(&known, host) {
+            why.advice.extend(did_you_mean(host.as_str(), &known));
+        }
+        unreachable(why)
+    })
 }
 
 fn wish_to_add(add: &DiskAddArgs, hosts: &DiskHosts<'_>) -> CommandResult<DiskWish> {
     // An unfinished job has chosen the host of the image already.
     let jobs = hosts.survey.jobs();
     let begun = jobs.iter().find(|job| job.resource == add.name);
-    let on = with_image_first(add, begun.map_or(hosts.us(), |job| &job.sites[0].host));
+    let first = begun.and_then(|job| job.sites.first());
+    let on = with_image_first(add, first.map_or(hosts.us(), |site| &site.host));
     let mut disk = AddedDisk {
         size: add.size.unwrap_or(Size(MIB)),
         image: None,

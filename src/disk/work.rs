@@ -202,6 +202,7 @@ fn begin_history<'a>(context: Context<'a>, job: &DiskJob) -> Vec<HistoryRecorder
                 .with_source(&it.from.host)
                 .with_target(&it.to),
             DiskWork::Rebuild(host) => recorder(Operation::DiskRebuild).with_target(host),
+            DiskWork::Remove(_) => recorder(Operation::Remove),
         }
     };
     domus.iter().map(begin).collect()
@@ -441,16 +442,16 @@ fn bytes_of(step: &DiskStep) -> u64 {
 }
 
 /// The steps that the hosts do side by side, each in one login.
-type Round = Vec<(HostName, Vec<DiskStep>)>;
+type TaskRound = Vec<(HostName, Vec<DiskStep>)>;
 
 /// The quick steps of one host share a login. Hosts that all fill a volume do so side by side: a
 /// round has one batch for each. Other steps keep their order.
-fn rounds(tasks: &[DiskTask]) -> Vec<Round> {
+fn rounds(tasks: &[DiskTask]) -> Vec<TaskRound> {
     let by_host = Vec::from_iter(tasks.chunk_by(|first, next| first.0 == next.0));
     let do_all_fill = by_host
         .iter()
         .all(|own| own.iter().any(|(_, step)| bytes_of(step) > 0));
-    let mut rounds: Vec<Round> = Vec::new();
+    let mut rounds: Vec<TaskRound> = Vec::new();
     for own in by_host {
         let batches = own.chunk_by(|(_, first), _| bytes_of(first) == 0);
         for (position, batch) in batches.enumerate() {
@@ -466,7 +467,7 @@ fn rounds(tasks: &[DiskTask]) -> Vec<Round> {
 }
 
 /// One round for both, if each host only goes on with its zeros in the second.
-fn with_zeros_of(round: &Round, next: &Round) -> Option<Round> {
+fn with_zeros_of(round: &TaskRound, next: &TaskRound) -> Option<TaskRound> {
     let mut longer = round.clone();
     for (host, next_steps) in next {
         let (_, steps) = longer.iter_mut().find(|(it, _)| it == host)?;

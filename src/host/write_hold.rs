@@ -193,6 +193,7 @@ impl KernelState {
             let replica = self.find(planned).unwrap_or(&down);
             if !is_held_only_by_us(replica)
                 || replica.role != planned.role
+                || replica.is_up_to_date() != planned.is_up_to_date
                 || replica.peer_is_primary()
                 || replica.peers_in_sync().count() < planned.peers_in_sync
             {
@@ -214,6 +215,7 @@ mod tests {
             resource: "web".parse().unwrap(),
             minor: 1,
             role: Role::Primary,
+            is_up_to_date: true,
             peers_in_sync: 1,
         }];
         for (fields, has_requests) in [

@@ -127,6 +127,8 @@ fn take_back(job: &DiskJob, removal: &mut Removal, survey: &Survey) -> Result<()
         }
         // These only work on a copy that does not count.
         DiskWork::Move(_) | DiskWork::Rebuild(_) => {}
+        // A replica that is gone by now is rebuilt like any other.
+        DiskWork::Remove(_) => {}
     }
     if let Some(overlap) = &overlap {
         overlap.part(&joined, removal)?;

@@ -47,6 +47,9 @@ pub(crate) enum DiskWork {
     Grow(Size),
     Move(Relocation),
     Rebuild(HostName),
+    /// `remove` takes the disk of this domU away. It plans its steps anew each time, so this job has
+    /// no sites: it only tells `status` that the disk is not to be repaired.
+    Remove(DomuName),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -58,7 +61,7 @@ pub(crate) struct AddedDisk {
     #[serde(default)]
     pub secret: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub guest: Option<GuestDisk>,
+    pub guest: Option<Box<GuestDisk>>,
 }
 
 /// What `create` and `disk add --for` do with a disk of zeros. The job ends only when the domU has
@@ -246,6 +249,7 @@ impl DiskWork {
             DiskWork::Grow(_) => "grow",
             DiskWork::Move(_) => "move",
             DiskWork::Rebuild(_) => "rebuild",
+            DiskWork::Remove(_) => "remove",
         }
     }
 }
@@ -315,7 +319,7 @@ impl DiskJob {
 
     pub(crate) fn guest_disk(&self) -> Option<&GuestDisk> {
         match &self.work {
-            DiskWork::Add(disk) => disk.guest.as_ref(),
+            DiskWork::Add(disk) => disk.guest.as_deref(),
             _ => None,
         }
     }
@@ -387,7 +391,7 @@ impl DiskJob {
     pub(crate) fn is_new(&self, site: &Site) -> bool {
         match &self.work {
             DiskWork::Add(_) => true,
-            DiskWork::Grow(_) => false,
+            DiskWork::Grow(_) | DiskWork::Remove(_) => false,
             DiskWork::Move(relocation) => relocation.new_host() == Some(&site.host),
             DiskWork::Rebuild(host) => *host == site.host,
         }

@@ -51,6 +51,7 @@ pub(crate) fn next_step(job: &DiskJob, survey: &Survey) -> Result<NextStep, Note
         DiskWork::Grow(size) => grow::next_step(job, *size, survey),
         DiskWork::Move(relocation) => relocate::next_step(job, relocation, survey),
         DiskWork::Rebuild(host) => rebuild::next_step(job, host, survey),
+        DiskWork::Remove(_) => Ok(NextStep::Done),
     }
 }
 
@@ -69,7 +70,7 @@ pub(crate) fn conf_changes(
 ) -> Result<Vec<(HostName, FileChange)>, Note> {
     match &job.work {
         DiskWork::Add(_) => add::conf_changes(job, survey),
-        DiskWork::Grow(_) => Ok(Vec::new()),
+        DiskWork::Grow(_) | DiskWork::Remove(_) => Ok(Vec::new()),
         DiskWork::Move(relocation) => relocate::conf_changes(job, relocation, survey),
         DiskWork::Rebuild(host) => rebuild::conf_changes(job, host, survey),
     }

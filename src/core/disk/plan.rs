@@ -208,10 +208,7 @@ impl<'a> DiskPlanner<'a> {
             let sites =
                 add::choose_sites(resource, hosts, &request.choices, &self.all_jobs(), survey)
                     .map_err(refusal)?;
-            let mut job = self.new_job(resource, sites, DiskWork::Add(disk.clone()));
-            job.domus
-                .extend(disk.guest.iter().map(|it| it.domu.clone()));
-            return self.push(job);
+            return self.push(self.new_job(resource, sites, DiskWork::Add(disk.clone())));
         }
 
         let mut disks = self.named_disks()?;
@@ -511,11 +508,16 @@ impl<'a> DiskPlanner<'a> {
 
     fn checked(&self, job: DiskJob) -> Result<PlannedJob, Note> {
         let survey = self.survey;
+        // DRBD calls a disk UpToDate that has half of its image, so only that job tells.
+        let is_copying = |other: &&DiskJob| other.guest_disk().is_some_and(|it| it.image.is_some());
+        if let Some(copying) = self.other_jobs_on(&job).find(is_copying) {
+            return Err(unfinished(copying, survey));
+        }
         check_hosts(&job, survey)?;
         check_groups(&job, survey)?;
         grow::check_keeps_owed_verify(&job, survey)?;
         match &job.work {
-            DiskWork::Add(_) => {}
+            DiskWork::Add(_) | DiskWork::Remove(_) => {}
             DiskWork::Grow(size) => grow::check_new_job(&job, *size, survey)?,
             DiskWork::Move(relocation) => {
                 relocate::check_can_leave(&job, relocation, survey)?;

@@ -61,6 +61,9 @@ impl Domu<'_> {
         );
         match problem {
             Problem::StandAlone if self.is_disconnected_by_move(on) => Some(Precedent::DiskJob),
+            Problem::DrbdDown(_) | Problem::NotConnected { .. } if self.is_being_removed() => {
+                Some(Precedent::DiskJob)
+            }
             // DRBD connects no third host beside two Primaries.
             Problem::StandAlone if self.is_third(on) && self.has_migration_with_two_primaries() => {
                 Some(Precedent::OtherProblem)
@@ -95,6 +98,11 @@ impl Domu<'_> {
         };
         let mut disks = on.disks.iter().filter(|it| it.replica.is_standalone());
         disks.all(|disk| own.awaits_new_replica(disk.name(), &hosts))
+    }
+
+    fn is_being_removed(&self) -> bool {
+        let hosts = self.fleet.map_or(Vec::new(), |it| it.inventories());
+        hosts.iter().any(|it| it.is_removing(&self.name))
     }
 
     pub(super) fn has_unfinished_disk_job(&self) -> bool {

@@ -27,11 +27,13 @@ pub struct UnfinishedDisk {
     pub(crate) old_volumes: Vec<String>,
 }
 
-/// Only a move is read. The work of `disk add` has a secret, which must not be sent.
+/// Only a move and a removal are read. The work of `disk add` has a secret, which must not be sent.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct UnfinishedWork {
     #[serde(rename = "move", skip_serializing_if = "Option::is_none")]
     relocation: Option<UnfinishedMove>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    remove: Option<DomuName>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -71,6 +73,11 @@ impl UnfinishedDisk {
 impl Inventory {
     pub(crate) fn has_unfinished_job(&self, name: &ResourceName) -> bool {
         self.unfinished_disks.iter().any(|it| it.resource == *name)
+    }
+
+    pub(crate) fn is_removing(&self, domu: &DomuName) -> bool {
+        let mut jobs = self.unfinished_disks.iter();
+        jobs.any(|it| it.work.remove.as_ref() == Some(domu))
     }
 
     /// Whether a move has disconnected the disk, and has yet to bring up its new replica.

@@ -31,6 +31,7 @@ pub(crate) enum OwnCommand<'a> {
     // Inspecting and checking.
     Status,
     StatusOfFleet,
+    Hosts,
     Disks,
     Where(&'a DomuName),
     History(&'a DomuName),
@@ -149,6 +150,7 @@ impl fmt::Display for OwnCommand<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             OwnCommand::Check => write!(f, "xen-migrate check"),
+            OwnCommand::Hosts => write!(f, "xen-migrate hosts"),
             OwnCommand::Disks => write!(f, "xen-migrate disk"),
             OwnCommand::MoveDisk { name, from, to } => {
                 write!(f, "xen-migrate disk move {name} --from {from}")?;

@@ -28,6 +28,8 @@ pub(crate) struct GuestSnapshot {
     pub config: FileText,
     pub disks: Vec<SnapshotDisk>,
     /// The writes were held until the last host had made its volumes.
+    /// The uuids of the volumes that it was made of. A later disk may have the name of one.
+    pub origins: Vec<String>,
     pub is_complete: bool,
 }
 
@@ -46,11 +48,23 @@ pub(crate) struct HeldReplica {
     pub resource: ResourceName,
     pub minor: u32,
     pub role: Role,
+    pub is_up_to_date: bool,
     pub peers_in_sync: usize,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Label(pub(crate) String);
+
+/// How the labels begin that `create --from` and the backup script give their own snapshots.
+pub(crate) const CLONE_LABEL: &str = "for-clone-";
+const BACKUP_LABEL: &str = "backup-domu.";
+
+impl Label {
+    /// Whether a program has taken the snapshot, so that no operator means it without naming it.
+    pub(crate) fn is_temporary(&self) -> bool {
+        self.0.starts_with(CLONE_LABEL) || self.0.starts_with(BACKUP_LABEL)
+    }
+}
 
 impl FromStr for Label {
     type Err = Message;

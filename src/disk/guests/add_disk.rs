@@ -1,12 +1,12 @@
 //! `xen-migrate disk add --for DOMU`.
 
-use super::edit::print_restart_advice;
+use super::edit::print_what_is_left;
 use super::{new_disks, save_config, try_config, unfinished};
 use crate::cli::disk::DiskAddArgs;
 use crate::core::disk::checks;
 use crate::core::disk::edit::FileChange;
-use crate::core::disk::guests::new_guest::{NewDisk, jobs_for, with_further_disk};
-use crate::core::disk::guests::{Guest, text_of};
+use crate::core::disk::guests::new_guest::{WantedDisk, jobs_for, with_further_disk};
+use crate::core::disk::guests::{SurveyedGuest, text_of};
 use crate::core::disk::job::GuestDisk;
 use crate::core::disk::plan::{DiskPlan, refusal};
 use crate::core::report::exit::{CommandResult, Exit};
@@ -55,7 +55,7 @@ fn checked_plan(
         }
         return new_disks::plan_to_resume(hosts, &[job]);
     }
-    let on = Guest::of(domu, survey).replica_hosts();
+    let on = SurveyedGuest::of(domu, survey).replica_hosts();
     if !matches!(on.len(), 2 | 3) {
         return Err(refused(msg!(
             "The disks of {} are not together on two or three hosts.",
@@ -71,7 +71,7 @@ fn checked_plan(
     let image = path
         .map(|it| examine_image(it, &source, hosts))
         .transpose()?;
-    let disk = NewDisk {
+    let disk = WantedDisk {
         resource: args.name.clone(),
         size: size_to_hold(
             path.unwrap_or_default(),
@@ -101,7 +101,7 @@ fn config_changes(
     domu: &DomuName,
     resource: &ResourceName,
 ) -> CommandResult<Vec<(HostName, FileChange)>> {
-    let guest = Guest::to_change(domu, &hosts.survey)?;
+    let guest = SurveyedGuest::to_change(domu, &hosts.survey)?;
     let (keeper, config) = guest.editable_config()?;
     if config.targets.iter().any(|it| it == resource.as_str()) {
         return Ok(Vec::new());
@@ -127,12 +127,15 @@ fn finish(
     plan: &mut DiskPlan,
 ) -> CommandResult {
     new_disks::fill(hosts, plan)?;
-    hosts.refresh(&Guest::of(domu, &hosts.survey).replica_hosts(), true)?;
+    hosts.refresh(
+        &SurveyedGuest::of(domu, &hosts.survey).replica_hosts(),
+        true,
+    )?;
     save_config(hosts, domu, &config_changes(hosts, domu, resource)?)?;
     new_disks::end(hosts, plan)?;
     hosts
         .context
         .out(msg!("{} has the disk {} in its config.", domu, resource));
-    print_restart_advice(hosts, domu);
+    print_what_is_left(hosts, domu);
     Ok(Exit::Done)
 }

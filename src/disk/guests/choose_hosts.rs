@@ -7,7 +7,7 @@ use crate::cli::guests::CreateArgs;
 use crate::core::disk::guests::new_guest::known_cards;
 use crate::core::disk::guests::placing::{Fit, Rooms, silent_partner};
 use crate::core::disk::job::GuestDisk;
-use crate::core::disk::plan::{DiskPlan, refusal, unreachable};
+use crate::core::disk::plan::{DiskPlan, refusal};
 use crate::core::domu_config::DomuConfig;
 use crate::core::fleet::Fleet;
 use crate::core::report::advice::{Advice, Note};
@@ -17,7 +17,7 @@ use crate::core::report::message::Message;
 use crate::core::report::names::{HostName, has_host, join, unique};
 use crate::disk::hosts::DiskHosts;
 use crate::disk::refused;
-use crate::disk::request::choices_of;
+use crate::disk::request::{choices_of, named_host};
 use crate::{fleet, msg};
 use std::collections::BTreeMap;
 
@@ -48,7 +48,7 @@ pub(super) fn place(
     let (domu, survey) = (&args.domu, &hosts.survey);
     let mut named = Vec::new();
     for host in &args.on {
-        named.push(survey.host(host).map_err(unreachable)?.host.clone());
+        named.push(named_host(host, survey)?.host.clone());
     }
     let fleet = fleet::ask_all(hosts.context, &[])?;
     if let Some(host) = fleet
@@ -158,7 +158,7 @@ impl Chooser<'_> {
             .take(1)
             .collect::<Vec<_>>();
         if failures.is_empty() {
-            advice.push(Advice::See("xen-migrate hosts".to_string()));
+            advice.push(OwnCommand::Hosts.as_see());
         }
         let mut what = msg!(
             "No pair of hosts can take {}. One of them has to be {}, to read the data.",

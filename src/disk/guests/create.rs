@@ -3,12 +3,13 @@
 
 use super::choose_hosts::{self, Placed};
 use super::serve::{GuestOrder, seed_path};
-use super::template::{self, DiskSource, Template, label_for};
+use super::template::{self, DiskSource, Template};
 use super::{do_tasks, new_disks, print_tasks, unfinished};
 use crate::cli::guests::CreateArgs;
 use crate::core::config::plain_text::FileText;
 use crate::core::disk::checks;
-use crate::core::disk::guests::new_guest::{check_name_is_free, home_tasks, jobs_for};
+use crate::core::disk::guests::SurveyedGuest;
+use crate::core::disk::guests::new_guest::{check_name_is_free, home_tasks, jobs_for, label_for};
 use crate::core::disk::job::{DiskImage, DiskJob, DiskStep, DiskTask, GuestDisk, ImageFormat};
 use crate::core::disk::plan::{DiskPlan, refusal};
 use crate::core::disk::snapshots::usable;
@@ -278,6 +279,10 @@ fn write_and_start(
     check_has_its_disks(hosts, domu, config, home)?;
     let tasks = home_tasks(domu, config, &guest.hosts, &hosts.survey).map_err(refusal)?;
     do_tasks(hosts, domu, &tasks)?;
+    // The operator may have started it since an earlier run.
+    if args.no_start && SurveyedGuest::of(domu, &hosts.survey).runner().is_some() {
+        return Ok(Exit::Done);
+    }
     let (verb, is_quiet) = (if args.no_start { "stop" } else { "start" }, false);
     hosts.run_verb(home, verb, domu, is_quiet)
 }

@@ -5,20 +5,20 @@ use crate::cli::guests::EditArgs;
 use crate::core::config::plain_text::FileText;
 use crate::core::disk::guests::edited::check_edit;
 use crate::core::disk::guests::placing::Rooms;
-use crate::core::disk::guests::{Guest, text_of};
+use crate::core::disk::guests::{SurveyedGuest, text_of};
 use crate::core::disk::plan::refusal;
 use crate::core::domu_config::settings::Settings;
 use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::{CommandResult, Exit, failed};
 use crate::core::report::message::Message;
-use crate::core::report::names::DomuName;
+use crate::core::report::names::{DomuName, join};
 use crate::core::stored::history::Operation;
 use crate::disk::hosts::DiskHosts;
 use crate::disk::{HostSearch, is_agreed, refused, unchanged};
 use crate::host::act::services::{delete, read, write};
 use crate::host::context::Context;
 use crate::host::store::history::HistoryRecorder;
-use crate::system::{Call, Input};
+use crate::system::{Call, Input, To};
 use crate::{fleet, msg};
 
 /// Root's own variables may have options after the program, so a shell has to read them.
@@ -34,7 +34,7 @@ pub(crate) fn run(context: Context<'_>, args: &EditArgs) -> CommandResult {
     let (domu, command) = (&args.domu, format!("xen-migrate edit {}", args.domu));
     let search = HostSearch::for_domus(args.how.program.as_ref());
     let present_text = |hosts: &mut DiskHosts<'_>| {
-        let guest = Guest::to_change(domu, &hosts.survey).map_err(unchanged)?;
+        let guest = SurveyedGuest::to_change(domu, &hosts.survey).map_err(unchanged)?;
         let text = text_of(guest.editable_config().map_err(unchanged)?.1);
         guest.config_changes(&text).map_err(unchanged)?;
         Ok(text)
@@ -104,7 +104,7 @@ fn review(
     before: &FileText,
     after: &FileText,
 ) -> CommandResult<Review> {
-    let guest = Guest::to_change(domu, &hosts.survey)?;
+    let guest = SurveyedGuest::to_change(domu, &hosts.survey)?;
     let (keeper, present) = guest.editable_config()?;
     if text_of(present) != *before {
         return Err(refused(msg!(
@@ -162,7 +162,7 @@ fn ask_and_save(
     review: Review,
 ) -> CommandResult {
     let (context, domu) = (hosts.context, &args.domu);
-    let guest = Guest::of(domu, &hosts.survey);
+    let guest = SurveyedGuest::of(domu, &hosts.survey);
     let earlier = guest
         .editable_config()?
         .1
@@ -171,8 +171,9 @@ fn ask_and_save(
         .unwrap_or_default();
     let mut changes = guest.config_changes(after)?;
     changes.retain(|(_, change)| change.before != change.after);
-    for (host, change) in &changes {
-        context.out(msg!("Change {} on {}:", change.path, host));
+    if let Some((_, kept)) = changes.last() {
+        let changed = join(changes.iter().rev().map(|(host, _)| host), ", ");
+        context.out(msg!("Change {} on {}:", kept.path, changed));
     }
     let differences = earlier.describe_changes(&review.settings);
     for difference in &differences {
@@ -191,14 +192,18 @@ fn ask_and_save(
     history.end_with(save_config(hosts, domu, &changes).map(|()| Exit::Done))?;
     context.out(msg!("Saved."));
     if !differences.is_empty() {
-        print_restart_advice(hosts, domu);
+        print_what_is_left(hosts, domu);
     }
     Ok(Exit::Done)
 }
 
-pub(super) fn print_restart_advice(hosts: &DiskHosts<'_>, domu: &DomuName) {
-    if Guest::of(domu, &hosts.survey).runner().is_some() {
-        hosts.context.out(msg!(
+pub(super) fn print_what_is_left(hosts: &DiskHosts<'_>, domu: &DomuName) {
+    let (context, guest) = (hosts.context, SurveyedGuest::of(domu, &hosts.survey));
+    for note in guest.differing_configs() {
+        context.print_with_advice(To::Warning, &msg!("Warning: {}", note.what), &note.advice);
+    }
+    if guest.runner().is_some() {
+        context.out(msg!(
             "That takes effect with: {}",
             OwnCommand::Restart(domu)
         ));

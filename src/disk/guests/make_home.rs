@@ -2,12 +2,13 @@
 
 use super::{do_tasks, print_tasks, unfinished};
 use crate::cli::disk::DiskConsent;
-use crate::core::disk::guests::{Guest, home};
-use crate::core::disk::plan::{refusal, unreachable};
+use crate::core::disk::guests::{SurveyedGuest, home};
+use crate::core::disk::plan::refusal;
 use crate::core::report::exit::{CommandResult, Exit, failed};
 use crate::core::report::names::{DomuName, HostName};
 use crate::core::stored::history::Operation;
 use crate::disk::hosts::DiskHosts;
+use crate::disk::request::named_host;
 use crate::disk::serve::DiskOrder;
 use crate::disk::{HostSearch, is_agreed, unchanged};
 use crate::host::context::Context;
@@ -29,13 +30,8 @@ pub(crate) fn run(
     };
     search.run(context, &command, |hosts| {
         let survey = &hosts.survey;
-        let to = &survey
-            .host(to)
-            .map_err(unreachable)
-            .map_err(unchanged)?
-            .host
-            .clone();
-        let guest = Guest::to_change(domu, survey).map_err(unchanged)?;
+        let to = &named_host(to, survey).map_err(unchanged)?.host.clone();
+        let guest = SurveyedGuest::to_change(domu, survey).map_err(unchanged)?;
         let tasks = home::tasks(&guest, to, survey)
             .map_err(refusal)
             .map_err(unchanged)?;
@@ -62,9 +58,9 @@ pub(crate) fn run(
 }
 
 fn change_files(hosts: &mut DiskHosts<'_>, domu: &DomuName, to: &HostName) -> CommandResult {
-    let its_hosts = Guest::of(domu, &hosts.survey).replica_hosts();
+    let its_hosts = SurveyedGuest::of(domu, &hosts.survey).replica_hosts();
     hosts.refresh(&its_hosts, true)?;
-    let guest = Guest::to_change(domu, &hosts.survey)?;
+    let guest = SurveyedGuest::to_change(domu, &hosts.survey)?;
     if let Some(runner) = guest.runner().filter(|it| *it != to) {
         return Err(failed(msg!("{} is already running on {}.", domu, runner)));
     }

@@ -20,7 +20,7 @@ use super::{output, refused};
 use crate::cli::guests::GuestResources;
 use crate::core::config::plain_text::FileText;
 use crate::core::disk::edit::FileChange;
-use crate::core::disk::guests::Guest;
+use crate::core::disk::guests::SurveyedGuest;
 use crate::core::disk::job::{DiskJob, DiskStep, DiskTask};
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::exit::{CommandResult, Exit, Failure, failed};
@@ -44,7 +44,7 @@ fn try_config(
 }
 
 /// A host with 0.9.0 knows none of the orders, and would drop a guest's part of a job.
-fn check_takes_part(hosts: &DiskHosts<'_>, host: &HostName) -> CommandResult<()> {
+pub(super) fn check_takes_part(hosts: &DiskHosts<'_>, host: &HostName) -> CommandResult<()> {
     if hosts
         .survey
         .find(host)
@@ -57,12 +57,26 @@ fn check_takes_part(hosts: &DiskHosts<'_>, host: &HostName) -> CommandResult<()>
 
 fn with_resources(mut config: FileText, resources: GuestResources) -> FileText {
     if let Some(memory) = resources.memory {
-        config = config.with_setting("memory", &(memory.0 / MIB).to_string());
+        let mib = memory.0 / MIB;
+        config = config.with_setting("memory", &mib.to_string());
+        config = with_room_for(config, "maxmem", mib);
     }
     if let Some(vcpus) = resources.vcpus {
         config = config.with_setting("vcpus", &vcpus.to_string());
+        config = with_room_for(config, "maxvcpus", vcpus.into());
     }
     config
+}
+
+/// Raises a ceiling that the config has, since Xen starts no guest above it.
+fn with_room_for(config: FileText, ceiling: &str, value: u64) -> FileText {
+    match config
+        .setting(ceiling)
+        .and_then(|it| it.parse::<u64>().ok())
+    {
+        Some(present) if present < value => config.with_setting(ceiling, &value.to_string()),
+        _ => config,
+    }
 }
 
 /// The lines of a plan for the steps that change the operator's files.
@@ -109,7 +123,7 @@ pub(super) fn save_config(
 
 /// Has a host shut the guest down, and keep it off.
 pub(super) fn stop(hosts: &DiskHosts<'_>, host: &HostName, domu: &DomuName) -> CommandResult<()> {
-    if Guest::of(domu, &hosts.survey).runner().is_some() {
+    if SurveyedGuest::of(domu, &hosts.survey).runner().is_some() {
         hosts
             .context
             .warn(msg!("Shutting down {} on {} ...", domu, host));

@@ -28,6 +28,8 @@ pub(super) fn fill(hosts: &mut DiskHosts<'_>, plan: &mut DiskPlan) -> CommandRes
         work::do_steps(hosts, job, next_step)?;
         if job.image().is_some() {
             job.set_guest_image(None);
+            // From now on the guest may run, so a failover names it if it cannot start it.
+            job.domus = Vec::from_iter(job.guest_disk().map(|it| it.domu.clone()));
             for site in &job.sites {
                 hosts
                     .order(&site.host, &DiskOrder::Save(vec![job.clone()]))

@@ -1,19 +1,17 @@
 //! `xen-migrate remove`.
 
 use super::serve::GuestOrder;
-use super::template::label_for;
 use super::{check_takes_part, do_tasks, print_tasks, unfinished};
 use crate::cli::guests::RemoveArgs;
-use crate::core::disk::guests::Guest;
+use crate::core::disk::guests::SurveyedGuest;
 use crate::core::disk::guests::new_guest::jobs_for;
-use crate::core::disk::guests::removal::{self, GuestRemoval};
-use crate::core::disk::snapshots::all;
+use crate::core::disk::guests::removal::{self, GuestRemoval, snapshots_of};
+use crate::core::disk::job::DiskJob;
 use crate::core::report::advice::Advice;
 use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::{CommandResult, Exit, failed};
-use crate::core::report::message::ToMessage;
-use crate::core::report::names::DomuName;
-use crate::core::stored::guest_snapshot::GuestSnapshot;
+use crate::core::report::message::{Message, ToMessage};
+use crate::core::report::names::{DomuName, HostName};
 use crate::core::stored::history::Operation;
 use crate::disk::hosts::DiskHosts;
 use crate::disk::serve::DiskOrder;
@@ -38,7 +36,7 @@ pub(crate) fn run(context: Context<'_>, args: &RemoveArgs) -> CommandResult {
         }
         let history = HistoryRecorder::begin(context, Operation::Remove, domu);
         let removed =
-            carry_out(hosts, args).map_err(|failure| unfinished(&failure, domu, &command));
+            carry_out(hosts, args, &plan).map_err(|failure| unfinished(&failure, domu, &command));
         history.end_with(removed)?;
         for host in &plan.dead_hosts {
             context.out(
@@ -51,23 +49,15 @@ pub(crate) fn run(context: Context<'_>, args: &RemoveArgs) -> CommandResult {
     })
 }
 
-/// Its own, and the one from which an unfinished `create` has been copying it.
-fn snapshots_of(hosts: &DiskHosts<'_>, domu: &DomuName) -> Vec<GuestSnapshot> {
-    let saved = all(&hosts.survey).into_iter().map(|it| it.saved);
-    saved
-        .filter(|it| it.domu == *domu || it.label == label_for(domu))
-        .cloned()
-        .collect()
-}
-
 fn checked_plan(hosts: &DiskHosts<'_>, args: &RemoveArgs) -> CommandResult<GuestRemoval> {
     let (domu, survey) = (&args.domu, &hosts.survey);
-    let mut guest = Guest::of(domu, survey);
-    // An unfinished `create` has no records yet.
-    if !guest.hosts.is_empty()
-        || (jobs_for(domu, survey).is_empty() && snapshots_of(hosts, domu).is_empty())
-    {
-        guest = Guest::to_change(domu, survey)?;
+    let mut guest = SurveyedGuest::of(domu, survey);
+    // An unfinished `create` has no records yet, and an unfinished `remove` may have none left.
+    let has_traces = !jobs_for(domu, survey).is_empty()
+        || !removal::saved_jobs(domu, survey).is_empty()
+        || !snapshots_of(domu, &[], survey).is_empty();
+    if !guest.hosts.is_empty() || !has_traces {
+        guest = SurveyedGuest::to_change(domu, survey)?;
     }
     for host in &guest.hosts {
         check_takes_part(hosts, host.name)?;
@@ -83,10 +73,10 @@ fn checked_plan(hosts: &DiskHosts<'_>, args: &RemoveArgs) -> CommandResult<Guest
 fn print_plan(hosts: &DiskHosts<'_>, args: &RemoveArgs, plan: &GuestRemoval) {
     let (context, domu) = (hosts.context, &args.domu);
     context.out(msg!("Remove {}:", domu));
-    if let Some(runner) = Guest::of(domu, &hosts.survey).runner() {
+    if let Some(runner) = SurveyedGuest::of(domu, &hosts.survey).runner() {
         context.out(msg!("  {}: stop {}", runner, domu));
     }
-    for snapshot in snapshots_of(hosts, domu) {
+    for snapshot in &plan.snapshots {
         context.out(msg!(
             "  delete the snapshot {} of {}",
             snapshot.label,
@@ -109,60 +99,72 @@ fn print_plan(hosts: &DiskHosts<'_>, args: &RemoveArgs, plan: &GuestRemoval) {
     }
 }
 
-fn carry_out(hosts: &mut DiskHosts<'_>, args: &RemoveArgs) -> CommandResult {
-    let (context, domu) = (hosts.context, &args.domu);
-    let agreed = Vec::from_iter(Guest::of(domu, &hosts.survey).disks().into_iter().cloned());
+fn carry_out(hosts: &mut DiskHosts<'_>, args: &RemoveArgs, agreed: &GuestRemoval) -> CommandResult {
+    let domu = &args.domu;
     keep_off(hosts, domu)?;
+    // The question may have been open for long, so the disks may have other users by now.
     let all_hosts = Vec::from_iter(hosts.survey.hosts.iter().map(|it| it.host.clone()));
-    // The question may have been open for long, so another guest may have one of the disks by now.
     hosts.refresh(&all_hosts, true)?;
-    let guest = Guest::of(domu, &hosts.survey);
-    if guest.runner().is_some() || guest.disks().iter().any(|it| !agreed.contains(it)) {
+    let plan = checked_plan(hosts, args)?;
+    if SurveyedGuest::of(domu, &hosts.survey).runner().is_some()
+        || plan.resources() != agreed.resources()
+    {
         return Err(failed(msg!(
             "{} has changed since the plan was made.",
             domu
         )));
     }
-    let plan = checked_plan(hosts, args)?;
-    snapshots::delete_by_ids(
-        hosts,
-        &Vec::from_iter(snapshots_of(hosts, domu).iter().map(|it| it.id)),
-    )
-    .map_err(failed)?;
+    let mut jobs = plan.jobs(domu);
+    if !jobs.is_empty() {
+        let guest = SurveyedGuest::of(domu, &hosts.survey);
+        let save = |host: &HostName| (host.clone(), DiskOrder::Save(jobs.clone()));
+        let orders = Vec::from_iter(guest.hosts.iter().map(|it| save(it.name)));
+        hosts.order_all(&orders).map_err(failed)?;
+    }
+    jobs.extend(removal::saved_jobs(domu, &hosts.survey));
+
+    let snapshot_ids = Vec::from_iter(plan.snapshots.iter().map(|it| it.id));
+    snapshots::delete_by_ids(hosts, &snapshot_ids).map_err(failed)?;
     take_out::take_out(hosts, &plan.disks)?;
     do_tasks(hosts, domu, &plan.tasks)?;
 
-    // Hosts without its disks remember where it has run.
-    let forget = |host| {
-        let (domu, has_dead_hosts) = (domu.clone(), !plan.dead_hosts.is_empty());
-        (
-            host,
-            DiskOrder::Guest(GuestOrder::Forget {
-                domu,
-                has_dead_hosts,
-            }),
-        )
-    };
-    let mut forgetting = Vec::from_iter(
-        hosts
-            .survey
-            .hosts
-            .iter()
-            .filter(|it| it.domus.is_some())
-            .map(|it| it.host.clone()),
-    );
-    forgetting.retain(|host| check_takes_part(hosts, host).is_ok());
-    hosts
-        .order_all(&Vec::from_iter(forgetting.into_iter().map(forget)))
-        .map_err(failed)?;
-    context.out(msg!("{} is removed.", domu));
+    forget(hosts, domu, &plan, jobs).map_err(failed)?;
+    hosts.context.out(msg!("{} is removed.", domu));
     take_out::print_left_volumes(hosts, &plan.disks);
     Ok(Exit::Done)
 }
 
+/// This goes to all hosts, because those without its disks remember where it has run.
+fn forget(
+    hosts: &DiskHosts<'_>,
+    domu: &DomuName,
+    plan: &GuestRemoval,
+    jobs: Vec<DiskJob>,
+) -> Result<(), Message> {
+    let (mut records, mut lists, mut ends) = (Vec::new(), Vec::new(), Vec::new());
+    for host in hosts.survey.hosts.iter().filter(|it| it.takes_guest_orders) {
+        let Some(domus) = &host.domus else {
+            continue;
+        };
+        let forget = GuestOrder::Forget {
+            domu: domu.clone(),
+            has_dead_hosts: !plan.dead_hosts.is_empty(),
+        };
+        records.push((host.host.clone(), DiskOrder::Guest(forget)));
+        if domus.get(domu).is_some_and(|it| it.is_in_own_list) {
+            lists.push((host.host.clone(), DiskOrder::SendLists));
+        }
+        ends.push((host.host.clone(), DiskOrder::Forget(jobs.clone())));
+    }
+    for orders in [records, lists, ends] {
+        hosts.order_all(&orders)?;
+    }
+    Ok(())
+}
+
 /// The mark of a `stop` also keeps a guest from starting at a boot, while its disks are taken away.
 fn keep_off(hosts: &DiskHosts<'_>, domu: &DomuName) -> CommandResult<()> {
-    let guest = Guest::of(domu, &hosts.survey);
+    let guest = SurveyedGuest::of(domu, &hosts.survey);
     let unmarked = guest
         .keeper()
         .filter(|(host, _)| !host.records.mark.as_ref().is_some_and(|it| it.off));

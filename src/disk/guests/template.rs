@@ -3,9 +3,9 @@
 use super::{try_config, with_resources};
 use crate::cli::guests::CreateArgs;
 use crate::core::config::plain_text::FileText;
-use crate::core::disk::guests::Guest;
+use crate::core::disk::guests::SurveyedGuest;
 use crate::core::disk::guests::new_guest::{
-    NewDisk, free_macs, fresh_config, name_in_clone, usual_bridge, with_further_disk,
+    WantedDisk, free_macs, fresh_config, name_in_clone, usual_bridge, with_further_disk,
     with_own_cards,
 };
 use crate::core::disk::job::DiskImage;
@@ -16,7 +16,7 @@ use crate::core::report::exit::{CommandResult, Exit, Failure};
 use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, HostName, ResourceName};
 use crate::core::report::size::{MIB, Size};
-use crate::core::stored::guest_snapshot::{GuestSnapshot, Label};
+use crate::core::stored::guest_snapshot::GuestSnapshot;
 use crate::disk::hosts::DiskHosts;
 use crate::disk::request::{examine_image, size_to_hold};
 use crate::disk::{refused, snapshots};
@@ -30,7 +30,7 @@ const SEED_DISK: Size = Size(3 * MIB);
 pub(super) struct Template {
     /// It names the new disks.
     pub config: FileText,
-    pub disks: Vec<(NewDisk, DiskSource)>,
+    pub disks: Vec<(WantedDisk, DiskSource)>,
     /// The hosts that can read the data. One of them has to get a replica.
     pub sources: Vec<HostName>,
 }
@@ -71,18 +71,10 @@ pub(super) fn read(hosts: &DiskHosts<'_>, args: &CreateArgs) -> CommandResult<Te
     Ok(template)
 }
 
-/// The label of the snapshot that is made for this clone, and deleted again.
-pub(super) fn label_for(clone: &DomuName) -> Label {
-    Label(format!(
-        "for-clone-{:08x}",
-        crc32fast::hash(clone.as_str().as_bytes())
-    ))
-}
-
-fn new_disk(hosts: &DiskHosts<'_>, name: &str, size: Size) -> CommandResult<NewDisk> {
+fn new_disk(hosts: &DiskHosts<'_>, name: &str, size: Size) -> CommandResult<WantedDisk> {
     let resource = name.parse().map_err(|why| Failure::new(Exit::Usage, why))?;
     let secret = drbd::new_secret(hosts.context.system);
-    Ok(NewDisk {
+    Ok(WantedDisk {
         resource,
         size,
         secret,
@@ -117,7 +109,7 @@ fn snapshot_of(
     args: &CreateArgs,
 ) -> CommandResult<(GuestSnapshot, Vec<HostName>)> {
     let survey = &hosts.survey;
-    Guest::to_change(original, survey)?;
+    SurveyedGuest::to_change(original, survey)?;
     if args.snapshot.is_none() {
         let plan = snapshots::plan(hosts, original, None, None)?;
         let mut sources = Vec::from_iter(plan.volumes.keys().cloned());

@@ -14,12 +14,11 @@ use crate::cli::disk::DiskConsent;
 use crate::cli::snapshot::SnapshotArgs;
 use crate::core::disk::snapshots::take::{self, SnapshotPlan, SnapshotWish};
 use crate::core::disk::snapshots::{labeled, no_such_snapshot, of_domu};
-use crate::core::report::advice::Note;
 use crate::core::report::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, HostName};
 use crate::core::report::size::Size;
-use crate::core::stored::guest_snapshot::{GuestSnapshot, Label, advice_to_end_rollback};
+use crate::core::stored::guest_snapshot::{GuestSnapshot, Label};
 use crate::core::stored::history::Operation;
 use crate::core::stored::state_file::Moment;
 use crate::host::context::Context;
@@ -208,9 +207,9 @@ fn ask_and_delete(
     }
     for snapshot in &found {
         let label = &snapshot.saved.label;
-        if snapshot.is_usable() && snapshot.is_half_written_back(survey) {
-            let what = msg!("The rollback of {} to {} has not ended.", domu, label);
-            let why = Note::new(what, [advice_to_end_rollback(domu)]);
+        // Even a lost one stays, because `status` looks for the mark only on disks with a snapshot.
+        if snapshot.is_half_written_back(survey) {
+            let why = snapshot.unfinished_rollback();
             return Err(unchanged(Failure::of_note(Exit::Refused, why)));
         }
         context.out(msg!("Delete the snapshot {} of {}.", label, domu));

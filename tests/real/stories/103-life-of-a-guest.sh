@@ -48,7 +48,7 @@ gives 0
 writes_on a
 SUM_OF_SNAPSHOT='head -c 32M /dev/vg0/snap-web-* | sha256sum'
 on a "$SUM_OF_SNAPSHOT"
-saved=$out
+saved=${out:0:64}
 on b "$SUM_OF_SNAPSHOT"
 gives 0 "$saved"
 
@@ -85,7 +85,7 @@ on a 'printf "#cloud-config\n" >/root/shop.yaml && xen-migrate create shop --fro
 gives 0
 on b "${SUM_OF_VOLUME/web/shop}"
 gives 0 "$saved"
-on b 'blkid -p /dev/vg0/shop-seed'
+on b 'head -c 64K /dev/vg0/shop-seed | grep -aom1 cidata'
 gives 0 cidata
 on a 'xen-migrate create twin --from web --yes'
 gives 0 'twin is now running'

@@ -6,7 +6,7 @@ use crate::core::drbd::conf_text::with_replacements;
 use std::ops::Range;
 
 /// `key = value`, as places in the text.
-struct Assignment {
+struct ConfigSetting {
     whole: Range<usize>,
     value: Range<usize>,
     /// With their quotes.
@@ -41,7 +41,7 @@ fn tokens(text: &str) -> Vec<Range<usize>> {
 }
 
 /// The last one is in force. A value is one token, or a list.
-fn assignments(text: &str, key: &str) -> Vec<Assignment> {
+fn assignments(text: &str, key: &str) -> Vec<ConfigSetting> {
     let tokens = tokens(text);
     let word = |token: &Range<usize>| &text[token.clone()];
     let mut found = Vec::new();
@@ -57,7 +57,7 @@ fn assignments(text: &str, key: &str) -> Vec<Assignment> {
         let strings = rest[..=last]
             .iter()
             .filter(|it| it.len() > 1 && word(it).starts_with(['"', '\'']));
-        found.push(Assignment {
+        found.push(ConfigSetting {
             whole: window[0].start..rest[last].end,
             value: rest[0].start..rest[last].end,
             strings: strings.cloned().collect(),

@@ -1,14 +1,19 @@
 //! What `edit` checks against the other guests and the other hosts, which the toolstack cannot.
 
-use super::Guest;
+use super::SurveyedGuest;
 use super::new_guest::known_cards;
+use crate::core::disk::checks::unfinished;
 use crate::core::domu_config::{DomuConfig, resolve_resource};
 use crate::core::report::advice::Note;
 use crate::core::report::message::Message;
+use crate::core::report::xen::DomainDisk;
 use crate::msg;
 
 /// Returns the warnings. Only what the edit adds is judged, so an older mistake holds up no repair.
-pub(crate) fn check_edit(guest: &Guest<'_>, edited: &DomuConfig) -> Result<Vec<Message>, Note> {
+pub(crate) fn check_edit(
+    guest: &SurveyedGuest<'_>,
+    edited: &DomuConfig,
+) -> Result<Vec<Message>, Note> {
     let (domu, survey) = (guest.name, guest.survey);
     let Some((keeper, present)) = guest.keeper() else {
         return Ok(Vec::new());
@@ -19,6 +24,9 @@ pub(crate) fn check_edit(guest: &Guest<'_>, edited: &DomuConfig) -> Result<Vec<M
             domu
         )
         .into());
+    }
+    if !present.targets.is_empty() {
+        check_disk_list(&edited.disks)?;
     }
     let earlier_cards = present
         .settings
@@ -38,11 +46,12 @@ pub(crate) fn check_edit(guest: &Guest<'_>, edited: &DomuConfig) -> Result<Vec<M
     }
 
     let (mut warnings, at_keeper) = (Vec::new(), survey.host(keeper.name)?);
-    for disk in edited
-        .disks
-        .iter()
-        .filter(|it| !present.targets.contains(&it.target))
-    {
+    let mut summaries = at_keeper.configs.iter().filter(|it| it.domu == *domu);
+    let read_only = summaries.next().map_or(&[][..], |it| &it.read_only);
+    let is_new = |disk: &&DomainDisk| {
+        !present.targets.contains(&disk.target) || (disk.writable && !read_only.is_empty())
+    };
+    for disk in edited.disks.iter().filter(is_new) {
         let resource = disk
             .drbd_use()
             .and_then(|it| resolve_resource(&it, &at_keeper.configured));
@@ -65,7 +74,7 @@ pub(crate) fn check_edit(guest: &Guest<'_>, edited: &DomuConfig) -> Result<Vec<M
             .iter()
             .find(|it| it.resource == layout.name && it.image().is_some())
         {
-            return Err(crate::core::disk::checks::unfinished(job, survey));
+            return Err(unfinished(job, survey));
         }
         for host in guest
             .replica_hosts()
@@ -76,4 +85,21 @@ pub(crate) fn check_edit(guest: &Guest<'_>, edited: &DomuConfig) -> Result<Vec<M
         }
     }
     Ok(warnings)
+}
+
+/// The toolstack reads these mistakes without a word, and fails only at the start.
+fn check_disk_list(disks: &[DomainDisk]) -> Result<(), Note> {
+    if disks.is_empty() {
+        return Err(msg!("The config has no disk.").into());
+    }
+    for (position, disk) in disks.iter().enumerate() {
+        for earlier in &disks[..position] {
+            if earlier.vdev == disk.vdev {
+                return Err(msg!("The config has {} twice.", disk.vdev).into());
+            } else if earlier.target == disk.target && (earlier.writable || disk.writable) {
+                return Err(msg!("The config has {} twice.", disk.target).into());
+            }
+        }
+    }
+    Ok(())
 }

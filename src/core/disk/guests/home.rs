@@ -1,7 +1,7 @@
 //! `migrate --make-home`. The files change as when the home's replica moves away, but the former
 //! home stays a standby.
 
-use super::Guest;
+use super::SurveyedGuest;
 use crate::core::disk::domus::tasks_before;
 use crate::core::disk::job::DiskTask;
 use crate::core::disk::survey::Survey;
@@ -12,7 +12,7 @@ use crate::core::report::names::{HostName, has_host, join};
 use crate::msg;
 
 /// The other host that is the home, or that an interrupted change still has traces of.
-fn former_home<'a>(guest: &Guest<'a>, new: &HostName) -> Option<&'a HostName> {
+fn former_home<'a>(guest: &SurveyedGuest<'a>, new: &HostName) -> Option<&'a HostName> {
     let mut others = Vec::from_iter(guest.hosts.iter().filter(|it| it.name != new));
     others.sort_by_key(|it| !it.is_home());
     let is_home = |host: &&&DomuHost<'_>| {
@@ -43,7 +43,7 @@ fn former_home<'a>(guest: &Guest<'a>, new: &HostName) -> Option<&'a HostName> {
 
 /// The steps that make `new` the home. They are as they will be once the domU runs there, if it runs.
 pub(crate) fn tasks(
-    guest: &Guest<'_>,
+    guest: &SurveyedGuest<'_>,
     new: &HostName,
     survey: &Survey,
 ) -> Result<Vec<DiskTask>, Note> {

@@ -25,18 +25,18 @@ use crate::core::report::similar::did_you_mean;
 use crate::msg;
 
 /// A domU, as the hosts that have answered know it.
-pub(crate) struct Guest<'a> {
+pub(crate) struct SurveyedGuest<'a> {
     pub name: &'a DomuName,
     /// Those that have a domain, a file or a note of it.
     pub hosts: Vec<DomuHost<'a>>,
     survey: &'a Survey,
 }
 
-impl<'a> Guest<'a> {
+impl<'a> SurveyedGuest<'a> {
     /// It has no hosts if there is no such domU.
-    pub(crate) fn of(name: &'a DomuName, survey: &'a Survey) -> Guest<'a> {
+    pub(crate) fn of(name: &'a DomuName, survey: &'a Survey) -> SurveyedGuest<'a> {
         let all = survey.hosts.iter().filter_map(|host| host.domu(name));
-        Guest {
+        SurveyedGuest {
             name,
             hosts: all.filter(|it| is_known_by(it.records)).collect(),
             survey,
@@ -44,8 +44,11 @@ impl<'a> Guest<'a> {
     }
 
     /// A domU that exists once, is at rest, and whose hosts all answer or count as dead.
-    pub(crate) fn to_change(name: &'a DomuName, survey: &'a Survey) -> CommandResult<Guest<'a>> {
-        let guest = Guest::of(name, survey);
+    pub(crate) fn to_change(
+        name: &'a DomuName,
+        survey: &'a Survey,
+    ) -> CommandResult<SurveyedGuest<'a>> {
+        let guest = SurveyedGuest::of(name, survey);
         if guest.hosts.is_empty() {
             return Err(unknown_guest(name, survey));
         }
@@ -62,16 +65,28 @@ impl<'a> Guest<'a> {
         Ok(guest)
     }
 
-    fn check_has_no_namesake(&self) -> Result<(), Note> {
+    pub(crate) fn check_has_no_namesake(&self) -> Result<(), Note> {
         let Some((keeper, kept)) = self.keeper() else {
             return Ok(());
         };
         for host in &self.hosts {
             // A copy may lag behind the config that it is of.
-            if let Some(config) = &host.records.config
-                && (!config.is_copy() || host.records.has_domain)
-                && config.targets != kept.targets
-                && !config.shares_a_disk_with(kept)
+            let config = host.records.config.as_ref();
+            let Some(config) = config.filter(|it| !it.is_copy() || host.records.has_domain) else {
+                continue;
+            };
+            // Two pairs of hosts may each have a resource of the same name.
+            let is_elsewhere = |name| {
+                let layout = self
+                    .survey
+                    .find(host.name)
+                    .and_then(|it| it.own_layout(name));
+                layout.is_some_and(|it| it.is_plain && !it.has_host(keeper.name))
+            };
+            let has_other_disks =
+                config.targets != kept.targets && !config.shares_a_disk_with(kept);
+            if has_other_disks
+                || (!config.resources.is_empty() && config.resources.iter().all(is_elsewhere))
             {
                 let what = msg!(
                     "{} and {} have different domUs called {}.",
@@ -101,15 +116,21 @@ impl<'a> Guest<'a> {
         configs.first().copied()
     }
 
-    /// The same, if that is the operator's file, and no copy that the next list would replace.
+    /// The same, if an edit of it lasts. The next list would replace a copy, and a home that returns
+    /// goes on with its own config.
     pub(crate) fn editable_config(&self) -> CommandResult<(&'a HostName, &'a RecordedConfig)> {
-        if let Some((host, config)) = self.keeper().filter(|(_, it)| !it.is_copy()) {
-            return Ok((host.name, config));
-        }
-        for disk in self.disks() {
-            for site in disk.sites_with_disks() {
+        let own = self.keeper().filter(|(_, it)| !it.is_copy());
+        if !own.is_some_and(|(host, _)| host.is_home() && host.records.takeover.is_none()) {
+            for site in self
+                .disks()
+                .into_iter()
+                .flat_map(|it| it.sites_with_disks())
+            {
                 self.survey.host(&site.host).map_err(unreachable)?;
             }
+        }
+        if let Some((host, config)) = own {
+            return Ok((host.name, config));
         }
         let what = msg!("No host has a config of {} that is not a copy.", self.name);
         Err(refusal(Note::new(
@@ -161,6 +182,27 @@ impl<'a> Guest<'a> {
             return Err(refusal(what.into()));
         }
         Ok(self.changes_from(kept, keeper, after))
+    }
+
+    /// The operator's files that have a text of their own, and so do not follow an edit.
+    pub(crate) fn differing_configs(&self) -> Vec<Note> {
+        let mut notes = Vec::new();
+        for host in &self.hosts {
+            if let (Some((keeper, kept)), Some(own)) = (self.keeper(), &host.records.config)
+                && !own.is_copy()
+                && own.text != kept.text
+            {
+                let what = msg!(
+                    "{} differs from the config on {}",
+                    format!("{}:{}", host.name, own.path),
+                    keeper.name
+                );
+                let replace =
+                    OwnCommand::ReplaceConfig(self.name).as_fix_if(msg!("that one is right"));
+                notes.push(Note::new(what, [replace.on(host.name)]));
+            }
+        }
+        notes
     }
 
     /// One change for each host on which the operator has a file with the text of `kept`. The keeper

@@ -1,6 +1,6 @@
 //! The config and the entry of a new guest, and the disks that a guest is given.
 
-use super::Guest;
+use super::SurveyedGuest;
 use crate::core::config::plain_text::FileText;
 use crate::core::disk::choose::Choices;
 use crate::core::disk::domus::task_for;
@@ -17,17 +17,18 @@ use crate::core::report::names::{DomuName, HostName, ResourceName, has_host, joi
 use crate::core::report::size::Size;
 use crate::core::report::xen::{DEFAULT_BRIDGE, DomainDisk};
 use crate::core::stored::domu_list::ListedEntry;
+use crate::core::stored::guest_snapshot::{CLONE_LABEL, Label};
 use crate::msg;
 
 /// A disk that a guest is to get.
 #[derive(Debug, Clone)]
-pub(crate) struct NewDisk {
+pub(crate) struct WantedDisk {
     pub resource: ResourceName,
     pub size: Size,
     pub secret: String,
 }
 
-impl NewDisk {
+impl WantedDisk {
     /// One of `sources`, which have its image, becomes the first host of the job.
     pub(crate) fn request(
         &self,
@@ -42,7 +43,7 @@ impl NewDisk {
             size: self.size,
             image: None,
             secret: Some(self.secret.clone()),
-            guest: Some(guest.clone()),
+            guest: Some(Box::new(guest.clone())),
         };
         DiskRequest {
             resource: Some(self.resource.clone()),
@@ -79,11 +80,26 @@ pub(crate) fn request_to_resume(job: &DiskJob) -> Option<DiskRequest> {
 }
 
 pub(crate) fn check_name_is_free(name: &DomuName, survey: &Survey) -> Result<(), Note> {
-    let Some(host) = Guest::of(name, survey).hosts.first().copied() else {
-        return Ok(());
-    };
-    let what = msg!("{} has a domU {} already.", host.name, name);
-    Err(Note::new(what, [OwnCommand::Where(name).as_see()]))
+    let guest = SurveyedGuest::of(name, survey);
+    if let Some(host) = guest
+        .keeper()
+        .map(|(host, _)| host)
+        .or(guest.hosts.first().copied())
+    {
+        let what = msg!("{} has a domU {} already.", host.name, name);
+        return Err(Note::new(what, [OwnCommand::Where(name).as_see()]));
+    }
+    // `remove` leaves the mark of its stop as long as a dead host has the domU.
+    let mut hosts = survey.hosts.iter().filter_map(|host| host.domu(name));
+    if let Some(host) = hosts.find(|it| it.records.mark.as_ref().is_some_and(|mark| mark.off)) {
+        let what = msg!(
+            "An earlier domU {} may come back with a dead host. Choose another name.",
+            name
+        );
+        let forget = OwnCommand::Forget(name).as_fix_if(msg!("{} is gone", name));
+        return Err(Note::new(what, [forget.on(host.name)]));
+    }
+    Ok(())
 }
 
 /// The bridge and the MAC address of each network card that has a fixed one, with its domU.
@@ -187,6 +203,14 @@ pub(crate) fn name_in_clone(disk: &ResourceName, original: &DomuName, clone: &Do
         Some(rest) if !rest.starts_with(char::is_alphanumeric) => format!("{clone}{rest}"),
         _ => format!("{clone}-{disk}"),
     }
+}
+
+/// The label of the snapshot that is made for this clone, and deleted again.
+pub(crate) fn label_for(clone: &DomuName) -> Label {
+    Label(format!(
+        "{CLONE_LABEL}{:08x}",
+        crc32fast::hash(clone.as_str().as_bytes())
+    ))
 }
 
 pub(crate) fn config_path(domu: &DomuName) -> String {

@@ -1,24 +1,28 @@
 //! `remove`. The config is the only record of which disks are the guest's, so it goes last, and a
 //! second run finds what the first has left.
 
-use super::Guest;
-use super::new_guest::jobs_for;
+use super::SurveyedGuest;
+use super::new_guest::{jobs_for, label_for};
 use crate::core::disk::cancel;
 use crate::core::disk::domus::task_for;
-use crate::core::disk::job::{DiskJob, DiskStep, DiskTask};
+use crate::core::disk::job::{DiskJob, DiskStep, DiskTask, DiskWork};
 use crate::core::disk::plan::refusal;
 use crate::core::disk::removal::{self, Removal};
+use crate::core::disk::snapshots;
 use crate::core::disk::survey::Survey;
 use crate::core::domu_config::is_drbd_device;
 use crate::core::drbd::layout::ResourceLayout;
-use crate::core::lifecycle::events::replica_move::writes_to_stop_keeping;
+use crate::core::lifecycle::events::replica_move::{MoveWrite, writes_to_stop_keeping};
+use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::CommandResult;
 use crate::core::report::message::Message;
-use crate::core::report::names::{DomuName, HostName, add_host};
+use crate::core::report::names::{DomuName, HostName, ResourceName, add_host};
+use crate::core::stored::guest_snapshot::GuestSnapshot;
 use crate::msg;
 
 #[derive(Default)]
 pub(crate) struct GuestRemoval {
+    pub snapshots: Vec<GuestSnapshot>,
     pub disks: Vec<Removal>,
     /// Why its other disks stay.
     pub kept: Vec<Message>,
@@ -28,9 +32,58 @@ pub(crate) struct GuestRemoval {
     pub dead_hosts: Vec<HostName>,
 }
 
+impl GuestRemoval {
+    pub(crate) fn resources(&self) -> Vec<&ResourceName> {
+        self.disks.iter().map(|it| &it.job.resource).collect()
+    }
+
+    /// What the hosts save while its disks go. Whoever finishes it may not have seen the plan, so
+    /// their command deletes no volume.
+    pub(crate) fn jobs(&self, domu: &DomuName) -> Vec<DiskJob> {
+        let mut jobs = Vec::new();
+        for disk in self.disks.iter().filter(|it| it.cancelled.is_none()) {
+            jobs.push(DiskJob {
+                // Volumes with the id of a saved job do not count as left behind.
+                id: !disk.job.id,
+                command: OwnCommand::Remove(domu).to_string(),
+                domus: vec![domu.clone()],
+                work: DiskWork::Remove(domu.clone()),
+                ..disk.job.clone()
+            });
+        }
+        jobs
+    }
+}
+
+/// Those of a `remove` that has not ended.
+pub(crate) fn saved_jobs(domu: &DomuName, survey: &Survey) -> Vec<DiskJob> {
+    let jobs = survey.hosts.iter().flat_map(|host| &host.jobs);
+    let own = jobs.filter(|it| matches!(&it.work, DiskWork::Remove(of) if of == domu));
+    own.cloned().collect()
+}
+
+/// Its own, those of its disks under an earlier name, and the one that an unfinished clone is made of.
+pub(crate) fn snapshots_of(
+    domu: &DomuName,
+    disks: &[&ResourceName],
+    survey: &Survey,
+) -> Vec<GuestSnapshot> {
+    let mut found = Vec::new();
+    for snapshot in snapshots::all(survey).into_iter().map(|it| it.saved) {
+        let is_of_its_disks = snapshot
+            .disks
+            .iter()
+            .all(|it| disks.contains(&&it.resource));
+        if snapshot.domu == *domu || is_of_its_disks || snapshot.label == label_for(domu) {
+            found.push(snapshot.clone());
+        }
+    }
+    found
+}
+
 /// The plan as it is to be once the guest has stopped. `run` is a random number.
 pub(crate) fn plan(
-    guest: &Guest<'_>,
+    guest: &SurveyedGuest<'_>,
     deletes_volumes: bool,
     run: u32,
 ) -> CommandResult<GuestRemoval> {
@@ -59,6 +112,7 @@ pub(crate) fn plan(
     for host in hosts.iter().filter(|it| survey.find(it).is_none()) {
         add_host(&mut plan.dead_hosts, host);
     }
+    plan.snapshots = snapshots_of(name, &plan.resources(), survey);
     if deletes_volumes {
         for disk in &mut plan.disks {
             delete_volumes(disk, &begun, survey);
@@ -66,6 +120,10 @@ pub(crate) fn plan(
     }
     for host in &guest.hosts {
         for write in writes_to_stop_keeping(host.records) {
+            // The host's list goes on naming the domU as removed, for a standby that is away.
+            if write == MoveWrite::StopKeeping {
+                continue;
+            }
             plan.tasks
                 .push(task_for(name, (host.name.clone(), write), survey).map_err(refusal)?);
         }
@@ -90,13 +148,15 @@ fn why_it_stays(disk: &ResourceLayout, domu: &DomuName, survey: &Survey) -> Opti
 }
 
 /// The hosts as if the guest had stopped and were gone, so that its disks count as unused.
-fn without_guest(guest: &Guest<'_>) -> Survey {
+fn without_guest(guest: &SurveyedGuest<'_>) -> Survey {
     let mut survey = guest.survey.clone();
     for host in &mut survey.hosts {
         if guest.runner() == Some(&host.host) {
             host.left_promoted
                 .extend(guest.disks().iter().map(|it| it.name.clone()));
         }
+        let half_written = host.half_written.iter().map(|(name, _)| name.clone());
+        host.left_promoted.extend(half_written);
         host.configs.retain(|config| config.domu != *guest.name);
         if let Some(domus) = &mut host.domus {
             domus.remove(guest.name);

@@ -9,6 +9,7 @@ pub(crate) mod rollback;
 pub(crate) mod take;
 
 use super::choose::prefer;
+use super::guests::SurveyedGuest;
 use super::survey::{HostDisks, Survey, busy_domu};
 use crate::core::lifecycle::events::replica_move::RecordedConfig;
 use crate::core::report::advice::{Advice, Note};
@@ -16,7 +17,9 @@ use crate::core::report::command::OwnCommand;
 use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, HostName, ResourceName, join, unique};
 use crate::core::storage::lvm::LvmVolume;
-use crate::core::stored::guest_snapshot::{GuestSnapshot, Label, SnapshotDisk};
+use crate::core::stored::guest_snapshot::{
+    GuestSnapshot, Label, SnapshotDisk, advice_to_end_rollback,
+};
 use crate::msg;
 
 /// A snapshot as the hosts that have answered show it.
@@ -54,6 +57,20 @@ impl<'a> FoundSnapshot<'a> {
     pub(crate) fn is_usable(&self) -> bool {
         let has_copy = |disk| self.copies_of(disk).next().is_some();
         self.saved.is_complete && self.saved.disks.iter().all(has_copy)
+    }
+
+    pub(crate) fn unfinished_rollback(&self) -> Note {
+        let (domu, label) = (&self.saved.domu, &self.saved.label);
+        let what = msg!("The rollback of {} to {} has not ended.", domu, label);
+        if self.is_usable() {
+            return Note::new(what, [advice_to_end_rollback(domu)]);
+        }
+        let ways =
+            msg!("That snapshot is lost. Name another one, restore a backup, or remove the domU.");
+        Note::new(
+            what,
+            [Advice::Do(ways), OwnCommand::ListSnapshots(domu).as_see()],
+        )
     }
 
     /// Whether a rollback to it has begun and not ended.
@@ -103,11 +120,15 @@ pub(crate) fn usable<'a>(
     label: Option<&Label>,
 ) -> Result<FoundSnapshot<'a>, Note> {
     let mut found = labeled(survey, domu, label);
+    found.retain(|it| {
+        label.is_some() || !it.saved.label.is_temporary() || it.is_half_written_back(survey)
+    });
     prefer(&mut found, |it| it.saved.is_complete);
     prefer(&mut found, |it| it.is_half_written_back(survey));
     let what = match found.pop() {
         None => return Err(no_such_snapshot(domu, label)),
         Some(it) if it.is_usable() => return Ok(it),
+        Some(it) if it.is_half_written_back(survey) => return Err(it.unfinished_rollback()),
         Some(it) if it.saved.is_complete => msg!(
             "The snapshot {} of {} is lost: it has overflowed, or no host that answers has it.",
             it.saved.label,
@@ -137,6 +158,7 @@ pub(crate) fn present_config<'a>(
     survey: &'a Survey,
     domu: &DomuName,
 ) -> Result<(&'a HostDisks, &'a RecordedConfig), Note> {
+    SurveyedGuest::of(domu, survey).check_has_no_namesake()?;
     let with_config = |host: &'a HostDisks| Some((host, host.domu(domu)?.records.config.as_ref()?));
     let mut configs = Vec::from_iter(survey.hosts.iter().filter_map(with_config));
     prefer(&mut configs, |(host, _)| runs(host, domu));

@@ -3,8 +3,9 @@
 use super::{FoundSnapshot, SnapshotCopy, check_is_at_rest, present_config, runs};
 use crate::core::disk::choose::prefer;
 use crate::core::disk::edit::FileChange;
-use crate::core::disk::guests::{Guest, text_of};
+use crate::core::disk::guests::{SurveyedGuest, text_of};
 use crate::core::disk::survey::{HostDisks, Survey};
+use crate::core::drbd::ConfiguredVolume;
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::names::{DomuName, HostName, ResourceName, unique};
 use crate::core::storage::lvm::{Fullness, VolumeName};
@@ -73,7 +74,7 @@ pub(crate) fn plan(found: &FoundSnapshot<'_>, survey: &Survey) -> Result<Rollbac
     }
     if text_of(config) != snapshot.config {
         plan.config_files =
-            Guest::of(domu, survey).changes_from(config, &keeper.host, &snapshot.config);
+            SurveyedGuest::of(domu, survey).changes_from(config, &keeper.host, &snapshot.config);
         plan.keeps_other_config = plan.config_files.is_empty();
     }
     Ok(plan)
@@ -88,7 +89,15 @@ fn choose_writer<'a>(
     for disk in found.saved.disks.iter().filter(|it| it.resource == *name) {
         hosts.retain(|host| found.copies_of(disk).any(|it| it.host.host == host.host));
     }
-    hosts.retain(|host| host.config_of(name).is_some());
+    hosts.retain(|host| {
+        let is_origin = |volume: &ConfiguredVolume| {
+            let below =
+                VolumeName::of_path(&volume.disk).and_then(|it| host.volume(&it)?.uuid.as_ref());
+            below.is_some_and(|uuid| found.saved.origins.contains(uuid))
+        };
+        host.config_of(name)
+            .is_some_and(|it| it.volumes.iter().any(is_origin))
+    });
     let is_current = |host: &&HostDisks| host.replica(name).is_some_and(|it| it.is_up_to_date());
     prefer(&mut hosts, is_current);
     prefer(&mut hosts, |host| {

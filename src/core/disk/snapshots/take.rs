@@ -115,6 +115,7 @@ fn empty_plan<'a>(
         time: wish.time,
         config: text_of(config),
         disks: Vec::new(),
+        origins: Vec::new(),
         is_complete: false,
     };
     let plan = SnapshotPlan {
@@ -239,6 +240,7 @@ fn add_resource(
                 resource: name.clone(),
                 minor: configured.volumes[0].minor,
                 role: replica.role.clone(),
+                is_up_to_date: replica.is_up_to_date(),
                 peers_in_sync: replica.peers_in_sync().count(),
             };
             plan.holds.entry(host.host.clone()).or_default().push(held);
@@ -276,6 +278,7 @@ fn add_volumes(
             room: (!origin.is_thin).then(|| room_for(origin, wish.room)),
         };
         plan.volumes.entry(host.host.clone()).or_default().push(new);
+        plan.snapshot.origins.extend(origin.uuid.clone());
         if !plan.snapshot.disks.contains(&disk) {
             plan.snapshot.disks.push(disk);
         }

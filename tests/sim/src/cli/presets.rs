@@ -150,6 +150,10 @@ pub fn make(new: &New, tool: Option<&Path>) -> Result<Folder, Fault> {
         }
     }
     lab.with(|fleet| fleet.add_storage());
+    // `create` makes HVM guests.
+    for host in lab.with(|fleet| Vec::from_iter(fleet.hosts.keys().cloned())) {
+        lab.put(&host, "/usr/libexec/xen-qemu-system-i386", "");
+    }
     if matches!(new.preset, Preset::Fresh) {
         lab.with(|fleet| {
             fleet

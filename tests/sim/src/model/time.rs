@@ -65,7 +65,7 @@ impl Fleet {
         if disks.is_empty() {
             return;
         }
-        // A further disk has none of the guest's writes. Other disks in place of all its own are old data.
+        // A further disk of `disk add` has none of the guest's writes. Other disks in place of all its own are old data.
         let earlier = self
             .guests
             .get(&guest)
@@ -88,7 +88,10 @@ impl Fleet {
                 continue;
             }
             let found = self.read_beat(host, resource, *volume, &guest);
-            let is_further = keeps_its_disks && found == 0 && !earlier.contains(resource);
+            let is_further = keeps_its_disks
+                && found == 0
+                && !earlier.contains(resource)
+                && self.unused_disks.contains(resource);
             if found < acknowledged && !is_further {
                 self.add_finding(
                     Kind::StaleData,

@@ -256,13 +256,15 @@ fn find<'a>(f: &'a Fleet, host: &str, generation: DrbdVersion, word: &str) -> Op
     f.resources
         .iter()
         .filter(|r| r.on.contains_key(host))
-        .find(|r| match generation {
+        .filter(|r| match generation {
             DrbdVersion::V9 => r.name == word,
             _ => r
                 .volumes_on(host)
                 .iter()
                 .any(|v| v.minor.to_string() == word || v.device == word),
         })
+        // A removed resource may have had the same minor.
+        .min_by_key(|r| !r.on[host].up)
 }
 
 fn up<'a>(f: &'a Fleet, host: &str) -> Vec<&'a Resource> {

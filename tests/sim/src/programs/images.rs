@@ -1,6 +1,6 @@
 //! The programs of `create` and `edit`: `qemu-img`, `cloud-localds`, `sync`, and the editor.
 //!
-//! An image is a real qcow2 header, or a text such as `conectix size=2G`, which may go on with
+//! An image has a real header, or is a text such as `conectix size=2G`, which may go on with
 //! `backing=FILE`.
 
 use crate::programs::{Ctx, Printed};
@@ -43,13 +43,12 @@ fn info(ctx: &Ctx<'_>, image: &Value) -> Printed {
     let bytes = bytes.unwrap_or_default();
     let text = String::from_utf8_lossy(&bytes);
     let value = |key| text.split_whitespace().find_map(|it| it.strip_prefix(key));
-    let size = match image["driver"].as_str() {
-        Some("qcow2") => bytes
-            .get(24..32)
-            .map(|it| u64::from_be_bytes(it.try_into().unwrap())),
-        _ => value("size=")
-            .and_then(|it| it.parse::<Size>().ok())
-            .map(|it| it.0),
+    let field = |offset: usize| bytes.get(offset..offset + 8)?.try_into().ok();
+    let size = match (value("size="), image["driver"].as_str()) {
+        (Some(size), _) => size.parse::<Size>().ok().map(|it| it.0),
+        (None, Some("qcow2")) => field(24).map(u64::from_be_bytes),
+        (None, Some("vpc")) => field(48).map(u64::from_be_bytes),
+        (None, _) => field(12).map(|it| u64::from_le_bytes(it).saturating_mul(512)),
     };
     match size {
         Some(size) => Printed::ok(
