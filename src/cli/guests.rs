@@ -98,9 +98,9 @@ pub struct EditArgs {
 }
 
 pub(crate) const REMOVE_HELP: &str = "\
-Shuts it down, and takes its snapshots, DRBD resources, config, entry and records
-from all hosts. A disk that another domU uses stays. If it is interrupted, type
-it again.
+Shuts it down, and takes its snapshots, DRBD resources, config, entry and
+records from all hosts. A disk that another domU uses stays. If it is
+interrupted, type it again.
 
 Examples:
   xen-migrate remove web

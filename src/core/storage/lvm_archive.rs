@@ -8,10 +8,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// What a host has found in its archive.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
 pub(crate) struct SeenMerges {
     /// The number of the last file that was read, by group.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub last_files: BTreeMap<String, u32>,
     /// An entry lasts until the replica was compared with the others.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub resources: BTreeSet<ResourceName>,
 }
 
