@@ -1,7 +1,9 @@
 //! The config and the entry of a new guest, and the disks that a guest is given.
 
 use super::SurveyedGuest;
+use super::removal::saved_jobs;
 use crate::core::config::plain_text::FileText;
+use crate::core::disk::checks::unfinished;
 use crate::core::disk::choose::Choices;
 use crate::core::disk::domus::task_for;
 use crate::core::disk::job::{AddedDisk, DiskJob, DiskTask, DiskWork, GuestDisk};
@@ -80,6 +82,10 @@ pub(crate) fn request_to_resume(job: &DiskJob) -> Option<DiskRequest> {
 }
 
 pub(crate) fn check_name_is_free(name: &DomuName, survey: &Survey) -> Result<(), Note> {
+    // The advice to finish that `remove` would mean the new domU.
+    if let Some(job) = saved_jobs(name, survey).first() {
+        return Err(unfinished(job, survey));
+    }
     let guest = SurveyedGuest::of(name, survey);
     if let Some(host) = guest
         .keeper()
