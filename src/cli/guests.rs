@@ -124,9 +124,7 @@ fn bridge(word: &str) -> Result<String, BadValue> {
     if word.starts_with(|c: char| c.is_ascii_alphanumeric()) && word.chars().all(is_allowed) {
         return Ok(word.to_string());
     }
-    Err(BadValue(msg!(
-        "the name of a bridge is expected, as xenbr0"
-    )))
+    Err(BadValue(msg!("expected e.g. xenbr0")))
 }
 
 fn vcpus(word: &str) -> Result<u16, BadValue> {

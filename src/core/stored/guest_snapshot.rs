@@ -71,13 +71,14 @@ impl FromStr for Label {
 
     fn from_str(word: &str) -> Result<Label, Message> {
         let is_allowed = |c: char| c.is_ascii_alphanumeric() || "_-.".contains(c);
-        if word.len() > 80
-            || !word.starts_with(|c: char| c.is_ascii_alphanumeric())
-            || !word.chars().all(is_allowed)
-        {
-            return Err(msg!(
-                "up to 80 letters, digits and _ - . that begin with a letter or a digit"
-            ));
+        if word.len() > 80 {
+            return Err(msg!("at most 80 characters"));
+        }
+        if !word.chars().all(is_allowed) {
+            return Err(msg!("letters, digits and _ - ."));
+        }
+        if !word.starts_with(|c: char| c.is_ascii_alphanumeric()) {
+            return Err(msg!("a letter or digit first"));
         }
         Ok(Label(word.to_string()))
     }
