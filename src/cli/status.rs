@@ -203,6 +203,11 @@ impl StatusArgs {
         are_names(&self.domus) && !self.asks_all_hosts() && !self.watch && !is_monitoring
     }
 
+    pub(crate) fn is_read_by_a_program(&self) -> bool {
+        let is_table = matches!(self.output, None | Some(StatusFormat::Wide));
+        self.json || self.notify.is_some() || !is_table
+    }
+
     pub(crate) fn asks_all_hosts(&self) -> bool {
         self.fleet || self.host.is_some()
     }

@@ -14,6 +14,7 @@ use crate::core::report::advice::Note;
 use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::{CommandResult, Exit};
 use crate::core::report::finding::Subject;
+use crate::core::report::names::HostName;
 use crate::core::stored::state_file::MigrationState;
 use crate::drbd;
 use crate::fleet::{LocalStatus, domu_not_found, table_faults};
@@ -53,14 +54,19 @@ pub(super) fn run(
         Some(fleet) => lost_peers::add_to_report(report, fleet, &domus),
         None => Vec::new(),
     };
-    let missing = report.missing_hosts();
+    // A person needs a missing host's line only once. A program may look for the entries of one domU.
+    let missing = if args.is_read_by_a_program() {
+        Vec::new()
+    } else {
+        report.missing_hosts()
+    };
     for domu in &known {
         let mut problems = lost_peers::problems(domu, with_lost_peers.as_ref());
         problems.retain(|found| !lost_peers::is_only_absence_of(&missing, found));
         report.add_problems(&problems, reader);
     }
     let config_problems_here = if shows_all_domus {
-        add_problems_of_unlisted_domus(system, &status, report);
+        add_problems_of_unlisted_domus(system, &status, &missing, report);
         add_incomplete_failovers(system, report);
         status.setup_problems(system)
     } else {
@@ -147,6 +153,7 @@ fn status_line<'a>(system: &dyn System, domu: &'a Domu<'a>) -> StatusLine<'a> {
 fn add_problems_of_unlisted_domus(
     system: &dyn System,
     status: &LocalStatus,
+    missing: &[HostName],
     report: &mut ProblemReport,
 ) {
     for problem in status.stray_replica_problems(system) {
@@ -156,7 +163,7 @@ fn add_problems_of_unlisted_domus(
             problem.note_for(&status.host_state.host),
         );
     }
-    for note in status.stray_gaps(&report.missing_hosts()) {
+    for note in status.stray_gaps(missing) {
         report.add(Subject::Drbd, "replication-gap", note);
     }
 }
