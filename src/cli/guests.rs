@@ -3,7 +3,7 @@
 use crate::cli::common::{BadValue, domu, expected, host};
 use crate::cli::disk::{DiskConsent, ReplicaPlace, absolute_path};
 use crate::cli::xen_migrate::program;
-use crate::core::report::names::{DomuName, HostName};
+use crate::core::report::names::{DomuName, HostName, is_made_of};
 use crate::core::report::size::Size;
 use crate::core::stored::guest_snapshot::Label;
 use crate::msg;
@@ -120,8 +120,7 @@ pub struct RemoveArgs {
 
 /// The name goes into a config, between quotes and commas.
 fn bridge(word: &str) -> Result<String, BadValue> {
-    let is_allowed = |c: char| c.is_ascii_alphanumeric() || "_-.:".contains(c);
-    if word.starts_with(|c: char| c.is_ascii_alphanumeric()) && word.chars().all(is_allowed) {
+    if word.starts_with(|c: char| c.is_ascii_alphanumeric()) && is_made_of(word, "_-.:") {
         return Ok(word.to_string());
     }
     Err(BadValue(msg!("expected e.g. xenbr0")))

@@ -180,7 +180,7 @@ pub(crate) fn add_missing<T: PartialEq>(known: &mut Vec<T>, more: impl IntoItera
 }
 
 /// Whether the word has only ASCII letters, digits and the characters of `others`.
-fn is_made_of(word: &str, others: &str) -> bool {
+pub(crate) fn is_made_of(word: &str, others: &str) -> bool {
     let is_allowed = |c: char| c.is_ascii_alphanumeric() || others.contains(c);
     word.chars().all(is_allowed)
 }

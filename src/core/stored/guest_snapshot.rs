@@ -5,7 +5,7 @@ use crate::core::drbd::Role;
 use crate::core::report::advice::Advice;
 use crate::core::report::command::OwnCommand;
 use crate::core::report::message::Message;
-use crate::core::report::names::{DomuName, ResourceName};
+use crate::core::report::names::{DomuName, ResourceName, is_made_of};
 use crate::core::report::size::Size;
 use crate::core::storage::lvm::LvmVolume;
 use crate::core::stored::state_file::Moment;
@@ -70,11 +70,10 @@ impl FromStr for Label {
     type Err = Message;
 
     fn from_str(word: &str) -> Result<Label, Message> {
-        let is_allowed = |c: char| c.is_ascii_alphanumeric() || "_-.".contains(c);
         if word.len() > 80 {
             return Err(msg!("at most 80 characters"));
         }
-        if !word.chars().all(is_allowed) {
+        if !is_made_of(word, "_-.") {
             return Err(msg!("letters, digits and _ - ."));
         }
         if !word.starts_with(|c: char| c.is_ascii_alphanumeric()) {

@@ -4,6 +4,7 @@
 use super::serve::SnapshotOrder;
 use crate::cli::snapshot::RollbackArgs;
 use crate::core::disk::guests::SurveyedGuest;
+use crate::core::disk::plan::refusal;
 use crate::core::disk::snapshots::rollback::{self, DiskToWrite, RollbackPlan};
 use crate::core::disk::snapshots::usable;
 use crate::core::report::advice::{Advice, Note};
@@ -30,7 +31,7 @@ pub(crate) fn rollback(context: Context<'_>, args: &RollbackArgs) -> CommandResu
     HostSearch::for_domus(args.program.as_ref()).run(context, &command, |hosts| {
         let plan = usable(&hosts.survey, domu, args.label.as_ref())
             .and_then(|found| rollback::plan(&found, &hosts.survey))
-            .map_err(|why| unchanged(Failure::of_note(Exit::Refused, why)))?;
+            .map_err(|why| unchanged(refusal(why)))?;
         // A host with 0.9.0 would start the guest on a half-written disk.
         for host in SurveyedGuest::of(domu, &hosts.survey).replica_hosts() {
             guests::check_takes_part(hosts, &host).map_err(unchanged)?;
