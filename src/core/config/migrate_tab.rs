@@ -20,7 +20,7 @@ use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, HostName};
 use crate::core::report::similar::did_you_mean;
 use crate::msg;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The path of the table.
 pub const PATH: &str = "/etc/xen/migrate-tab.txt";
@@ -145,6 +145,7 @@ pub fn parse(text: &str) -> Table {
         }
     }
     refuse_duplicates(&mut table);
+    refuse_ambiguous_hosts(&mut table);
     file_error::sort_by_position(&mut table.faults);
     table
 }
@@ -327,6 +328,32 @@ fn refuse_duplicates(table: &mut Table) {
     }
 }
 
+/// Turns an entry into a fault if one of its short names fits two full names of the table.
+fn refuse_ambiguous_hosts(table: &mut Table) {
+    let entries = std::mem::take(&mut table.entries);
+    let is_full = |host: &&HostName| host.label_and_domain().1.is_some();
+    let hosts = entries.iter().flat_map(|entry| &entry.hosts);
+    let full_names: BTreeSet<&HostName> = hosts.filter(is_full).collect();
+    for entry in &entries {
+        let mut faults = Vec::new();
+        for (host, column) in entry.hosts.iter().zip(&entry.host_columns) {
+            let mut meanings = full_names.iter().filter(|full| **full == host);
+            if let Some((one, other)) = meanings.next().zip(meanings.next()) {
+                let what = msg!("{} can mean {} or {}", host, one, other);
+                let expected = msg!("the host's full name");
+                faults.push(Fault::new(entry.line, *column, what, expected));
+            }
+        }
+        if faults.is_empty() {
+            table.entries.push(entry.clone());
+        } else {
+            let domu = entry.domu.to_string();
+            table.faulty_entries.push((domu, entry.line));
+            table.faults.extend(faults);
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -380,6 +407,12 @@ mod tests {
         assert_eq!(places("ALL a"), [(1, 1)]);
         assert_eq!(places("web a,192.0.2.2"), [(1, 7)]);
         assert_eq!(places("web a --x\u{7}"), [(1, 7)]);
+    }
+
+    #[test]
+    fn a_short_name_of_two_hosts_is_a_fault() {
+        assert_eq!(places("web xen.one\ndb xen.two\nmail b,xen\n"), [(3, 8)]);
+        assert_eq!(places("web xen.one\ndb xen.ONE\nmail b,xen\n"), []);
     }
 
     #[test]

@@ -165,10 +165,12 @@ impl OutdateRequest {
             if needs_outdating(replica) {
                 to_outdate.push(file);
             }
-            // Both hosts must see the same order, so the asker's name is that of drbd.conf.
+            // Both hosts must see the same order, so the asker's name is that of drbd.conf, and
+            // the order is that of the bytes, as in every release.
             let mut links = links(replica, Some(file)).into_iter();
-            let comes_first =
-                links.any(|it| it.leads_only_to(asker) && it.host().is_some_and(|it| host < it));
+            let comes_first = links.any(|it| {
+                it.leads_only_to(asker) && it.host().is_some_and(|it| host.as_str() < it.as_str())
+            });
             keeps_its_bid &= comes_first && age == Some(Age::Equal) && replica.may_be_newest();
         }
         if keeps_its_bid {

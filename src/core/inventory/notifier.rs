@@ -50,7 +50,8 @@ impl Notifier {
         if active.clone().any(|(_, other)| other.told.contains(key)) {
             return NotifyTurn::ToldByOther;
         }
-        let mut ahead = active.filter(|(host, _)| *host < us);
+        // Every release orders the hosts by the bytes of their names.
+        let mut ahead = active.filter(|(host, _)| host.as_str() < us.as_str());
         let must_wait = match self.waiting.get(key) {
             None => ahead.next().is_some(),
             Some(runs) => {

@@ -9,7 +9,9 @@
 use crate::core::report::message::Message;
 use crate::msg;
 use serde::{Deserialize, Serialize};
+use std::cmp::Ordering;
 use std::fmt;
+use std::hash::{Hash, Hasher};
 use std::str::FromStr;
 use thiserror::Error;
 
@@ -33,9 +35,9 @@ impl BadName {
 }
 
 macro_rules! name_type {
-    ($(#[$doc:meta])* $name:ident, $what:expr, $check:path) => {
-        $(#[$doc])*
-        #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+    ($(#[$attribute:meta])* $name:ident, $what:expr, $check:path) => {
+        $(#[$attribute])*
+        #[derive(Debug, Clone, Serialize, Deserialize)]
         #[serde(try_from = "String", into = "String")]
         pub struct $name(String);
 
@@ -85,18 +87,25 @@ macro_rules! name_type {
 name_type!(
     /// A domU's name: what both `xm` (`XendDomainInfo.py`, `_checkName`) and a shell accept as a
     /// name, and what `xl` does not take for a domain id.
+    #[derive(PartialEq, Eq, PartialOrd, Ord, Hash)]
     DomuName,
     msg!("domU name"),
     check_domu
 );
 name_type!(
-    /// A host's name or address, as `ssh` and `xl migrate` accept it.
+    /// A host's name or address, as `ssh` and `xl migrate` accept it. It keeps its spelling,
+    /// but compares as the host that it means: case does not count, and `alpha` equals
+    /// `alpha.example.org`. An address equals only itself.
+    ///
+    /// That is an equivalence as long as a short name can mean only one host, so the table refuses
+    /// `alpha` beside `alpha.one.org` and `alpha.two.org`.
     HostName,
     msg!("host name"),
     check_host
 );
 name_type!(
     /// The name of a DRBD resource, without a volume.
+    #[derive(PartialEq, Eq, PartialOrd, Ord, Hash)]
     ResourceName,
     msg!("DRBD resource name"),
     check_resource
@@ -125,19 +134,54 @@ impl HostName {
         self.0.parse::<std::net::IpAddr>().is_ok()
     }
 
-    /// Whether two names mean the same host: they are equal, or one of them is short and equals the
-    /// other up to its first dot. An address equals only itself.
-    pub fn same_host(&self, other: &HostName) -> bool {
-        let is_short_for = |short: &HostName, full: &HostName| {
-            let first_label = full.0.split_once('.').map(|(label, _)| label);
-            first_label.is_some_and(|it| it.eq_ignore_ascii_case(&short.0))
-                && !short.is_address()
-                && !full.is_address()
-        };
-        self.0.eq_ignore_ascii_case(&other.0)
-            || is_short_for(self, other)
-            || is_short_for(other, self)
+    /// The first label and the domain of a full name. A short name or an address has no domain.
+    pub(crate) fn label_and_domain(&self) -> (&str, Option<&str>) {
+        match self.0.split_once('.') {
+            Some((label, domain)) if !self.is_address() => (label, Some(domain)),
+            _ => (&self.0, None),
+        }
     }
+
+    pub fn same_host(&self, other: &HostName) -> bool {
+        self == other
+    }
+}
+
+impl Ord for HostName {
+    fn cmp(&self, other: &HostName) -> Ordering {
+        let (label, domain) = self.label_and_domain();
+        let (other_label, other_domain) = other.label_and_domain();
+        let by_label = compare_without_case(label, other_label);
+        match domain.zip(other_domain) {
+            Some((domain, other)) => by_label.then_with(|| compare_without_case(domain, other)),
+            None => by_label,
+        }
+    }
+}
+
+impl PartialOrd for HostName {
+    fn partial_cmp(&self, other: &HostName) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl PartialEq for HostName {
+    fn eq(&self, other: &HostName) -> bool {
+        self.cmp(other).is_eq()
+    }
+}
+
+impl Eq for HostName {}
+
+impl Hash for HostName {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        self.label_and_domain().0.to_ascii_lowercase().hash(state);
+    }
+}
+
+fn compare_without_case(one: &str, other: &str) -> Ordering {
+    let one = one.bytes().map(|byte| byte.to_ascii_lowercase());
+    one.cmp(other.bytes().map(|byte| byte.to_ascii_lowercase()))
 }
 
 /// Whether the list has this host, under this name or another ([`HostName::same_host`]).
@@ -310,11 +354,23 @@ mod tests {
     #[test]
     fn a_short_name_and_its_full_name_are_one_host() {
         let h = |s: &str| s.parse::<HostName>().unwrap();
-        assert!(h("alpha").same_host(&h("alpha.example.org")));
-        assert!(h("Alpha").same_host(&h("alpha")));
-        assert!(!h("alpha.one.org").same_host(&h("alpha.two.org")));
-        assert!(!h("10.0.0.1").same_host(&h("10.0.0.2")));
-        assert!(!h("10").same_host(&h("10.0.0.2")));
+        assert_eq!(h("alpha"), h("alpha.example.org"));
+        assert_eq!(h("Alpha"), h("alpha"));
+        assert_ne!(h("alpha.one.org"), h("alpha.two.org"));
+        assert_ne!(h("10.0.0.1"), h("10.0.0.2"));
+        assert_ne!(h("10"), h("10.0.0.2"));
+    }
+
+    #[test]
+    fn a_set_finds_a_host_under_each_of_its_names() {
+        let h = |s: &str| s.parse::<HostName>().unwrap();
+        let names = ["alpha-2", "alpha.example.org", "Beta", "a.one", "a.two"];
+        let hosts = std::collections::BTreeSet::from(names.map(h));
+        assert_eq!(hosts.len(), names.len());
+        for name in ["ALPHA", "alpha-2.example.org", "beta.lan", "a.Two"] {
+            assert!(hosts.contains(&h(name)), "{name}");
+        }
+        assert!(!hosts.contains(&h("alpha.elsewhere.org")));
     }
 
     #[test]
