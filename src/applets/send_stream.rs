@@ -6,7 +6,6 @@
 //! `--shared` before the stream ends.
 
 use crate::cli::send_stream::SendStreamCli;
-use crate::core::memory_stream::frames::Packing;
 use crate::host::context::Context;
 use crate::migration::governor::PauseGovernor;
 use crate::system::{Call, Input, StreamFollower, To};
@@ -22,11 +21,6 @@ pub(super) fn run(context: Context<'_>, cli: &SendStreamCli) -> i32 {
     let mut ssh = Call::new(program, args);
     ssh.stdin = Input::Inherited;
     ssh.limit = None;
-    let strongest_packing = if cli.zstd {
-        Packing::Zstd
-    } else {
-        Packing::Lz4
-    };
     let log = |line: &str| context.console.say(To::Err, line);
     let mut governor = PauseGovernor::new(context.system, &log, cli);
     let follower = StreamFollower {
@@ -34,9 +28,7 @@ pub(super) fn run(context: Context<'_>, cli: &SendStreamCli) -> i32 {
         holds_stream_end: !cli.shared.is_empty(),
         on_event: &mut |event| governor.on_event(event),
     };
-    let sent = context
-        .system
-        .send_stream(&ssh, cli.wire.into(), strongest_packing, follower);
+    let sent = context.system.send_stream(&ssh, cli.wire.into(), follower);
     governor.finish();
     match sent {
         Ok(output) => output.status.shell_code(),

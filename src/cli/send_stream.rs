@@ -15,9 +15,6 @@ pub struct SendStreamCli {
     pub everywhere: GlobalOptions,
     #[command(flatten)]
     pub wire: WireFlags,
-    /// The target unpacks zstd
-    #[arg(long)]
-    pub zstd: bool,
     /// The longest time for the last round
     #[arg(long, value_parser = expected::<MaxPause>, requires_all = ["domu", "domid"])]
     pub max_pause: Option<MaxPause>,

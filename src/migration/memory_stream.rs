@@ -64,9 +64,6 @@ impl XlTransport<'_> {
         if needs_send_stream {
             words.extend([system.own_executable(), send_stream::VERB.to_string()]);
             words.extend(options.arguments());
-            if has_frames {
-                words.push("--zstd".to_string());
-            }
             words.extend(
                 pause_limit
                     .iter()
@@ -203,7 +200,7 @@ mod tests {
         let system = FakeSystem::new();
         let framed = command(&system, true, "");
         assert!(
-            framed.starts_with("xen-drbd send-stream --zstd -- ssh "),
+            framed.starts_with("xen-drbd send-stream -- ssh "),
             "{framed}"
         );
         assert!(framed.ends_with(" receive web stream=frames"), "{framed}");

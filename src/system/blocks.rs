@@ -1,5 +1,7 @@
-//! Writes to block devices, past the page cache.
+//! Reads and writes block devices past the page cache. DRBD and the guests bypass it when they
+//! write, so it may have old data.
 
+use crate::system::files::refused;
 use rustix::fs::{Mode, OFlags};
 use std::fs::{self, File};
 use std::io;
@@ -12,17 +14,38 @@ const BLOCK: usize = 4096;
 
 const READ_BYTES: usize = 4 << 20;
 
+const NOT_A_DISK: &str = "not a disk";
+
+/// Reads some bytes of a disk or a regular file, by way of whole blocks.
+pub(super) fn read_part(path: &Path, offset: u64, length: usize) -> io::Result<Vec<u8>> {
+    let file = open(
+        path,
+        OFlags::RDONLY | OFlags::NONBLOCK,
+        "not a disk, not read",
+    )?;
+    let skipped = offset % BLOCK as u64;
+    let wanted = skipped as usize..skipped as usize + length;
+    let mut memory = Vec::new();
+    let blocks = aligned(&mut memory, wanted.end.next_multiple_of(BLOCK));
+    let count = file.read_at(blocks, offset - skipped)?;
+    match blocks[..count].get(wanted) {
+        Some(bytes) => Ok(bytes.to_vec()),
+        None => Err(io::ErrorKind::UnexpectedEof.into()),
+    }
+}
+
 pub(super) fn write_part(path: &Path, offset: u64, bytes: &[u8]) -> io::Result<()> {
     let mut memory = Vec::new();
     let blocks = aligned(&mut memory, bytes.len());
     blocks.copy_from_slice(bytes);
-    let file = open(path, OFlags::WRONLY)?;
+    let file = open(path, OFlags::WRONLY, NOT_A_DISK)?;
     file.write_all_at(blocks, offset)?;
     file.sync_data()
 }
 
 pub(super) fn copy_differences(source: &Path, target: &Path, part: Range<u64>) -> io::Result<u64> {
-    let (source, target) = (open(source, OFlags::RDONLY)?, open(target, OFlags::RDWR)?);
+    let source = open(source, OFlags::RDONLY, NOT_A_DISK)?;
+    let target = open(target, OFlags::RDWR, NOT_A_DISK)?;
     let (mut memory, mut more_memory) = (Vec::new(), Vec::new());
     let wanted = aligned(&mut memory, READ_BYTES);
     let present = aligned(&mut more_memory, READ_BYTES);
@@ -58,16 +81,18 @@ fn differing_runs(wanted: &[u8], present: &[u8]) -> Vec<Range<usize>> {
     runs
 }
 
-fn open(path: &Path, access: OFlags) -> io::Result<File> {
+/// The kind of the file is checked first, because opening another kind of device can act on it.
+fn open(path: &Path, access: OFlags, refusal: &str) -> io::Result<File> {
     let kind = fs::metadata(path)?.file_type();
     if !kind.is_file() && !kind.is_block_device() {
-        return Err(io::Error::other("not a disk"));
+        return Err(refused(refusal));
     }
     let mut flags = access | OFlags::CLOEXEC | OFlags::NOCTTY;
     flags.set(OFlags::DIRECT, kind.is_block_device());
     Ok(File::from(rustix::fs::open(path, flags, Mode::empty())?))
 }
 
+/// `O_DIRECT` takes only memory that is aligned like the blocks.
 fn aligned(memory: &mut Vec<u8>, length: usize) -> &mut [u8] {
     *memory = vec![0; length + BLOCK];
     let start = memory.as_ptr().align_offset(BLOCK);

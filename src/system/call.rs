@@ -12,7 +12,7 @@ use std::time::Duration;
 use thiserror::Error;
 
 /// A program to run.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Call {
     /// The program. It is found through PATH, to which the sbin folders are appended.
     pub program: String,
@@ -78,9 +78,10 @@ pub struct SilenceLimitAfterLine {
 }
 
 /// The standard input of a program.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub enum Input {
     /// `/dev/null`.
+    #[default]
     Nothing,
     /// The program inherits stdin, stdout and stderr of this process (`xl migrate-receive`).
     Inherited,
@@ -90,32 +91,27 @@ pub enum Input {
 
 impl Call {
     /// A call with a limit of 30 seconds.
-    pub fn new<I, S>(program: &str, args: I) -> Call
-    where
-        I: IntoIterator<Item = S>,
-        S: Into<String>,
-    {
+    pub fn new(program: &str, args: impl IntoIterator<Item = impl Into<String>>) -> Call {
         Call {
             program: program.to_string(),
             args: args.into_iter().map(Into::into).collect(),
-            stdin: Input::Nothing,
             limit: Some(Duration::from_secs(30)),
-            silence_limit: None,
-            queue_limit: None,
-            silence_limit_after: None,
-            inherited_lock: None,
-            hides_lock_from_children: false,
-            dies_with_parent: false,
-            ends_with_children: false,
-            is_change: false,
-            log_file: None,
-            companion: None,
-            grace_after_companion: Duration::ZERO,
+            ..Call::default()
         }
     }
 
     pub fn with_time_limit(mut self, limit: Duration) -> Call {
         self.limit = Some(limit);
+        self
+    }
+
+    pub(crate) fn without_time_limit(mut self) -> Call {
+        self.limit = None;
+        self
+    }
+
+    pub(crate) fn with_input(mut self, bytes: Vec<u8>) -> Call {
+        self.stdin = Input::Bytes(bytes);
         self
     }
 
@@ -160,6 +156,9 @@ pub fn silence_limit_in_force(
     }
 }
 
+/// What has come of a [`Call`].
+pub type CallResult = Result<Output, CallError>;
+
 /// How a program ended and what it printed. Bytes that are not UTF-8 are replaced.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Output {
@@ -183,9 +182,11 @@ impl Output {
 }
 
 /// How a program has ended.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, strum::Display)]
 pub enum ExitStatus {
+    #[strum(to_string = "exit {0}")]
     Exit(i32),
+    #[strum(to_string = "signal {0}")]
     Signal(i32),
 }
 
@@ -195,15 +196,6 @@ impl ExitStatus {
         match self {
             ExitStatus::Exit(code) => *code,
             ExitStatus::Signal(signal) => 128 + signal,
-        }
-    }
-}
-
-impl fmt::Display for ExitStatus {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            ExitStatus::Exit(code) => write!(f, "exit {code}"),
-            ExitStatus::Signal(signal) => write!(f, "signal {signal}"),
         }
     }
 }

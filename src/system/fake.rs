@@ -7,8 +7,8 @@
 //! [`recordings`] gives tests the recorded output of real programs.
 
 use crate::system::{
-    Call, CallError, ExitStatus, Flow, LockError, LockGuard, LockHolder, LockSignal, Output,
-    ProgramEvent, SleepEnd, StreamStage, System, WorkerEvent,
+    Call, CallError, CallResult, ExitStatus, Flow, LockError, LockGuard, LockHolder, LockSignal,
+    Output, ProgramEvent, SleepEnd, StreamStage, System, WorkerEvent,
 };
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -117,7 +117,7 @@ impl FakeSystem {
 }
 
 impl System for FakeSystem {
-    fn run(&self, call: &Call) -> Result<Output, CallError> {
+    fn run(&self, call: &Call) -> CallResult {
         self.calls.borrow_mut().push(call.clone());
         let mut answers = self.pending_answers.borrow_mut();
         let Some(queue) = answers.get_mut(&call.to_string()) else {
@@ -151,15 +151,11 @@ impl System for FakeSystem {
 
     fn log(&self, _: &str) {}
 
-    fn watch(
-        &self,
-        _: &Call,
-        _: &mut dyn FnMut(ProgramEvent<'_>) -> Flow,
-    ) -> Result<Output, CallError> {
+    fn watch(&self, _: &Call, _: &mut dyn FnMut(ProgramEvent<'_>) -> Flow) -> CallResult {
         unimplemented!()
     }
 
-    fn relay(&self, _: &Call, _: &mut dyn FnMut(StreamStage) -> Flow) -> Result<Output, CallError> {
+    fn relay(&self, _: &Call, _: &mut dyn FnMut(StreamStage) -> Flow) -> CallResult {
         unimplemented!()
     }
 

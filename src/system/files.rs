@@ -12,7 +12,7 @@ use std::ffi::{OsStr, OsString};
 use std::fs::{self, DirBuilder, File};
 use std::io::{self, ErrorKind, Read, Write};
 use std::os::fd::OwnedFd;
-use std::os::unix::fs::{DirBuilderExt, FileExt, FileTypeExt, MetadataExt};
+use std::os::unix::fs::{DirBuilderExt, FileExt, MetadataExt};
 use std::path::Path;
 use std::process;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -55,39 +55,6 @@ pub(crate) fn memfd_with(bytes: &[u8]) -> io::Result<File> {
     let file = File::from(rustix::fs::memfd_create("input", MemfdFlags::CLOEXEC)?);
     file.write_all_at(bytes, 0)?;
     Ok(file)
-}
-
-/// Reads some bytes of a disk or a regular file. The kind of the file is checked first, because
-/// opening another kind of device can act on it.
-pub(crate) fn read_part(path: &Path, offset: u64, length: usize) -> io::Result<Vec<u8>> {
-    let kind = fs::metadata(path)?.file_type();
-    if !kind.is_file() && !kind.is_block_device() {
-        return Err(refused("not a disk, not read"));
-    }
-    let mut flags = OFlags::RDONLY | OFlags::CLOEXEC | OFlags::NONBLOCK | OFlags::NOCTTY;
-    // A disk is read with O_DIRECT. DRBD and the guests bypass the page cache when they write, so
-    // the cache may have old data.
-    flags.set(OFlags::DIRECT, kind.is_block_device());
-    let file = File::from(rustix::fs::open(path, flags, Mode::empty())?);
-    read_in_blocks(&file, offset, length)
-}
-
-/// Reads some bytes by way of whole blocks. `O_DIRECT` takes only whole blocks, into memory that is
-/// aligned like them.
-fn read_in_blocks(file: &File, offset: u64, length: usize) -> io::Result<Vec<u8>> {
-    const BLOCK: usize = 4096;
-    let skipped = offset % BLOCK as u64;
-    let wanted = skipped as usize..skipped as usize + length;
-    let size = wanted.end.next_multiple_of(BLOCK);
-    // One spare block leaves room to begin at an aligned address.
-    let mut memory = vec![0; size + BLOCK];
-    let start = memory.as_ptr().align_offset(BLOCK);
-    let blocks = &mut memory[start..start + size];
-    let count = file.read_at(blocks, offset - skipped)?;
-    match blocks[..count].get(wanted) {
-        Some(bytes) => Ok(bytes.to_vec()),
-        None => Err(io::ErrorKind::UnexpectedEof.into()),
-    }
 }
 
 /// The path without symbolic links. `root` is a folder that stands for `/`, as in tests. It is
@@ -300,7 +267,7 @@ fn is_program_folder(path: &Path) -> bool {
 
 /// The error for a file that this program refuses. Its kind `InvalidInput` tells it from the errors
 /// of the kernel.
-fn refused(why: &str) -> io::Error {
+pub(super) fn refused(why: &str) -> io::Error {
     io::Error::new(ErrorKind::InvalidInput, why)
 }
 

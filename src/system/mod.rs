@@ -43,12 +43,12 @@ pub(crate) mod workers;
 mod xenstore;
 
 pub use crate::core::host_facts::lock_holder::{LockHolder, LockHolderState};
-use crate::core::memory_stream::frames::Packing;
 use crate::core::memory_stream::options::WireOptions;
 use crate::core::pause::{MemoryCopyEvent, StreamControl};
 use crate::core::report::message::Message;
 pub use call::{
-    Call, CallError, ExitStatus, Input, Output, SilenceLimitAfterLine, silence_limit_in_force,
+    Call, CallError, CallResult, ExitStatus, Input, Output, SilenceLimitAfterLine,
+    silence_limit_in_force,
 };
 pub use console::{Console, To};
 use std::io;
@@ -75,7 +75,7 @@ pub trait System {
     // Programs.
 
     /// Runs a program found through PATH, and waits until it ends or breaks its limit.
-    fn run(&self, call: &Call) -> Result<Output, CallError>;
+    fn run(&self, call: &Call) -> CallResult;
 
     /// Replaces this process by a program. A simulated system runs it, and returns its exit code.
     fn hand_over(&self, call: &Call) -> Result<i32, CallError> {
@@ -92,7 +92,7 @@ pub trait System {
     /// the calls.
     ///
     /// A simulated system runs one after the other, which is only slower.
-    fn run_all(&self, calls: &[Call], max_parallel: usize) -> Vec<Result<Output, CallError>> {
+    fn run_all(&self, calls: &[Call], max_parallel: usize) -> Vec<CallResult> {
         let _ = max_parallel;
         calls.iter().map(|call| self.run(call)).collect()
     }
@@ -100,7 +100,7 @@ pub trait System {
     /// Runs a program while `work` goes on, and returns when both have ended.
     ///
     /// A simulated system does the work first, which is only slower.
-    fn run_beside(&self, call: &Call, work: &mut dyn FnMut()) -> Result<Output, CallError> {
+    fn run_beside(&self, call: &Call, work: &mut dyn FnMut()) -> CallResult {
         work();
         self.run(call)
     }
@@ -123,11 +123,7 @@ pub trait System {
     /// SIGINT and SIGTERM to this process do not end the program. They cause a
     /// [`ProgramEvent::Tick`] at once, and the caller decides whether it is safe to stop: `xl
     /// migrate` must go on once the target has said that it is ready.
-    fn watch(
-        &self,
-        call: &Call,
-        on_event: &mut dyn FnMut(ProgramEvent<'_>) -> Flow,
-    ) -> Result<Output, CallError>;
+    fn watch(&self, call: &Call, on_event: &mut dyn FnMut(ProgramEvent<'_>) -> Flow) -> CallResult;
 
     /// Runs a receiving `xl` between the standard streams of this process: the memory stream goes
     /// to it, and its answers go back. Its messages go to standard error.
@@ -137,22 +133,14 @@ pub trait System {
     /// the domU. Answers that the sender no longer reads are discarded, because an xl that cannot
     /// write its report leaves the domain behind (`xl_migrate.c`, `migrate_receive`). The stream
     /// also ends when the sender has been silent for [`SENDER_SILENCE_LIMIT`].
-    fn relay(
-        &self,
-        call: &Call,
-        gate: &mut dyn FnMut(StreamStage) -> Flow,
-    ) -> Result<Output, CallError>;
+    fn relay(&self, call: &Call, gate: &mut dyn FnMut(StreamStage) -> Flow) -> CallResult;
 
     /// Like [`System::relay`], for a stream that was packed into *frames*, pieces that may be
     /// compressed ([`crate::core::memory_stream`]). It ends before a bad frame, which [`Output::stderr`]
     /// names.
     ///
     /// A simulated system carries no bytes, so frames make no difference to it.
-    fn relay_frames(
-        &self,
-        call: &Call,
-        gate: &mut dyn FnMut(StreamStage) -> Flow,
-    ) -> Result<Output, CallError> {
+    fn relay_frames(&self, call: &Call, gate: &mut dyn FnMut(StreamStage) -> Flow) -> CallResult {
         self.relay(call, gate)
     }
 
@@ -160,16 +148,14 @@ pub trait System {
     /// SIGINT and SIGTERM end ssh.
     ///
     /// The memory stream goes to ssh in frames, unless `options` forbid compression, and keeps to
-    /// their bandwidth limit. `strongest` is the strongest compression that the target can unpack.
-    /// How many bytes were sent is written to standard error.
+    /// their bandwidth limit. How many bytes were sent is written to standard error.
     fn send_stream(
         &self,
         ssh: &Call,
         options: WireOptions,
-        strongest: Packing,
         follower: StreamFollower<'_>,
-    ) -> Result<Output, CallError> {
-        let _ = (options, strongest, follower);
+    ) -> CallResult {
+        let _ = (options, follower);
         self.run(ssh)
     }
 
@@ -388,12 +374,12 @@ pub struct FileAccess {
 /// A program of [`System::start_in_background`].
 pub trait Background {
     /// The program's result. `None` while it runs, and after the answer has been given.
-    fn try_result(&mut self) -> Option<Result<Output, CallError>>;
+    fn try_result(&mut self) -> Option<CallResult>;
 }
 
 /// For simulated systems: the result of a program that has ended already.
-impl Background for Option<Result<Output, CallError>> {
-    fn try_result(&mut self) -> Option<Result<Output, CallError>> {
+impl Background for Option<CallResult> {
+    fn try_result(&mut self) -> Option<CallResult> {
         self.take()
     }
 }

@@ -12,10 +12,10 @@
 
 use crate::core::report::names::add_missing;
 use crate::system::files;
-use crate::system::real::{RealSystem, steady_now};
-use crate::system::running::{self, ChildProgram, MAX_OUTPUT_BYTES};
+use crate::system::real::RealSystem;
+use crate::system::running::{self, ChildProgram};
 use crate::system::service;
-use crate::system::{Call, CallError, ExitStatus, Input, Output};
+use crate::system::{Call, CallError, CallResult, ExitStatus, Input, Output};
 use rustix::fs::Access;
 use rustix::process::{Pid, PidfdFlags};
 use std::env;
@@ -49,20 +49,18 @@ pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// At its limit only the program itself is ended, not its children: one of them may be a domU's
 /// monitor. A signal to this process does not end the program either; the caller decides what to do
 /// about it.
-pub(crate) fn run(real: &RealSystem, call: &Call) -> Result<Output, CallError> {
+pub(crate) fn run(real: &RealSystem, call: &Call) -> CallResult {
     if call.hides_lock_from_children {
         run_through_lock_keeper(real, call)
-    } else if call.dies_with_parent {
-        run_bound_to_this_process(real, call)
     } else {
-        run_command(real, call, command(real, call)?)
+        run_command(real, call, command_or_bound_helper(real, call)?)
     }
 }
 
 /// Runs a program whose children must not inherit the lock, such as `xl create`, which leaves the
 /// domU's monitor behind. The *keeper*, a second process of this executable, holds the lock in
 /// place of the program, and runs the program without it.
-fn run_through_lock_keeper(real: &RealSystem, call: &Call) -> Result<Output, CallError> {
+fn run_through_lock_keeper(real: &RealSystem, call: &Call) -> CallResult {
     check_is_installed(real, call)?;
     // The keeper ends the program at the limit of `call`, and has a longer limit itself.
     let keeper = service::lock_keeper_call(call);
@@ -70,12 +68,18 @@ fn run_through_lock_keeper(real: &RealSystem, call: &Call) -> Result<Output, Cal
     service::keeper_result(call, output)
 }
 
-/// Runs a program that must die with this process. A second process of this executable asks the
-/// kernel for that, and then becomes the program by exec. So it is watched as the program itself.
-fn run_bound_to_this_process(real: &RealSystem, call: &Call) -> Result<Output, CallError> {
+/// Like [`command`], and keeps to [`Call::dies_with_parent`]. For that, a second process of this
+/// executable asks the kernel to kill it with this one, and then becomes the program by exec. So it
+/// is watched as the program itself.
+pub(crate) fn command_or_bound_helper(
+    real: &RealSystem,
+    call: &Call,
+) -> Result<Command, CallError> {
+    if !call.dies_with_parent {
+        return command(real, call);
+    }
     check_is_installed(real, call)?;
-    let helper = service::helper_command(real, &service::parent_bound_call(call))?;
-    run_command(real, call, helper)
+    service::helper_command(real, &service::parent_bound_call(call))
 }
 
 /// For a program that a second process is to start. That process could not report that the program
@@ -85,50 +89,29 @@ fn check_is_installed(real: &RealSystem, call: &Call) -> Result<(), CallError> {
 }
 
 /// Runs a prepared command until it ends, exceeds its time limit, or prints too much.
-fn run_command(real: &RealSystem, call: &Call, command: Command) -> Result<Output, CallError> {
+fn run_command(real: &RealSystem, call: &Call, command: Command) -> CallResult {
     let mut program = ChildProgram::start(real, call, command)?;
-    let deadline = call.limit.and_then(|limit| steady_now().checked_add(limit));
-    let status = loop {
+    loop {
         service::notify_watchdog();
         program.read();
         if let Some(status) = program.status()? {
-            break status;
+            return program.complete_output(real, status);
         }
-        let time_left = deadline.map_or(CHECK_INTERVAL, |deadline| {
-            deadline.saturating_duration_since(steady_now())
-        });
-        if time_left.is_zero() || program.has_printed_too_much() {
-            let has_ended = program.terminate(real);
-            if !has_ended {
+        if program.has_broken_a_limit() {
+            if !program.terminate(real) {
                 return Err(unkillable_error(call));
             }
             program.read();
-            return Err(match call.limit {
-                Some(limit) if time_left.is_zero() => CallError::TimedOut {
-                    call: call.to_string(),
-                    limit,
-                    detail: program.output_tail(),
-                },
-                _ => too_much_output_error(call),
-            });
+            return Err(program.limit_error());
         }
+        let time_left = program.time_left().unwrap_or(CHECK_INTERVAL);
         running::wait_for(real, iter::once(&program), time_left.min(CHECK_INTERVAL));
-    };
-    program.read_rest(real);
-    if program.has_printed_too_much() {
-        Err(too_much_output_error(call))
-    } else {
-        Ok(program.output(status))
     }
 }
 
 /// Runs programs in parallel, and returns their answers in the order of `calls`. Each thread takes
 /// the next call when its last one has ended.
-pub(crate) fn run_all(
-    real: &RealSystem,
-    calls: &[Call],
-    max_parallel: usize,
-) -> Vec<Result<Output, CallError>> {
+pub(crate) fn run_all(real: &RealSystem, calls: &[Call], max_parallel: usize) -> Vec<CallResult> {
     let pending = Mutex::new(calls.iter().enumerate());
     let take_next = || pending.lock().ok()?.next();
     let work = || -> Vec<_> {
@@ -155,11 +138,7 @@ pub(crate) fn run_all(
 
 /// Runs a program in another thread while this one does `work`. If no thread can be started, the
 /// program runs afterwards.
-pub(crate) fn run_beside(
-    real: &RealSystem,
-    call: &Call,
-    work: &mut dyn FnMut(),
-) -> Result<Output, CallError> {
+pub(crate) fn run_beside(real: &RealSystem, call: &Call, work: &mut dyn FnMut()) -> CallResult {
     thread::scope(|scope| {
         let program = thread::Builder::new().spawn_scoped(scope, || run(real, call));
         work();
@@ -316,12 +295,5 @@ pub(crate) fn unkillable_error(call: &Call) -> CallError {
     CallError::ExitUnknown {
         call: call.to_string(),
         why: "it took too long, and not even SIGKILL ends it".to_string(),
-    }
-}
-
-pub(crate) fn too_much_output_error(call: &Call) -> CallError {
-    CallError::TooMuchOutput {
-        call: call.to_string(),
-        most: MAX_OUTPUT_BYTES,
     }
 }

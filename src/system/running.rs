@@ -7,8 +7,8 @@
 use crate::system::files::FileInFolder;
 use crate::system::process::{self, POLL_INTERVAL};
 use crate::system::real::{RealSystem, steady_now};
-use crate::system::signals::is_readable;
-use crate::system::{Call, CallError, Input, Output};
+use crate::system::signals::can_read_now;
+use crate::system::{Call, CallError, CallResult, Input, Output};
 use rustix::buffer::spare_capacity;
 use rustix::fs::inotify::{self, CreateFlags, WatchFlags};
 use rustix::io::Errno;
@@ -19,7 +19,7 @@ use std::os::fd::{AsFd, AsRawFd, OwnedFd};
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::process::{Child, Command, ExitStatus, Stdio};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// The most output that is kept, in bytes. A program that prints more is ended, except that
 /// `watch.rs` drops the older text of a long one such as `xl migrate`. `drbdsetup` or `xl list` on
@@ -35,6 +35,7 @@ const TAIL_BYTES: usize = 2048;
 /// A program that was started, and what it has printed so far.
 pub(crate) struct ChildProgram {
     call: Call,
+    started: Instant,
     child: Child,
     /// A pidfd, which becomes readable when the program ends. `None` if none could be opened.
     exit_fd: Option<OwnedFd>,
@@ -62,6 +63,7 @@ impl ChildProgram {
         let mut child = process::spawn(real, call, &mut command)?;
         Ok(ChildProgram {
             call: call.clone(),
+            started: steady_now(),
             exit_fd: process::exit_fd(&child),
             out: CapturedOutput::from_pipe(child.stdout.take().map(OwnedFd::from)),
             err: CapturedOutput::from_pipe(child.stderr.take().map(OwnedFd::from)),
@@ -84,7 +86,32 @@ impl ChildProgram {
         is_out_closed && is_err_closed
     }
 
-    pub(crate) fn has_printed_too_much(&self) -> bool {
+    /// How long it may still run. `None`: it has no limit.
+    pub(crate) fn time_left(&self) -> Option<Duration> {
+        Some(self.call.limit?.saturating_sub(self.started.elapsed()))
+    }
+
+    pub(crate) fn has_broken_a_limit(&self) -> bool {
+        self.time_left() == Some(Duration::ZERO) || self.has_printed_too_much()
+    }
+
+    /// The error of a program that has broken a limit.
+    pub(crate) fn limit_error(&self) -> CallError {
+        let call = self.call.to_string();
+        match self.call.limit {
+            Some(limit) if !self.has_printed_too_much() => CallError::TimedOut {
+                call,
+                limit,
+                detail: self.output_tail(),
+            },
+            _ => CallError::TooMuchOutput {
+                call,
+                most: MAX_OUTPUT_BYTES,
+            },
+        }
+    }
+
+    fn has_printed_too_much(&self) -> bool {
         self.out.text.len() + self.err.text.len() > MAX_OUTPUT_BYTES
     }
 
@@ -109,8 +136,17 @@ impl ChildProgram {
         process::output(status, self.out.text, self.err.text)
     }
 
+    /// Reads the rest after its end. It is an error if that makes the output too long.
+    pub(crate) fn complete_output(mut self, real: &RealSystem, status: ExitStatus) -> CallResult {
+        self.read_rest(real);
+        if self.has_printed_too_much() {
+            return Err(self.limit_error());
+        }
+        Ok(self.output(status))
+    }
+
     /// The end of both outputs, for an error message.
-    pub(crate) fn output_tail(&self) -> String {
+    fn output_tail(&self) -> String {
         let tails = [&self.out.text, &self.err.text].map(|text| {
             let tail = &text[text.len().saturating_sub(TAIL_BYTES)..];
             String::from_utf8_lossy(tail).trim().to_string()
@@ -205,9 +241,7 @@ impl CapturedOutput {
         while let Some(pipe) = &self.pipe {
             // The program may write faster than this reads, so reading also stops at
             // `MAX_OUTPUT_BYTES`.
-            if self.text.len() > MAX_OUTPUT_BYTES
-                || is_readable([pipe.as_fd()].into_iter(), Duration::ZERO) != Ok(true)
-            {
+            if self.text.len() > MAX_OUTPUT_BYTES || !can_read_now(pipe) {
                 return false;
             }
             self.text.reserve(64 * 1024);

@@ -146,3 +146,8 @@ pub(crate) fn is_readable<'a>(
     let timeout = Timespec::try_from(at_most).ok();
     Ok(poll(&mut fds, timeout.as_ref())? > 0)
 }
+
+/// Whether reading would not block.
+pub(crate) fn can_read_now(fd: impl AsFd) -> bool {
+    is_readable(iter::once(fd.as_fd()), Duration::ZERO) == Ok(true)
+}

@@ -72,17 +72,10 @@ impl Transport {
     }
 }
 
-/// Sends SIGTERM to every child of a process.
-pub(crate) fn terminate_children(parent: u32) {
-    for child in children(parent) {
-        child.send_signal(Signal::TERM);
-    }
-}
-
-/// Sends SIGTERM to every process whose pid passes the test. False if there is none.
-pub(crate) fn terminate_matching(is_wanted: impl Fn(u32) -> bool) -> bool {
+/// Sends SIGTERM to every process that passes the test. False if there is none.
+pub(crate) fn terminate_matching(is_wanted: impl Fn(&Process) -> bool) -> bool {
     let mut wanted = processes();
-    wanted.retain(|process| is_wanted(process.pid));
+    wanted.retain(is_wanted);
     for process in &wanted {
         process.send_signal(Signal::TERM);
     }
@@ -92,7 +85,7 @@ pub(crate) fn terminate_matching(is_wanted: impl Fn(u32) -> bool) -> bool {
 /// One line of `/proc/PID/stat`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Process {
-    pid: u32,
+    pub(crate) pid: u32,
     /// The name of the program: up to 15 characters, which may be spaces and brackets.
     pub(crate) name: String,
     /// The state letter: `R`, `S`, `T`, `Z`…

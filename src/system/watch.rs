@@ -14,9 +14,10 @@
 use crate::system::process;
 use crate::system::real::{RealSystem, Timeouts, steady_now};
 use crate::system::running::{self, ChildProgram, MAX_OUTPUT_BYTES};
-use crate::system::service;
 use crate::system::transport::Transport;
-use crate::system::{Call, CallError, Flow, Output, ProgramEvent, System, silence_limit_in_force};
+use crate::system::{
+    Call, CallError, CallResult, Flow, ProgramEvent, System, silence_limit_in_force,
+};
 use rustix::process::Signal;
 use std::iter;
 use std::time::{Duration, Instant};
@@ -45,7 +46,7 @@ pub(crate) fn watch(
     real: &RealSystem,
     call: &Call,
     on_event: &mut dyn FnMut(ProgramEvent<'_>) -> Flow,
-) -> Result<Output, CallError> {
+) -> CallResult {
     let program = ChildProgram::start(real, call, process::command(real, call)?)?;
     let mut companion = call
         .companion
@@ -69,14 +70,9 @@ pub(crate) fn watch(
     let mut was_signalled = real.is_stop_requested();
     let status = loop {
         // Report what both programs have printed.
-        if let Some(started) = &mut companion {
-            let is_running = started.follow(&mut watched);
-            if !is_running {
-                companion = None;
-            }
-        }
+        companion.take_if(|companion| !companion.follow(&mut watched));
         watched.program.read();
-        watched.emit_complete_lines();
+        watched.emit_lines(false);
         if let Some(status) = watched.program.status()? {
             break status;
         }
@@ -97,7 +93,7 @@ pub(crate) fn watch(
         running::wait_for(real, iter::once(&watched.program).chain(others), time_left);
     };
     watched.program.read_rest(real);
-    watched.emit_remaining_lines();
+    watched.emit_lines(true);
     Ok(watched.program.output(status))
 }
 
@@ -112,15 +108,10 @@ struct CompanionProgram<'a> {
 impl<'a> CompanionProgram<'a> {
     /// `None`: it could not be started. The watched program then runs without it.
     fn start(real: &'a RealSystem, call: &Call) -> Option<CompanionProgram<'a>> {
-        let command = if call.dies_with_parent {
-            // A helper asks the kernel to kill it with this process, and then becomes the program.
-            service::helper_command(real, &service::parent_bound_call(call))
-        } else {
-            process::command(real, call)
-        };
+        let command = process::command_or_bound_helper(real, call).ok()?;
         Some(CompanionProgram {
             real,
-            program: ChildProgram::start(real, call, command.ok()?).ok()?,
+            program: ChildProgram::start(real, call, command).ok()?,
             lines: 0,
         })
     }
@@ -185,18 +176,8 @@ struct WatchedProgram<'a> {
 }
 
 impl WatchedProgram<'_> {
-    fn emit_complete_lines(&mut self) {
-        let has_ended = false;
-        self.emit_lines(has_ended);
-    }
-
-    /// After the program's end, this also reports a last line without a line end.
-    fn emit_remaining_lines(&mut self) {
-        let has_ended = true;
-        self.emit_lines(has_ended);
-    }
-
-    /// Reports the new lines of both outputs. Each counts as progress.
+    /// Reports the new lines of both outputs. Each counts as progress. After the program's end,
+    /// this includes a last line without a line end.
     fn emit_lines(&mut self, has_ended: bool) {
         let ChildProgram { out, err, .. } = &mut self.program;
         let lines = [out, err].map(|printed| printed.take_new_lines(has_ended, KEPT_OUTPUT_BYTES));

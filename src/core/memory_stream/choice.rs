@@ -54,8 +54,6 @@ pub(crate) struct Backlog {
 #[derive(Debug)]
 pub(crate) struct PackingChooser {
     mode: Compression,
-    /// The strongest packing that the target can unpack.
-    strongest: Packing,
     unconfirmed: UnconfirmedPieces,
     /// How many pieces have come since the last one that had to wait. `u32::MAX` if none has.
     pieces_since_wait: u32,
@@ -65,10 +63,9 @@ pub(crate) struct PackingChooser {
 }
 
 impl PackingChooser {
-    pub(crate) fn new(mode: Compression, strongest: Packing) -> PackingChooser {
+    pub(crate) fn new(mode: Compression) -> PackingChooser {
         PackingChooser {
             mode,
-            strongest,
             unconfirmed: UnconfirmedPieces::default(),
             pieces_since_wait: u32::MAX,
             busy_pieces: 0,
@@ -79,9 +76,8 @@ impl PackingChooser {
     /// The packing of the next piece. Call it once for each piece, and then `record_sent`.
     pub(crate) fn choose(&mut self, backlog: Backlog, piece: &[u8]) -> Packing {
         let by_link = self.packing_for_backlog(backlog);
-        // The packing if the piece is compressed at all: LZ4, or more if the link calls for that
-        // and the target can unpack it.
-        let compressed = by_link.clamp(Packing::Lz4, self.strongest.max(Packing::Lz4));
+        // The packing if the piece is compressed at all.
+        let compressed = by_link.max(Packing::Lz4);
         match self.mode {
             Compression::Never => Packing::Plain,
             Compression::Always => compressed,
@@ -239,8 +235,8 @@ mod tests {
         }
 
         /// The seconds that the copy takes, and what was chosen.
-        fn copy(self, strongest: Packing) -> (f64, Vec<Packing>) {
-            let mut chooser = PackingChooser::new(Compression::Auto, strongest);
+        fn copy(self) -> (f64, Vec<Packing>) {
+            let mut chooser = PackingChooser::new(Compression::Auto);
             let (mut now, mut link_is_free) = (0.0_f64, 0.0_f64);
             let (mut arrivals, mut chosen) = (VecDeque::new(), Vec::new());
             for _ in 0..PIECES {
@@ -264,8 +260,8 @@ mod tests {
             (link_is_free, chosen)
         }
 
-        fn share_of(self, packing: Packing, strongest: Packing) -> f64 {
-            let (_, chosen) = self.copy(strongest);
+        fn share_of(self, packing: Packing) -> f64 {
+            let (_, chosen) = self.copy();
             chosen.iter().filter(|choice| **choice == packing).count() as f64 / PIECES as f64
         }
     }
@@ -290,9 +286,8 @@ mod tests {
                 for window in [48, 192] {
                     let model = Model { link, lz4, window };
                     let [plain, fast, strong] = [Plain, Lz4, Zstd].map(|it| model.seconds_with(it));
-                    let (with_lz4, with_zstd) = (model.copy(Lz4).0, model.copy(Zstd).0);
-                    assert!(with_lz4 < plain.min(fast) * 1.02, "{model:?}");
-                    assert!(with_zstd < plain.min(fast).min(strong) * 1.02, "{model:?}");
+                    let (seconds, _) = model.copy();
+                    assert!(seconds < plain.min(fast).min(strong) * 1.02, "{model:?}");
                 }
             }
         }
@@ -300,15 +295,9 @@ mod tests {
 
     #[test]
     fn the_slower_the_link_the_stronger_the_compression() {
-        assert!(link_of(50.0).share_of(Zstd, Zstd) > 0.99);
-        assert!(link_of(270.0).share_of(Lz4, Zstd) > 0.9);
-        assert!(link_of(5500.0).share_of(Plain, Zstd) > 0.9);
-    }
-
-    #[test]
-    fn a_target_without_zstd_gets_lz4() {
-        assert_eq!(link_of(50.0).share_of(Zstd, Lz4), 0.0);
-        assert!(link_of(50.0).share_of(Lz4, Lz4) > 0.99);
+        assert!(link_of(50.0).share_of(Zstd) > 0.99);
+        assert!(link_of(270.0).share_of(Lz4) > 0.9);
+        assert!(link_of(5500.0).share_of(Plain) > 0.9);
     }
 
     #[test]
@@ -317,13 +306,12 @@ mod tests {
             window: 3,
             ..link_of(1.0)
         };
-        assert!(model.share_of(Zstd, Zstd) > 0.99);
+        assert!(model.share_of(Zstd) > 0.99);
     }
 
     #[test]
     fn with_an_idle_link_only_empty_pages_and_a_wait_are_reasons() {
-        let first =
-            |mode, backlog, piece: &[u8]| PackingChooser::new(mode, Zstd).choose(backlog, piece);
+        let first = |mode, backlog, piece: &[u8]| PackingChooser::new(mode).choose(backlog, piece);
         let (empty, full) = ([0; 65536], [1; 65536]);
         assert_eq!(first(Compression::Auto, IDLE, &empty), Lz4);
         assert_eq!(first(Compression::Auto, WAITED, &full), Lz4);
@@ -334,7 +322,7 @@ mod tests {
 
     #[test]
     fn noise_is_seldom_tried_and_what_follows_it_soon() {
-        let (mut chooser, mut attempts) = (PackingChooser::new(Compression::Auto, Zstd), 0);
+        let (mut chooser, mut attempts) = (PackingChooser::new(Compression::Auto), 0);
         for _ in 0..1000 {
             let packing = chooser.choose(WAITED, b"data");
             chooser.record_sent(packing, 100, 116);

@@ -1,8 +1,7 @@
 //! The memory stream of a migration on its way between two hosts.
 //!
 //! The source cuts it into [`frames`], compressed as [`choice`] decides and sent when [`pace`]
-//! allows. The target sends [`receipts`] for what it has passed on to its `xl`. A peer that does
-//! not announce [`WireAbilities::frames`] gets the stream as `xl` writes it.
+//! allows. The target sends [`receipts`] for what it has passed on to its `xl`.
 
 pub(crate) mod choice;
 pub mod frames;

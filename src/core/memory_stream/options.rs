@@ -38,7 +38,8 @@ impl WireOptions {
 }
 
 /// When the memory stream is compressed.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, strum::Display)]
+#[strum(serialize_all = "lowercase")]
 pub enum Compression {
     /// The stream is compressed while that is faster.
     #[default]
@@ -59,16 +60,6 @@ impl FromStr for Compression {
             "never" | "off" | "no" => Ok(Compression::Never),
             _ => Err(msg!("auto, always or never")),
         }
-    }
-}
-
-impl fmt::Display for Compression {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Compression::Auto => "auto",
-            Compression::Always => "always",
-            Compression::Never => "never",
-        })
     }
 }
 

@@ -54,10 +54,7 @@ fn holder_by_text(file: &mut File) -> Option<LockHolder> {
 
 /// The process that has taken the lock according to the kernel, unless it has exited.
 fn holder_by_kernel(file: &File) -> Option<LockHolder> {
-    let pid = pid_in_proc_locks(file)?;
-    if has_exited(pid) {
-        return None;
-    }
+    let pid = pid_in_proc_locks(file).filter(|pid| !has_exited(*pid))?;
     Some(LockHolder {
         pid: Some(pid),
         state: process_state(pid),
@@ -75,19 +72,14 @@ fn unnamed_holder() -> LockHolder {
 fn pid_in_proc_locks(lock: &File) -> Option<u32> {
     let lock = lock.metadata().ok()?;
     let (major, minor) = (rustix::fs::major(lock.dev()), rustix::fs::minor(lock.dev()));
+    let wanted = format!("{major:02x}:{minor:02x}:{}", lock.ino());
     let locks = fs::read_to_string("/proc/locks").ok()?;
     locks.lines().find_map(|line| {
         let words: Vec<&str> = line.split_whitespace().collect();
         let [_, "FLOCK", _, "WRITE", pid, file_id, ..] = words[..] else {
             return None;
         };
-        // `file_id` is `MAJOR:MINOR:INODE`.
-        let mut parts = file_id.split(':');
-        let mut next_number = |radix| u64::from_str_radix(parts.next()?, radix).ok();
-        let is_same = next_number(16)? == u64::from(major)
-            && next_number(16)? == u64::from(minor)
-            && next_number(10)? == lock.ino();
-        if is_same { pid.parse().ok() } else { None }
+        pid.parse().ok().filter(|_| file_id == wanted)
     })
 }
 

@@ -24,8 +24,8 @@ pub(crate) fn send_signal(real: &RealSystem, name: &str, what: LockSignal) -> io
         && read_holder(&mut file).state == LockHolderState::Exited
     {
         let lock = file.metadata()?;
-        return Ok(transport::terminate_matching(|pid| {
-            process_holds_lock(pid, &lock)
+        return Ok(transport::terminate_matching(|it| {
+            process_holds_lock(it.pid, &lock)
         }));
     }
     let Some(pid) = holder_pid(real, name)? else {
@@ -35,7 +35,7 @@ pub(crate) fn send_signal(real: &RealSystem, name: &str, what: LockSignal) -> io
         LockSignal::Reload => Signal::HUP,
         LockSignal::Stop => Signal::TERM,
         LockSignal::StopPrograms => {
-            transport::terminate_children(pid);
+            transport::terminate_matching(|it| it.parent == pid);
             return Ok(true);
         }
     };

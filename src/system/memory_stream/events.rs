@@ -21,10 +21,9 @@
 use crate::core::memory_stream::receipts::BYTES_PER_RECEIPT;
 use crate::core::memory_stream::stream::{CopyRound, StreamMark, StreamParser};
 use crate::core::pause::{MemoryCopyEvent, StreamControl};
-use crate::system::signals::is_readable;
+use crate::system::signals::can_read_now;
 use crate::system::{Flow, StreamFollower};
 use std::io::{self, PipeReader, PipeWriter, Read, Write};
-use std::iter;
 use std::os::fd::{AsFd, BorrowedFd};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::time::Duration;
@@ -96,18 +95,15 @@ impl Reporter {
         stream: &StreamParser,
         buffer: &'b mut [u8],
     ) -> &'b mut [u8] {
-        // The rest of a round is known only in its last batch.
-        let Some(rest) = stream.rest_of_round() else {
-            return buffer;
-        };
-        // Once the tail is reached, `on_queued` has already waited for the follower.
-        let is_tail_reached = rest <= ROUND_TAIL_BYTES;
-        if !self.holds_round_ends || is_tail_reached {
-            return buffer;
+        // The rest of a round is known only in its last batch. Once the tail is reached,
+        // `on_queued` has already waited for the follower.
+        match stream.rest_of_round() {
+            Some(rest) if self.holds_round_ends && rest > ROUND_TAIL_BYTES => {
+                let length = (rest - ROUND_TAIL_BYTES).min(buffer.len() as u64);
+                &mut buffer[..length as usize]
+            }
+            _ => buffer,
         }
-        let bytes_before_tail = rest - ROUND_TAIL_BYTES;
-        let length = bytes_before_tail.min(buffer.len() as u64);
-        &mut buffer[..length as usize]
     }
 
     /// Called when a piece has been read and parsed, and before it is queued. It ends at
@@ -258,14 +254,10 @@ impl Listener<'_> {
     /// Discards the bytes that have woken this thread, and drops the pipe once the reporter has
     /// closed it.
     fn drain_wakeup_pipe(&mut self) {
-        let Some(pipe) = &mut self.wakeup else {
-            return;
-        };
-        if is_readable(iter::once(pipe.as_fd()), Duration::ZERO) != Ok(true) {
-            return;
-        }
-        let is_closed = matches!(pipe.read(&mut [0; 4096]), Ok(0));
-        if is_closed {
+        if let Some(pipe) = &mut self.wakeup
+            && can_read_now(&*pipe)
+            && matches!(pipe.read(&mut [0; 4096]), Ok(0))
+        {
             self.wakeup = None;
         }
     }

@@ -13,14 +13,11 @@
 
 use crate::core::memory_stream::receipts::ReceiptFilter;
 use crate::system::memory_stream::read_some;
-use crate::system::signals::is_readable;
+use crate::system::signals::can_read_now;
 use std::fs::File;
 use std::io::Write;
-use std::iter;
-use std::os::fd::AsFd;
 use std::sync::mpsc::Sender;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
 
 /// The way from ssh back to xl, which both threads use. It holds `None` once it is closed, and xl
 /// has seen its end.
@@ -88,7 +85,7 @@ impl OpenPath {
     /// Copies what is there. False: ssh or xl has closed its end.
     fn forward_answers(&mut self) -> bool {
         let mut buffer = [0; 4096];
-        while is_readable(iter::once(self.from_ssh.as_fd()), Duration::ZERO) == Ok(true) {
+        while can_read_now(&self.from_ssh) {
             let Some(bytes) = read_some(&mut self.from_ssh, &mut buffer) else {
                 return false;
             };

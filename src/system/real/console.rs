@@ -4,14 +4,13 @@ use super::RealSystem;
 use crate::core::report::message::Message;
 use crate::core::stored::state_file::Moment;
 use crate::messages::Language;
-use crate::system::signals::is_readable;
+use crate::system::signals::can_read_now;
 use crate::system::{Console, System, To, progress_bar};
 use indicatif::ProgressDrawTarget;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use std::io::{self, IsTerminal, Write};
 use std::iter;
 use std::os::fd::AsFd;
-use std::time::Duration;
 
 impl Console for RealSystem {
     fn say(&self, to: To, line: &str) {
@@ -63,7 +62,7 @@ impl Console for RealSystem {
             if self.is_stop_requested() || self.signals.is_hung_up() {
                 return Some(String::new());
             }
-            if is_readable(iter::once(stdin.as_fd()), Duration::ZERO) == Ok(true) {
+            if can_read_now(&stdin) {
                 break;
             }
             self.signals

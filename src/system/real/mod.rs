@@ -8,20 +8,17 @@ pub(crate) use crate::system::service::{
     EXIT_TIMED_OUT, close_inherited_fds_on_exec, exec_bound_to_parent,
 };
 
-use crate::core::memory_stream::frames::Packing;
 use crate::core::memory_stream::options::WireOptions;
 use crate::messages::Language;
-use crate::system::StreamFollower;
 use crate::system::background::BackgroundProgram;
-use crate::system::blocks;
 use crate::system::signals::Signals;
-use crate::system::xenstore;
 use crate::system::{
-    Background, Call, CallError, FileAccess, Flow, LockError, LockGuard, LockHolder, LockSignal,
-    Output, ProgramEvent, SleepEnd, StreamStage, System, Task, To, WorkerEvent,
+    Background, Call, CallError, CallResult, FileAccess, Flow, LockError, LockGuard, LockHolder,
+    LockSignal, ProgramEvent, SleepEnd, StreamFollower, StreamStage, System, Task, To, WorkerEvent,
 };
 use crate::system::{
-    files, lock, memory_stream, process, relay, service, tasks, wait, watch, workers,
+    blocks, files, lock, memory_stream, process, relay, service, tasks, wait, watch, workers,
+    xenstore,
 };
 use std::env;
 use std::ffi::OsString;
@@ -100,7 +97,7 @@ impl System for RealSystem {
             .into_owned()
     }
 
-    fn run(&self, call: &Call) -> Result<Output, CallError> {
+    fn run(&self, call: &Call) -> CallResult {
         let deadline = *self.deadline.lock().unwrap_or_else(PoisonError::into_inner);
         let Some(deadline) = deadline else {
             return process::run(self, call);
@@ -122,11 +119,11 @@ impl System for RealSystem {
         *self.deadline.lock().unwrap_or_else(PoisonError::into_inner) = Some(deadline);
     }
 
-    fn run_all(&self, calls: &[Call], max_parallel: usize) -> Vec<Result<Output, CallError>> {
+    fn run_all(&self, calls: &[Call], max_parallel: usize) -> Vec<CallResult> {
         process::run_all(self, calls, max_parallel)
     }
 
-    fn run_beside(&self, call: &Call, work: &mut dyn FnMut()) -> Result<Output, CallError> {
+    fn run_beside(&self, call: &Call, work: &mut dyn FnMut()) -> CallResult {
         process::run_beside(self, call, work)
     }
 
@@ -134,28 +131,16 @@ impl System for RealSystem {
         Box::new(BackgroundProgram::start(self, call))
     }
 
-    fn watch(
-        &self,
-        call: &Call,
-        on_event: &mut dyn FnMut(ProgramEvent<'_>) -> Flow,
-    ) -> Result<Output, CallError> {
+    fn watch(&self, call: &Call, on_event: &mut dyn FnMut(ProgramEvent<'_>) -> Flow) -> CallResult {
         watch::watch(self, call, on_event)
     }
 
-    fn relay(
-        &self,
-        call: &Call,
-        gate: &mut dyn FnMut(StreamStage) -> Flow,
-    ) -> Result<Output, CallError> {
+    fn relay(&self, call: &Call, gate: &mut dyn FnMut(StreamStage) -> Flow) -> CallResult {
         let (input, answers) = relay::standard_streams(call)?;
         relay::relay_plain_stream(self, call, input, answers, gate)
     }
 
-    fn relay_frames(
-        &self,
-        call: &Call,
-        gate: &mut dyn FnMut(StreamStage) -> Flow,
-    ) -> Result<Output, CallError> {
+    fn relay_frames(&self, call: &Call, gate: &mut dyn FnMut(StreamStage) -> Flow) -> CallResult {
         let (input, answers) = relay::standard_streams(call)?;
         relay::relay_framed_stream(self, call, input, answers, gate)
     }
@@ -164,10 +149,9 @@ impl System for RealSystem {
         &self,
         ssh: &Call,
         options: WireOptions,
-        strongest: Packing,
         follower: StreamFollower<'_>,
-    ) -> Result<Output, CallError> {
-        memory_stream::sender::send(self, ssh, options, strongest, follower)
+    ) -> CallResult {
+        memory_stream::sender::send(self, ssh, options, follower)
     }
 
     fn own_executable(&self) -> String {
@@ -242,7 +226,7 @@ impl System for RealSystem {
     }
 
     fn read_part(&self, path: &Path, offset: u64, length: usize) -> io::Result<Vec<u8>> {
-        files::read_part(&self.below_root(path), offset, length)
+        blocks::read_part(&self.below_root(path), offset, length)
     }
 
     fn write_part(&self, path: &Path, offset: u64, bytes: &[u8]) -> io::Result<()> {

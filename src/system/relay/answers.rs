@@ -37,19 +37,12 @@ pub(super) struct Answers {
 }
 
 impl Answers {
-    pub(super) fn new(to_source: File) -> Answers {
+    pub(super) fn new(to_source: File, has_receipts: bool) -> Answers {
         Answers {
             from_xl: None,
             to_source,
             next: ReceiverAnswer::Banner,
-            receipts_sent: None,
-        }
-    }
-
-    pub(super) fn with_receipts(to_source: File) -> Answers {
-        Answers {
-            receipts_sent: Some(0),
-            ..Answers::new(to_source)
+            receipts_sent: has_receipts.then_some(0),
         }
     }
 

@@ -20,7 +20,7 @@ use crate::core::protocol::{REFUSAL_PREFIX, STOPPED_AS_ASKED};
 use crate::system::memory_stream::receiver;
 use crate::system::process;
 use crate::system::real::{RealSystem, steady_now};
-use crate::system::{Call, CallError, Flow, Output, StreamStage, System};
+use crate::system::{Call, CallError, CallResult, Flow, StreamStage, System};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use std::fs::File;
 use std::io::{self, Write};
@@ -47,8 +47,8 @@ pub(crate) fn relay_plain_stream(
     input: File,
     answers: File,
     gate: &mut Gate<'_>,
-) -> Result<Output, CallError> {
-    relay(real, call, input, Answers::new(answers), gate)
+) -> CallResult {
+    relay(real, call, input, Answers::new(answers, false), gate)
 }
 
 /// Relays a memory stream that comes in frames: decodes them, and sends receipts. If a frame is
@@ -59,10 +59,10 @@ pub(crate) fn relay_framed_stream(
     frames: File,
     answers: File,
     gate: &mut Gate<'_>,
-) -> Result<Output, CallError> {
+) -> CallResult {
     let (input, bad_frame) =
         receiver::decode(frames).map_err(|why| process::not_started(call, &why))?;
-    let answers = Answers::with_receipts(answers);
+    let answers = Answers::new(answers, true);
     let mut output = relay(real, call, input, answers, gate)?;
     if let Ok(bad) = bad_frame.try_recv() {
         output.stderr = bad.to_string();
@@ -80,7 +80,7 @@ fn relay(
     input: File,
     mut answers: Answers,
     gate: &mut Gate<'_>,
-) -> Result<Output, CallError> {
+) -> CallResult {
     let mut command = process::command(real, call)?;
     command.stdin(Stdio::piped()).stdout(Stdio::piped());
     let mut child = process::spawn(real, call, &mut command)?;

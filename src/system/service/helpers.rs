@@ -12,7 +12,7 @@
 
 use crate::system::process;
 use crate::system::real::RealSystem;
-use crate::system::{Call, CallError, ExitStatus, Output};
+use crate::system::{Call, CallError, CallResult, ExitStatus, Output};
 use rustix::process::Signal;
 use std::io;
 use std::os::unix::process::CommandExt;
@@ -43,7 +43,7 @@ pub(crate) fn lock_keeper_call(call: &Call) -> Call {
 }
 
 /// Turns the `output` of the keeper into the result of `call`, the program that it has run.
-pub(crate) fn keeper_result(call: &Call, output: Output) -> Result<Output, CallError> {
+pub(crate) fn keeper_result(call: &Call, output: Output) -> CallResult {
     match (output.status, call.limit) {
         (ExitStatus::Exit(EXIT_TIMED_OUT), Some(limit)) => Err(CallError::TimedOut {
             call: call.to_string(),

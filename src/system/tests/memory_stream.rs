@@ -94,7 +94,7 @@ fn send_followed(
         .wire;
     thread::scope(|scope| {
         scope.spawn(|| xl(source));
-        send_between(real, ssh, options, Packing::Zstd, pipes, follower).unwrap()
+        send_between(real, ssh, options, pipes, follower).unwrap()
     })
 }
 

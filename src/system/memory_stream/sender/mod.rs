@@ -25,7 +25,6 @@
 mod pieces;
 mod supervisor;
 
-use crate::core::memory_stream::frames::Packing;
 use crate::core::memory_stream::options::{Compression, WireOptions};
 use crate::system::memory_stream::events;
 use crate::system::memory_stream::intake::StreamReader;
@@ -33,13 +32,13 @@ use crate::system::memory_stream::queue::queue;
 use crate::system::memory_stream::return_path::ReturnPath;
 use crate::system::memory_stream::{LARGE_PIPE_FRAMES, SMALL_PIPE_FRAMES, resize_pipe};
 use crate::system::real::RealSystem;
-use crate::system::{Call, CallError, Output, StreamFollower};
+use crate::system::{Call, CallResult, StreamFollower};
 use crate::system::{process, transport};
 use pieces::{PieceSender, TotalsCounter};
 use std::fs::File;
 use std::io;
 use std::os::fd::{AsFd, OwnedFd};
-use std::process::{ChildStdin, Stdio};
+use std::process::Stdio;
 use std::sync::mpsc::channel;
 use std::thread;
 use supervisor::supervise;
@@ -69,18 +68,16 @@ impl XlPipes {
     }
 }
 
-/// Sends the stream from standard input through `ssh`. `strongest` is the strongest compression
-/// that the target can unpack.
+/// Sends the stream from standard input through `ssh`.
 pub(crate) fn send(
     real: &RealSystem,
     ssh: &Call,
     options: WireOptions,
-    strongest: Packing,
     follower: StreamFollower<'_>,
-) -> Result<Output, CallError> {
+) -> CallResult {
     let _ = rustix::thread::set_name(transport::SENDER_PROCESS_NAME);
     let xl = XlPipes::of_this_process().map_err(|why| process::not_started(ssh, &why))?;
-    send_between(real, ssh, options, strongest, xl, follower)
+    send_between(real, ssh, options, xl, follower)
 }
 
 /// Like [`send`], with the given pipes: starts ssh and the threads, and waits until ssh has ended.
@@ -88,10 +85,9 @@ pub(crate) fn send_between(
     real: &RealSystem,
     ssh: &Call,
     options: WireOptions,
-    strongest: Packing,
     xl: XlPipes,
     follower: StreamFollower<'_>,
-) -> Result<Output, CallError> {
+) -> CallResult {
     let not_started = |why: io::Error| process::not_started(ssh, &why);
     let has_frames = options.compress.unwrap_or_default() != Compression::Never;
     let (reporter, listener) = events::connect(follower, has_frames).map_err(not_started)?;
@@ -114,15 +110,27 @@ pub(crate) fn send_between(
     );
 
     // The way out, from xl to ssh.
-    enlarge_pipe_to_ssh(&to_ssh, has_frames);
-    enlarge_pipe_from_xl(&xl.stream, &options, reporter.holds_round_ends);
+    //
+    // A large pipe to ssh keeps the link busy. What waits in a pipe when the domU is suspended adds
+    // to its pause, so it may be large only if receipts limit how much waits there.
+    let frames = if has_frames {
+        LARGE_PIPE_FRAMES
+    } else {
+        SMALL_PIPE_FRAMES
+    };
+    resize_pipe(&to_ssh, frames);
+    // The pipe from xl keeps the kernel's 64 KiB under a bandwidth limit, where its content could
+    // take long. It also does if the end of a round is held back by not reading it, which stops xl
+    // only if the unread bytes do not fit into the pipe.
+    if options.limit().is_none() && !reporter.holds_round_ends {
+        resize_pipe(&xl.stream, SMALL_PIPE_FRAMES);
+    }
     let totals = TotalsCounter::new(xl.log);
     let (inlet, outlet) = queue();
     let mut sender = PieceSender::new(
         real,
         to_ssh,
         &options,
-        strongest,
         receipts,
         return_path.clone(),
         totals.clone(),
@@ -130,7 +138,7 @@ pub(crate) fn send_between(
     let reader = StreamReader {
         from: xl.stream,
         queue: inlet,
-        read_ahead: sender.shared_read_ahead(),
+        read_ahead: sender.read_ahead.clone(),
         reporter,
     };
     // The two threads are not joined: after the end of ssh they may still wait for xl.
@@ -153,29 +161,4 @@ pub(crate) fn send_between(
     // which piece is the last if it does not know the format of the stream.
     totals.report_once();
     Ok(process::output(status, Vec::new(), Vec::new()))
-}
-
-/// Enlarges the pipe to ssh, which keeps the link busy. What waits in the pipe when the domU is
-/// suspended adds to its pause, so it may be large only if receipts limit how much waits there.
-fn enlarge_pipe_to_ssh(pipe: &ChildStdin, has_receipts: bool) {
-    let size = if has_receipts {
-        LARGE_PIPE_FRAMES
-    } else {
-        SMALL_PIPE_FRAMES
-    };
-    resize_pipe(pipe, size);
-}
-
-/// Enlarges the pipe from xl a little, unless the kernel's default size of 64 KiB is needed.
-fn enlarge_pipe_from_xl(pipe: &File, options: &WireOptions, holds_round_ends: bool) {
-    // What waits in the pipe when the domU is suspended could take long under a bandwidth limit.
-    if options.limit().is_some() {
-        return;
-    }
-    // The end of a round is held back by not reading it. That stops xl only if the unread bytes do
-    // not fit into the pipe.
-    if holds_round_ends {
-        return;
-    }
-    resize_pipe(pipe, SMALL_PIPE_FRAMES);
 }

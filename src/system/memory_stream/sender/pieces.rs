@@ -5,7 +5,7 @@
 //! when the domU is suspended makes its pause longer.
 
 use crate::core::memory_stream::choice::{Backlog, PackingChooser};
-use crate::core::memory_stream::frames::{FrameEncoder, Packing, Piece};
+use crate::core::memory_stream::frames::{FrameEncoder, Piece};
 use crate::core::memory_stream::options::{Compression, WireOptions};
 use crate::core::memory_stream::receipts::RecentReceipts;
 use crate::core::memory_stream::stream::CopyRound;
@@ -50,16 +50,14 @@ pub(super) struct PieceSender {
     /// The times in `recent_receipts` count from this moment.
     began: Instant,
     /// Tells the thread that reads from xl how many bytes may wait in the queue.
-    read_ahead: Arc<AtomicUsize>,
+    pub read_ahead: Arc<AtomicUsize>,
 }
 
 impl PieceSender {
-    /// `strongest` is the strongest compression that the target can unpack.
     pub(super) fn new(
         real: &RealSystem,
         to_ssh: ChildStdin,
         options: &WireOptions,
-        strongest: Packing,
         receipts: Receiver<u64>,
         return_path: ReturnPath,
         totals: TotalsCounter,
@@ -69,7 +67,7 @@ impl PieceSender {
             to_ssh,
             totals,
             compression,
-            chooser: PackingChooser::new(compression, strongest),
+            chooser: PackingChooser::new(compression),
             encoder: FrameEncoder::default(),
             bandwidth: options.limit().map(|rate| Bandwidth::new(real, rate)),
             was_throttled: false,
@@ -80,11 +78,6 @@ impl PieceSender {
             began: steady_now(),
             read_ahead: Arc::new(AtomicUsize::new(0)),
         }
-    }
-
-    /// How many bytes may wait in the queue, for the thread that fills it.
-    pub(super) fn shared_read_ahead(&self) -> Arc<AtomicUsize> {
-        Arc::clone(&self.read_ahead)
     }
 
     /// Waits until the piece may go, packs it, and writes it to ssh.

@@ -47,10 +47,7 @@ pub(super) fn supervise(
         if let Some(status) = status {
             return Ok(status);
         }
-        let follower_wants_stop = match confirmed {
-            Some(bytes) => listener.follow(bytes) == Flow::Stop,
-            None => false,
-        };
+        let follower_wants_stop = confirmed.is_some_and(|it| listener.follow(it) == Flow::Stop);
         // The follower gets its way only if it is not too late to close the path.
         let is_given_up = follower_wants_stop && return_path.close_unless_target_ready();
         if is_path_closed || is_given_up {
@@ -84,10 +81,7 @@ fn wait_for_activity(
     };
     // Once the path is closed, the follower is no longer called. Its events would stay unread, and
     // end each wait at once.
-    let follower_wakeup = match from_ssh {
-        Some(_) => listener.wakeup(),
-        None => None,
-    };
+    let follower_wakeup = from_ssh.and(listener.wakeup());
     let fds = from_ssh
         .into_iter()
         .chain(exit_fd)
