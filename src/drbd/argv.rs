@@ -21,9 +21,7 @@ pub(super) const ROLE_CHANGE_TIMEOUT: Duration = Duration::from_secs(150);
 
 /// The call that prints the present state, and then every change until it is killed.
 pub fn events2() -> Call {
-    let mut call = Call::new("drbdsetup", ["events2"]);
-    call.limit = None;
-    call
+    Call::new("drbdsetup", ["events2"]).without_time_limit()
 }
 
 /// The call that prints all of drbd.conf. With `--dry-run`, each resource has the options that it
@@ -40,26 +38,25 @@ pub(crate) fn show_all() -> Call {
 
 /// A call of `drbdadm` that changes something.
 pub(super) fn change(args: &[&str], limit: Duration) -> Call {
-    Call::new("drbdadm", args.iter().copied())
-        .with_time_limit(limit)
-        .marked_as_change()
+    change_by("drbdadm", args, limit)
+}
+
+/// A call of any program that changes something.
+pub(super) fn change_by(program: &str, args: &[&str], limit: Duration) -> Call {
+    let call = Call::new(program, args.iter().copied());
+    call.with_time_limit(limit).marked_as_change()
 }
 
 /// The calls of `drbdsetup` that promote a resource, as `drbdadm primary` would run them: one on
 /// DRBD 9, and one for each volume on DRBD 8. They save drbdadm's reading of all of drbd.conf.
 pub(super) fn primary(version: DrbdVersion, configured: &ResourceConfig) -> Vec<Call> {
+    let set_role = |args: [&str; 2]| change_by("drbdsetup", &args, ROLE_CHANGE_TIMEOUT);
     let minors = configured.volumes.iter().map(|v| v.minor.to_string());
     match version {
         DrbdVersion::V9 => vec![set_role(["primary", configured.resource.as_str()])],
         DrbdVersion::V84 => minors.map(|minor| set_role(["primary", &minor])).collect(),
         DrbdVersion::V83 => minors.map(|minor| set_role([&minor, "primary"])).collect(),
     }
-}
-
-fn set_role(args: [&str; 2]) -> Call {
-    Call::new("drbdsetup", args)
-        .with_time_limit(ROLE_CHANGE_TIMEOUT)
-        .marked_as_change()
 }
 
 /// The calls that change the options from `present` to `wanted`; none when they are the same.
@@ -104,10 +101,8 @@ pub fn set_options(
             }
             if wanted.two_primaries != present.two_primaries {
                 // A connected peer gets the same setting.
-                calls.push(change(
-                    &["net-options", two_primaries, name],
-                    CHANGE_TIMEOUT,
-                ));
+                let words = ["net-options", two_primaries, name];
+                calls.push(change(&words, CHANGE_TIMEOUT));
             }
             let weakens_fencing = strength(&wanted.fencing) < strength(&present.fencing);
             if weakens_fencing && !wanted.two_primaries {
@@ -124,10 +119,8 @@ pub fn set_options(
 /// drbd.conf.
 pub(super) fn net_options(target: &str, wanted: &Options) -> Call {
     let (fencing, two_primaries) = flags(wanted);
-    change(
-        &["net-options", &fencing, two_primaries, target],
-        CHANGE_TIMEOUT,
-    )
+    let words = ["net-options", &fencing, two_primaries, target];
+    change(&words, CHANGE_TIMEOUT)
 }
 
 /// The same for one peer, without drbdadm.
@@ -137,16 +130,9 @@ pub(super) fn net_options_of_node(
     wanted: &Options,
 ) -> Call {
     let (fencing, two_primaries) = flags(wanted);
-    let words = [
-        "net-options",
-        resource.as_str(),
-        node_id,
-        &fencing,
-        two_primaries,
-    ];
-    Call::new("drbdsetup", words)
-        .with_time_limit(CHANGE_TIMEOUT)
-        .marked_as_change()
+    let name = resource.as_str();
+    let words = ["net-options", name, node_id, &fencing, two_primaries];
+    change_by("drbdsetup", &words, CHANGE_TIMEOUT)
 }
 
 /// The command-line flags for `fencing` and for `allow-two-primaries`, in that order.

@@ -37,10 +37,10 @@ pub enum DrbdFailureKind {
     Other,
 }
 
-impl DrbdCommandError {
+impl From<CallError> for DrbdCommandError {
     /// The error of a command that could not be started, or did not end in time.
-    pub(crate) fn from_call_error(error: &CallError) -> DrbdCommandError {
-        let detail = match error {
+    fn from(error: CallError) -> DrbdCommandError {
+        let detail = match &error {
             CallError::TimedOut { detail, .. } => lines(detail),
             _ => vec![],
         };

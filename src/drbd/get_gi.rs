@@ -100,11 +100,8 @@ impl ReadAhead {
             if let Some(answer) = known.get(operand) {
                 answers.push(Ok(answer.clone()));
             } else if let Some((call, output)) = outputs.next() {
-                answers.push(
-                    output
-                        .map_err(DrbdError::from)
-                        .and_then(|it| stdout_if_ok(call, it)),
-                );
+                let output = output.map_err(DrbdError::from);
+                answers.push(output.and_then(|it| stdout_if_ok(call, it)));
             }
         }
         answers
@@ -171,11 +168,8 @@ pub(crate) fn is_ahead_of(
     peer: &Peer,
 ) -> Option<bool> {
     let volumes = uuids(system, config, peer).ok()?;
-    Some(
-        volumes
-            .chunks(1)
-            .any(|it| BitmapUuids::if_ahead_of_peer(it).is_some()),
-    )
+    let is_ahead = |volume| BitmapUuids::if_ahead_of_peer(volume).is_some();
+    Some(volumes.chunks(1).any(is_ahead))
 }
 
 /// The peer is named only if the resource has several.
@@ -200,7 +194,7 @@ fn parse_volumes(
     let volumes: Option<Vec<VolumeUuids>> = text.lines().map(parse_line).collect();
     volumes
         .filter(|volumes| volumes.len() == config.volumes.len())
-        .ok_or_else(|| not_understood(&get_gi_call([operand]).to_string(), text.trim()))
+        .ok_or_else(|| not_understood(get_gi_call([operand]), text.trim()))
 }
 
 /// Reads the lines of a whole resource: one for each volume and peer.
@@ -211,10 +205,7 @@ fn parse_generation(operand: &str, text: &str) -> Result<DataGeneration, DrbdErr
         .collect();
     match volumes {
         Some(volumes) if !volumes.is_empty() => Ok(DataGeneration::of(&volumes)),
-        _ => Err(not_understood(
-            &get_gi_call([operand]).to_string(),
-            text.trim(),
-        )),
+        _ => Err(not_understood(get_gi_call([operand]), text.trim())),
     }
 }
 
@@ -263,10 +254,8 @@ pub(crate) fn begin_generation(
         let input = format!("if=/dev/drbd{}", volume.minor);
         let words = [&input, "of=/dev/null", "bs=4096", "count=1", "iflag=direct"];
         // It gets none of our locks. If DRBD holds the read back, it would keep them for ever.
-        run_query(
-            system,
-            &Call::new("dd", words).with_time_limit(QUERY_TIMEOUT),
-        )?;
+        let call = Call::new("dd", words).with_time_limit(QUERY_TIMEOUT);
+        run_query(system, &call)?;
     }
     Ok(())
 }

@@ -17,29 +17,22 @@ use std::collections::BTreeMap;
 /// For each resource whose last disconnect is still in the log: whether it lacked its address then.
 pub(crate) fn lacked_address(system: &dyn System) -> BTreeMap<ResourceName, bool> {
     let call = Call::new("dmesg", ["--notime"]).with_time_limit(QUERY_TIMEOUT);
-    match system.run(&call) {
-        Ok(output) if output.is_success() => parse(&output.stdout),
-        _ => BTreeMap::new(),
-    }
+    parse(&call.stdout_on(system).unwrap_or_default())
 }
 
 fn parse(log: &str) -> BTreeMap<ResourceName, bool> {
     let mut found = BTreeMap::new();
     for line in log.lines() {
-        let Some((name, text)) = line
-            .strip_prefix("drbd ")
-            .and_then(|it| it.split_once(": "))
-        else {
-            continue;
-        };
-        let Ok(name) = name.parse() else {
-            continue;
-        };
-        // 99 is EADDRNOTAVAIL.
-        if text.starts_with("bind before ") && text.trim_end().ends_with("err = -99") {
-            found.insert(name, true);
-        } else if is_new_beginning(text) {
-            found.insert(name, false);
+        if let Some(rest) = line.strip_prefix("drbd ")
+            && let Some((name, text)) = rest.split_once(": ")
+            && let Ok(name) = name.parse()
+        {
+            // 99 is EADDRNOTAVAIL.
+            if text.starts_with("bind before ") && text.trim_end().ends_with("err = -99") {
+                found.insert(name, true);
+            } else if is_new_beginning(text) {
+                found.insert(name, false);
+            }
         }
     }
     found

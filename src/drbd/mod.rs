@@ -44,11 +44,11 @@ use crate::core::replication::connect::ConnectPermit;
 use crate::core::report::names::ResourceName;
 use crate::core::snapshot::OptionChange;
 use crate::drbd::argv::{CHANGE_TIMEOUT, QUERY_TIMEOUT, ROLE_CHANGE_TIMEOUT};
-use crate::system::{Call, CallError, Output, System};
+use crate::system::{Call, CallError, CallResult, Output, System};
 use std::collections::BTreeMap;
+use std::fmt;
 use std::io;
 use std::ops::Range;
-use std::time::Duration;
 use thiserror::Error;
 
 /// Why a query failed, for a person.
@@ -156,18 +156,15 @@ fn replicas_by_events(system: &dyn System, words: &[&str]) -> Result<Vec<Replica
     let call = query(words);
     let state = Events2State::parse(&run_query(system, &call)?);
     match state.not_understood() {
-        Some(line) => Err(not_understood(&call.to_string(), line)),
+        Some(line) => Err(not_understood(&call, line)),
         None if state.is_complete() => Ok(state.replicas()),
-        None => Err(not_understood(&call.to_string(), "it has no end")),
+        None => Err(not_understood(&call, "it has no end")),
     }
 }
 
 /// What drbd.conf says for `host`, which is this host's `uname -n`, from the output of
 /// [`argv::dump_xml`].
-pub fn configuration(
-    dump: Result<Output, CallError>,
-    host: &str,
-) -> Result<ParsedDrbdConf, DrbdError> {
+pub fn configuration(dump: CallResult, host: &str) -> Result<ParsedDrbdConf, DrbdError> {
     let call = argv::dump_xml();
     let output = dump?;
     if output.code() == Some(1) && output.stderr.contains("no resources defined!") {
@@ -176,7 +173,7 @@ pub fn configuration(
     }
     let dangling_resync_afters = messages::dangling_resync_afters(&output.stderr);
     let conf = dump_xml::parse_dump(&stdout_if_ok(&call, output)?, host)
-        .map_err(|what| not_understood(&call.to_string(), &what))?;
+        .map_err(|what| not_understood(&call, &what))?;
     Ok(ParsedDrbdConf {
         dangling_resync_afters,
         ..conf
@@ -199,7 +196,7 @@ pub(crate) fn minors_in_84_mode(system: &dyn System) -> Vec<u32> {
 
 /// The options of all resources that are up, from the output of [`argv::show_all`]; empty after a
 /// failure.
-pub fn parse_show_all(answer: Result<Output, CallError>) -> ShowOutput {
+pub fn parse_show_all(answer: CallResult) -> ShowOutput {
     let output = answer.ok().filter(Output::is_success);
     output
         .and_then(|output| ShowOutput::parse(&output.stdout))
@@ -281,11 +278,8 @@ pub(crate) fn set_secret(
 ) -> Result<(), DrbdError> {
     let algorithm = format!("--{HMAC_OPTION}={HMAC_ALGORITHM}");
     let secret = format!("--{SECRET_OPTION}={secret}");
-    let call = argv::change(
-        &["net-options", &algorithm, &secret, resource.as_str()],
-        CHANGE_TIMEOUT,
-    );
-    let why = match system.run(&call) {
+    let words = ["net-options", &algorithm, &secret, resource.as_str()];
+    let why = match system.run(&argv::change(&words, CHANGE_TIMEOUT)) {
         Ok(output) if output.is_success() => return Ok(()),
         Ok(output) => messages::lines(&output.stderr).join("; "),
         Err(_) => "no answer".to_string(),
@@ -295,7 +289,7 @@ pub(crate) fn set_secret(
 
 /// Makes this host Primary. Succeeds also when it is Primary already.
 pub fn promote(system: &dyn System, resource: &ResourceName) -> Result<(), DrbdCommandError> {
-    run_drbdadm(system, &["primary", resource.as_str()], ROLE_CHANGE_TIMEOUT)
+    slow_drbdadm(system, &["primary", resource.as_str()])
 }
 
 /// Promotes a resource without `drbdadm`, which would read all of drbd.conf to make these calls.
@@ -320,21 +314,13 @@ pub(crate) fn promote_by_force(
         DrbdVersion::V83 => &["--", "--overwrite-data-of-peer", "primary"],
         DrbdVersion::V84 | DrbdVersion::V9 => &["primary", "--force"],
     };
-    run_drbdadm(
-        system,
-        &[words, &[resource.as_str()]].concat(),
-        ROLE_CHANGE_TIMEOUT,
-    )
+    slow_drbdadm(system, &[words, &[resource.as_str()]].concat())
 }
 
 /// Makes this host Secondary. Succeeds also when it is Secondary already. Without a module it may
 /// exit 0 without a message, so look at the role afterwards.
 pub fn demote(system: &dyn System, resource: &ResourceName) -> Result<(), DrbdCommandError> {
-    run_drbdadm(
-        system,
-        &["secondary", resource.as_str()],
-        ROLE_CHANGE_TIMEOUT,
-    )
+    slow_drbdadm(system, &["secondary", resource.as_str()])
 }
 
 /// Brings up a resource as the boot does: with its own `unit`, or like `drbd.service`.
@@ -346,16 +332,9 @@ pub(crate) fn bring_up(
     configured: &ResourceConfig,
     unit: Option<&str>,
 ) -> Result<(), DrbdCommandError> {
-    let adjust = || {
-        run_drbdadm(
-            system,
-            &["adjust", configured.resource.as_str()],
-            ROLE_CHANGE_TIMEOUT,
-        )
-    };
+    let adjust = || slow_drbdadm(system, &["adjust", configured.resource.as_str()]);
     let change = |program: &str, words: &[&str]| {
-        let call = Call::new(program, words.iter().copied()).with_time_limit(CHANGE_TIMEOUT);
-        run(system, &call.marked_as_change())
+        run(system, &argv::change_by(program, words, CHANGE_TIMEOUT))
     };
     match (configured.missing_address, unit) {
         (Some(address), _) => {
@@ -376,11 +355,15 @@ pub(crate) fn attach(
     resource: &ResourceName,
     volume: &ConfiguredVolume,
 ) -> Result<(), DrbdCommandError> {
-    let mut target = resource.to_string();
-    if !volume.implicit {
-        target += &format!("/{}", volume.number);
+    let target = volume_operand(resource.to_string(), volume);
+    slow_drbdadm(system, &["attach", &target])
+}
+
+fn volume_operand(operand: String, volume: &ConfiguredVolume) -> String {
+    if volume.implicit {
+        return operand;
     }
-    run_drbdadm(system, &["attach", &target], ROLE_CHANGE_TIMEOUT)
+    format!("{operand}/{}", volume.number)
 }
 
 /// Lets the writes of a Primary go on that wait for a `fence-peer` handler.
@@ -392,14 +375,12 @@ pub(crate) fn resume_io(
     // `drbdadm` would do the same, but only if it can read drbd.conf.
     for volume in &configured.volumes {
         let minor = volume.minor.to_string();
-        let call = match version {
-            Some(DrbdVersion::V83) => Call::new("drbdsetup", [&minor, "resume-io"]),
-            _ => Call::new("drbdsetup", ["resume-io", &minor]),
+        let words = match version {
+            Some(DrbdVersion::V83) => [&minor, "resume-io"],
+            _ => ["resume-io", &minor],
         };
-        run(
-            system,
-            &call.with_time_limit(CHANGE_TIMEOUT).marked_as_change(),
-        )?;
+        let call = argv::change_by("drbdsetup", &words, CHANGE_TIMEOUT);
+        run(system, &call)?;
     }
     Ok(())
 }
@@ -414,21 +395,18 @@ pub fn outdate(
     let mut calls = Vec::new();
     for configured in resources {
         if version == Some(DrbdVersion::V83) {
-            calls.push(argv::change(
-                &["outdate", configured.resource.as_str()],
-                CHANGE_TIMEOUT,
-            ));
+            let words = ["outdate", configured.resource.as_str()];
+            calls.push(argv::change(&words, CHANGE_TIMEOUT));
             continue;
         }
         // drbdadm would read drbd.conf each time, and that of 9 gives drbdsetup one word too many.
         for volume in &configured.volumes {
-            let call = Call::new("drbdsetup", ["outdate", &volume.minor.to_string()]);
-            calls.push(call.with_time_limit(CHANGE_TIMEOUT).marked_as_change());
+            let words = ["outdate", &volume.minor.to_string()];
+            calls.push(argv::change_by("drbdsetup", &words, CHANGE_TIMEOUT));
         }
     }
     for (call, output) in calls.iter().zip(system.run_all(&calls, 8)) {
-        let output = output.map_err(|error| DrbdCommandError::from_call_error(&error))?;
-        command_error::check_output(call, &output)?;
+        command_error::check_output(call, &output?)?;
     }
     Ok(())
 }
@@ -488,13 +466,8 @@ fn change_without_address(
 ) -> Option<Result<(), DrbdCommandError>> {
     let shown = ShowOutput::parse(&run_query(system, &query(&["show", resource.as_str()])).ok()?)?;
     let ids = shown.peer_node_ids(resource.as_str(), change.connection.as_deref());
-    let set = |id: &&str| {
-        run(
-            system,
-            &argv::net_options_of_node(resource, id, &change.wanted),
-        )
-    };
-    (!ids.is_empty()).then(|| ids.iter().try_for_each(set))
+    let call = |id: &&str| argv::net_options_of_node(resource, id, &change.wanted);
+    (!ids.is_empty()).then(|| ids.iter().try_for_each(|id| run(system, &call(id))))
 }
 
 /// Makes the disk here Inconsistent until a peer has overwritten all of it. DRBD 9 refuses that
@@ -520,7 +493,7 @@ fn run_invalidate(
         })
     };
     let was_invalid = is_invalid();
-    match run_drbdadm(system, &["invalidate", operand], CHANGE_TIMEOUT) {
+    match drbdadm(system, &["invalidate", operand]) {
         Err(_) if !was_invalid && is_invalid() => Ok(()),
         ended => ended,
     }
@@ -541,7 +514,7 @@ impl PeerConnection<'_> {
         _permit: ConnectPermit,
     ) -> Result<(), DrbdCommandError> {
         let operand = self.configured.connect_operand(self.peer);
-        match run_drbdadm(system, &["connect", &operand], CHANGE_TIMEOUT) {
+        match drbdadm(system, &["connect", &operand]) {
             // 8.4 is connecting already.
             Err(error) if error.kind == DrbdFailureKind::AddressInUse => Ok(()),
             ended => ended,
@@ -550,7 +523,7 @@ impl PeerConnection<'_> {
 
     /// Disconnects from the peer. On 8.4 that fails if it is StandAlone already.
     pub(crate) fn disconnect(&self, system: &dyn System) -> Result<(), DrbdCommandError> {
-        run_drbdadm(system, &["disconnect", &self.operand()], CHANGE_TIMEOUT)
+        drbdadm(system, &["disconnect", &self.operand()])
     }
 
     /// Names this connection alone whenever it has a name, even with `floating` sections, where a
@@ -566,17 +539,13 @@ impl PeerConnection<'_> {
     /// Like a lost link (DRBD 9). A Primary with fencing does not let a peer without a disk leave.
     pub(crate) fn drop_connection(&self, system: &dyn System) -> Result<(), DrbdCommandError> {
         let target = self.configured.resource_and_host_operand(&self.peer.name);
-        run_drbdadm(system, &["disconnect", "--force", &target], CHANGE_TIMEOUT)
+        drbdadm(system, &["disconnect", "--force", &target])
     }
 
     /// Copies the marked blocks to the peer, which then takes this host's data generation (DRBD 9).
     pub(crate) fn resync(&self, system: &dyn System) -> Result<(), DrbdCommandError> {
         let target = self.configured.resource_and_host_operand(&self.peer.name);
-        run_drbdadm(
-            system,
-            &["invalidate-remote", "--reset-bitmap=no", &target],
-            CHANGE_TIMEOUT,
-        )
+        drbdadm(system, &["invalidate-remote", "--reset-bitmap=no", &target])
     }
 
     /// Overwrites the whole disk here with the peer's (DRBD 9).
@@ -592,13 +561,10 @@ impl PeerConnection<'_> {
         volume: &ConfiguredVolume,
         sectors: &Range<u64>,
     ) -> Result<(), DrbdCommandError> {
-        let mut target = self.operand();
-        if !volume.implicit {
-            target += &format!("/{}", volume.number);
-        }
+        let target = volume_operand(self.operand(), volume);
         let start = format!("--setup-option=--start={}", sectors.start);
         let stop = format!("--setup-option=--stop={}", sectors.end);
-        run_drbdadm(system, &["verify", &start, &stop, &target], CHANGE_TIMEOUT)
+        drbdadm(system, &["verify", &start, &stop, &target])
     }
 
     /// Connects with `--discard-my-data`: if DRBD finds a split brain, it overwrites what was
@@ -611,23 +577,23 @@ impl PeerConnection<'_> {
     ) -> Result<(), DrbdCommandError> {
         let operand = self.configured.connect_operand(self.peer);
         let words = [version.discard_words(), vec![operand.as_str()]].concat();
-        run_drbdadm(system, &words, CHANGE_TIMEOUT)
+        drbdadm(system, &words)
     }
 }
 
-fn run_drbdadm(
-    system: &dyn System,
-    words: &[&str],
-    limit: Duration,
-) -> Result<(), DrbdCommandError> {
-    run(system, &argv::change(words, limit))
+/// Runs a `drbdadm` that changes options or connections.
+fn drbdadm(system: &dyn System, words: &[&str]) -> Result<(), DrbdCommandError> {
+    run(system, &argv::change(words, CHANGE_TIMEOUT))
+}
+
+/// Runs a `drbdadm` that may take as long as a change of role.
+fn slow_drbdadm(system: &dyn System, words: &[&str]) -> Result<(), DrbdCommandError> {
+    run(system, &argv::change(words, ROLE_CHANGE_TIMEOUT))
 }
 
 /// Runs a command that changes something, and turns its failure into a [`DrbdCommandError`].
 fn run(system: &dyn System, call: &Call) -> Result<(), DrbdCommandError> {
-    let output = system.run(call);
-    let output = output.map_err(|error| DrbdCommandError::from_call_error(&error))?;
-    command_error::check_output(call, &output)
+    command_error::check_output(call, &system.run(call)?)
 }
 
 /// The text of `/proc/drbd`. `None` if the file does not exist.
@@ -660,6 +626,6 @@ fn stdout_if_ok(call: &Call, output: Output) -> Result<String, DrbdError> {
     Err(DrbdError(format!("{call}: {ended}: {text}")))
 }
 
-fn not_understood(call: &str, what: &str) -> DrbdError {
+fn not_understood(call: impl fmt::Display, what: &str) -> DrbdError {
     DrbdError(format!("{call}: the answer was not understood: {what}"))
 }

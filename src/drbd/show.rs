@@ -12,18 +12,45 @@
 //! * 8.3 (`drbdsetup MINOR show`): the sections without a `resource`. An option that is on has no
 //!   value, and `_is_default` may follow a value (user/v83/drbdsetup.c, `show_scmd`, `show_bit`).
 
+use crate::core::drbd::conf_text::{Statement, complete_statements};
 use crate::core::drbd::policies::SplitBrainPolicies;
 use crate::core::drbd::{Fencing, Options};
 use std::collections::BTreeMap;
 
 /// The output of `drbdsetup show` (8.4 and 9), for one resource or for all that are up.
 #[derive(Debug, Clone, Default)]
-pub struct ShowOutput(Vec<Section>);
+pub struct ShowOutput(BTreeMap<String, ShownResource>);
+
+#[derive(Debug, Clone)]
+struct ShownResource {
+    /// Only DRBD 9 has connections.
+    connections: Vec<ShownConnection>,
+    /// DRBD 8.4. `None`: the kernel has no net options.
+    two_primaries: Option<bool>,
+    /// On DRBD 8.4, `fencing` is an option of each volume.
+    fencing_of_volumes: Vec<Fencing>,
+}
+
+#[derive(Debug, Clone)]
+struct ShownConnection {
+    name: Option<String>,
+    node_id: Option<String>,
+    options: Options,
+    policies: SplitBrainPolicies,
+    /// The peer has `tiebreaker no`.
+    breaks_no_tie: bool,
+}
 
 impl ShowOutput {
-    /// Parses the output. `None` if it is incomplete.
+    /// Parses the output. `None` if it is incomplete, because an option may be missing.
     pub fn parse(text: &str) -> Option<ShowOutput> {
-        parse_sections(text).map(ShowOutput)
+        let mut resources = BTreeMap::new();
+        for section in complete_statements(text)? {
+            if section.word(0) == "resource" {
+                resources.insert(section.word(1).to_string(), resource(&section));
+            }
+        }
+        Some(ShowOutput(resources))
     }
 
     /// The options of one resource. Of several connections (9) or volumes (8.4) the weakest
@@ -33,39 +60,31 @@ impl ShowOutput {
     /// `allowed_in_file` is whether drbd.conf allows two Primaries. It counts if the kernel has no
     /// net options: DRBD 8.x drops them with the connection, and reads drbd.conf when it connects.
     pub fn resource_options(&self, resource: &str, allowed_in_file: bool) -> Option<Options> {
-        let resource = self.section(resource)?;
-        let connections: Vec<&Section> = resource.subsections("connection").collect();
-        if !connections.is_empty() {
-            let mut nets = connections.iter().flat_map(|c| c.subsections("net"));
+        let shown = self.0.get(resource)?;
+        if shown.connections.is_empty() {
             return Some(Options {
-                two_primaries: nets.any(Section::two_primaries),
-                fencing: weakest(connections.iter().map(|c| fencing_of(c.subsections("net")))),
+                two_primaries: shown.two_primaries.unwrap_or(allowed_in_file),
+                fencing: weakest(shown.fencing_of_volumes.clone()),
             });
         }
-        // Without connections, as on 8.4, `fencing` is an option of each volume.
-        let hosts = resource.subsections("_this_host");
-        let volumes = hosts.flat_map(|host| host.subsections("volume"));
-        let mut nets = resource.subsections("net").map(Section::two_primaries);
+        let options = || shown.connections.iter().map(|it| &it.options);
         Some(Options {
-            two_primaries: nets.next().unwrap_or(allowed_in_file),
-            fencing: weakest(volumes.map(|volume| fencing_of(volume.subsections("disk")))),
+            two_primaries: options().any(|it| it.two_primaries),
+            fencing: weakest(options().map(|it| it.fencing.clone())),
         })
     }
 
     /// DRBD 8.4: whether any volume has `resource-and-stonith`, which suspends the writes of all.
     pub(crate) fn has_volume_with_stonith(&self, resource: &str) -> bool {
-        self.section(resource)
-            .into_iter()
-            .flat_map(|resource| resource.subsections("_this_host"))
-            .flat_map(|host| host.subsections("volume"))
-            .any(|volume| fencing_of(volume.subsections("disk")) == Fencing::Stonith)
+        let shown = self.0.get(resource);
+        shown.is_some_and(|it| it.fencing_of_volumes.contains(&Fencing::Stonith))
     }
 
     /// DRBD 9: the options of each connection of a resource, by its name. Empty if one of them has
     /// no name.
     pub fn connection_options(&self, resource: &str) -> BTreeMap<String, Options> {
         self.connections(resource)
-            .map(named_options)
+            .map(|it| Some((it.name.clone()?, it.options.clone())))
             .collect::<Option<_>>()
             .unwrap_or_default()
     }
@@ -73,65 +92,57 @@ impl ShowOutput {
     /// DRBD 9: the `after-sb` policies of each connection that has any. DRBD 8 takes those of
     /// drbd.conf whenever it is told to connect.
     pub(crate) fn policies(&self, resource: &str) -> Vec<SplitBrainPolicies> {
-        self.connections(resource)
-            .flat_map(|connection| connection.subsections("net"))
-            .map(|net| SplitBrainPolicies::read(|option| net.value(option)))
-            .filter(|policies| !policies.is_default())
-            .collect()
+        let policies = self.connections(resource).map(|it| it.policies.clone());
+        policies.filter(|it| !it.is_default()).collect()
     }
 
     /// DRBD 9: the node id behind the connection of this name, or behind each one.
     pub(crate) fn peer_node_ids(&self, resource: &str, name: Option<&str>) -> Vec<&str> {
-        let is_meant = |connection: &&Section| {
-            let mut nets = connection.subsections("net");
-            name.is_none() || nets.any(|net| net.value("_name") == name)
-        };
-        let meant = self.connections(resource).filter(is_meant);
-        meant.filter_map(|it| it.value("_peer_node_id")).collect()
+        self.connections(resource)
+            .filter(|it| name.is_none() || it.name.as_deref() == name)
+            .filter_map(|it| it.node_id.as_deref())
+            .collect()
     }
 
     /// Whether the output has the resource, which means that it is up.
     pub fn has(&self, resource: &str) -> bool {
-        self.section(resource).is_some()
+        self.0.contains_key(resource)
     }
 
     /// The names of the resource's peers that have `tiebreaker no`.
     pub(crate) fn peers_that_break_no_tie(&self, resource: &str) -> Vec<&str> {
-        let mut names = Vec::new();
-        for connection in self.connections(resource) {
-            let mut disks = connection
-                .subsections("volume")
-                .flat_map(|volume| volume.subsections("disk"));
-            if disks.any(|disk| disk.value("peer-tiebreaker") == Some("no")) {
-                names.extend(
-                    connection
-                        .subsections("net")
-                        .find_map(|net| net.value("_name")),
-                );
-            }
-        }
-        names
+        let peers = self.connections(resource).filter(|it| it.breaks_no_tie);
+        peers.filter_map(|it| it.name.as_deref()).collect()
     }
 
-    fn connections(&self, resource: &str) -> impl Iterator<Item = &Section> {
-        let section = self.section(resource).into_iter();
-        section.flat_map(|it| it.subsections("connection"))
-    }
-
-    fn section(&self, resource: &str) -> Option<&Section> {
-        self.0.iter().find(|s| s.words == ["resource", resource])
+    fn connections(&self, resource: &str) -> impl Iterator<Item = &ShownConnection> {
+        let shown = self.0.get(resource).into_iter();
+        shown.flat_map(|it| &it.connections)
     }
 }
 
-/// The name and the options of a connection (9). `None` if it has no name.
-fn named_options(connection: &Section) -> Option<(String, Options)> {
-    let net = connection.subsections("net").next()?;
-    let name = net.value("_name")?;
-    let options = Options {
-        two_primaries: net.two_primaries(),
-        fencing: net.fencing().unwrap_or(Fencing::DontCare),
-    };
-    Some((name.to_string(), options))
+fn resource(section: &Statement<'_>) -> ShownResource {
+    let hosts = section.inner_named("_this_host");
+    let volumes = hosts.flat_map(|host| host.inner_named("volume"));
+    ShownResource {
+        connections: section.inner_named("connection").map(connection).collect(),
+        two_primaries: two_primaries(section),
+        fencing_of_volumes: volumes.map(|volume| fencing(volume, "disk")).collect(),
+    }
+}
+
+fn connection(section: &Statement<'_>) -> ShownConnection {
+    let mut volumes = section.inner_named("volume");
+    ShownConnection {
+        name: option(section, "net", "_name").map(String::from),
+        node_id: value(section, "_peer_node_id").map(String::from),
+        options: Options {
+            two_primaries: two_primaries(section) == Some(true),
+            fencing: fencing(section, "net"),
+        },
+        policies: SplitBrainPolicies::read(|name| option(section, "net", name)),
+        breaks_no_tie: volumes.any(|it| option(it, "disk", "peer-tiebreaker") == Some("no")),
+    }
 }
 
 /// The options of a resource from the output of `drbdsetup MINOR show` (8.3) for each of its
@@ -141,28 +152,23 @@ pub(crate) fn options_of_minors(texts: &[String], allowed_in_file: bool) -> Opti
     if texts.is_empty() {
         return None;
     }
-    let mut all_have_net_options = true;
-    let mut allowed_in_kernel = false;
+    // It is known only if all minors have net options.
+    let mut allowed_in_kernel = Some(false);
     let mut fencings = Vec::new();
     for text in texts {
-        let minor = Section {
-            sections: parse_sections(text)?,
-            ..Section::default()
+        let minor = Statement {
+            words: Vec::new(),
+            inner: complete_statements(text)?,
+            place: 0..text.len(),
         };
         // A minor without this section is not up.
-        minor.subsections("_this_host").next()?;
-        match minor.subsections("net").next() {
-            Some(net) => allowed_in_kernel |= net.two_primaries(),
-            None => all_have_net_options = false,
-        }
-        fencings.push(fencing_of(minor.subsections("disk")));
+        minor.inner_named("_this_host").next()?;
+        let both = allowed_in_kernel.zip(two_primaries(&minor));
+        allowed_in_kernel = both.map(|(earlier, this)| earlier || this);
+        fencings.push(fencing(&minor, "disk"));
     }
     Some(Options {
-        two_primaries: if all_have_net_options {
-            allowed_in_kernel
-        } else {
-            allowed_in_file
-        },
+        two_primaries: allowed_in_kernel.unwrap_or(allowed_in_file),
         fencing: weakest(fencings),
     })
 }
@@ -184,102 +190,25 @@ pub(crate) fn strength(fencing: &Fencing) -> u8 {
     }
 }
 
-/// The first `fencing` option in these sections; `dont-care` if none has one.
-fn fencing_of<'a>(mut sections: impl Iterator<Item = &'a Section>) -> Fencing {
-    sections
-        .find_map(Section::fencing)
-        .unwrap_or(Fencing::DontCare)
+/// The word after `name` in a section.
+fn value<'a>(section: &Statement<'a>, name: &str) -> Option<&'a str> {
+    Some(section.inner_named(name).next()?.words.get(1)?.text)
 }
 
-/// One statement of the output: `words { sections }`, or `words;`.
-#[derive(Debug, Clone, Default)]
-struct Section {
-    words: Vec<String>,
-    sections: Vec<Section>,
+/// An option in a `group` of the section, such as `net` or `disk`.
+fn option<'a>(section: &Statement<'a>, group: &str, name: &str) -> Option<&'a str> {
+    section.inner_named(group).find_map(|it| value(it, name))
 }
 
-impl Section {
-    fn subsections<'a>(&'a self, name: &'static str) -> impl Iterator<Item = &'a Section> {
-        self.sections
-            .iter()
-            .filter(move |s| s.words.first().is_some_and(|word| word == name))
-    }
-
-    fn value(&self, option: &'static str) -> Option<&str> {
-        self.subsections(option)
-            .next()?
-            .words
-            .get(1)
-            .map(String::as_str)
-    }
-
-    fn fencing(&self) -> Option<Fencing> {
-        self.value("fencing").map(Fencing::from)
-    }
-
-    /// Whether this section allows two Primaries. Any value but `no` does.
-    fn two_primaries(&self) -> bool {
-        let mut options = self.subsections("allow-two-primaries");
-        options.any(|option| option.words.get(1).is_none_or(|word| word != "no"))
-    }
+fn fencing(section: &Statement<'_>, group: &str) -> Fencing {
+    option(section, group, "fencing").map_or(Fencing::DontCare, Fencing::from)
 }
 
-/// How deep sections may be nested. DRBD needs five levels, and the limit keeps garbage from
-/// growing the stack without end.
-const MAX_DEPTH: usize = 20;
-
-/// Parses the text, and returns its outermost sections. `None` if the text ends inside a section,
-/// because an option may be missing.
-fn parse_sections(text: &str) -> Option<Vec<Section>> {
-    // The sections that have begun and not ended. The first stands for the whole text.
-    let mut open = vec![Section::default()];
-    // The words of the statement that is being read.
-    let mut words = vec![];
-    let mut chars = text.chars().peekable();
-    while let Some(c) = chars.next() {
-        match c {
-            _ if c.is_whitespace() => {}
-            '#' => while chars.next().is_some_and(|c| c != '\n') {},
-            '{' if open.len() > MAX_DEPTH => return None,
-            '{' | ';' => {
-                let words = std::mem::take(&mut words);
-                let sections = vec![];
-                let section = Section { words, sections };
-                match c {
-                    '{' => open.push(section),
-                    _ => open.last_mut()?.sections.push(section),
-                }
-            }
-            '}' => {
-                // The last statement of the section lacks its `;`.
-                if !words.is_empty() {
-                    return None;
-                }
-                let closed = open.pop()?;
-                open.last_mut()?.sections.push(closed);
-            }
-            '"' => {
-                let mut word = String::new();
-                loop {
-                    match chars.next()? {
-                        '"' => break,
-                        '\\' => word.extend(chars.next()),
-                        c => word.push(c),
-                    }
-                }
-                words.push(word);
-            }
-            _ => {
-                let mut word = String::from(c);
-                while let Some(c) = chars.next_if(|c| !c.is_whitespace() && !"{};\"".contains(*c)) {
-                    word.push(c);
-                }
-                words.push(word);
-            }
-        }
-    }
-    let top = open.pop()?;
-    (open.is_empty() && words.is_empty()).then_some(top.sections)
+/// Whether the section allows two Primaries. Any value but `no` does. `None`: it has no `net`.
+fn two_primaries(section: &Statement<'_>) -> Option<bool> {
+    let net = section.inner_named("net").next()?;
+    let mut options = net.inner_named("allow-two-primaries");
+    Some(options.any(|option| option.word(1) != "no"))
 }
 
 #[cfg(test)]

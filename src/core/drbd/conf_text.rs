@@ -28,6 +28,11 @@ impl<'a> Statement<'a> {
         self.words.get(position).map_or("", |word| word.text)
     }
 
+    /// The statements directly within this one that begin with this word.
+    pub(crate) fn inner_named(&self, word: &str) -> impl Iterator<Item = &Statement<'a>> {
+        self.inner.iter().filter(move |it| it.word(0) == word)
+    }
+
     /// This statement, and all within it.
     pub(crate) fn with_descendants(&self) -> Vec<&Statement<'a>> {
         let mut all = vec![self];
@@ -44,13 +49,25 @@ impl<'a> Statement<'a> {
 
     /// Of a resource: `on HOST { … }`.
     pub(crate) fn section_of(&self, host: &HostName) -> Option<&Statement<'a>> {
-        let mut sections = self.inner.iter();
-        sections.find(|it| it.word(0) == "on" && it.word(1) == host.as_str())
+        self.inner_named("on")
+            .find(|it| it.word(1) == host.as_str())
     }
 }
 
 /// The statements, without those of a `skip`. `None` if braces or quotes are not closed.
 pub(crate) fn statements(text: &str) -> Option<Vec<Statement<'_>>> {
+    parse(text).map(|(statements, _)| statements)
+}
+
+/// Like [`statements`], and `None` also if one lacks its `;`, as in a text that was cut off.
+pub(crate) fn complete_statements(text: &str) -> Option<Vec<Statement<'_>>> {
+    let (statements, is_complete) = parse(text)?;
+    is_complete.then_some(statements)
+}
+
+/// The statements, and whether every word belongs to one.
+fn parse(text: &str) -> Option<(Vec<Statement<'_>>, bool)> {
+    let mut is_complete = true;
     let mut open: Vec<Statement<'_>> = Vec::new();
     let mut outermost = Vec::new();
     let mut pending: Vec<ConfWord<'_>> = Vec::new();
@@ -72,7 +89,10 @@ pub(crate) fn statements(text: &str) -> Option<Vec<Statement<'_>>> {
                 open.push(statement);
                 continue;
             }
-            "}" => statement = open.pop()?,
+            "}" => {
+                is_complete &= statement.words.is_empty();
+                statement = open.pop()?;
+            }
             _ => {}
         }
         statement.place.end = word.place.end;
@@ -82,7 +102,8 @@ pub(crate) fn statements(text: &str) -> Option<Vec<Statement<'_>>> {
             None => outermost.push(statement),
         }
     }
-    open.is_empty().then_some(outermost)
+    is_complete &= pending.is_empty();
+    open.is_empty().then_some((outermost, is_complete))
 }
 
 /// The words and signs outside of comments.
@@ -146,7 +167,7 @@ pub(crate) fn with_option(
     value: &str,
 ) -> String {
     let option = format!("{name} {value};");
-    let replacement = match outer.inner.iter().find(|it| it.word(0) == section) {
+    let replacement = match outer.inner_named(section).next() {
         None => {
             let end = outer.place.end - 1;
             (
@@ -154,7 +175,7 @@ pub(crate) fn with_option(
                 format!("    {section} {{\n        {option}\n    }}\n"),
             )
         }
-        Some(section) => match section.inner.iter().find(|it| it.word(0) == name) {
+        Some(section) => match section.inner_named(name).next() {
             Some(old) => (old.place.clone(), option),
             None => {
                 let end = section.place.end - 1;

@@ -43,7 +43,7 @@ pub(crate) struct Site {
 
 impl ResourceLayout {
     pub(crate) fn site(&self, host: &HostName) -> Option<&Site> {
-        self.sites.iter().find(|site| site.host.same_host(host))
+        self.sites.iter().find(|site| site.host == *host)
     }
 
     pub(crate) fn has_host(&self, host: &HostName) -> bool {

@@ -7,7 +7,9 @@
 //! *section* of drbd.conf (`on HOST { … }`) that names its host. A [`ResourceConfig`] is one
 //! resource as drbd.conf defines it.
 
-use crate::core::drbd::{ConfiguredPeer, Connection, Disk, Peer, Replica, ResourceConfig, Role};
+use crate::core::drbd::{
+    ConfiguredPeer, Connection, Disk, Peer, PeerVolume, Replica, ResourceConfig, Role,
+};
 use crate::core::report::names::{HostName, ResourceName, sole};
 use std::collections::HashMap;
 
@@ -106,9 +108,7 @@ pub(crate) fn hosts_of_section(section: &ConfiguredPeer) -> Vec<HostName> {
 impl<'a> DrbdLink<'a> {
     /// The link of a connection that the kernel shows, with the hosts that drbd.conf has for it.
     pub fn of(peer: &'a Peer, configured: Option<&ResourceConfig>) -> DrbdLink<'a> {
-        let sections = configured
-            .map(|configured| &configured.peers[..])
-            .unwrap_or_default();
+        let sections = configured.map_or(&[][..], |it| &it.peers);
         // The unnamed peer of DRBD 8 belongs to the only section. DRBD 9 is matched by name.
         let section = match sections {
             [only] if !peer.is_named() => Some(only),
@@ -138,12 +138,12 @@ impl<'a> DrbdLink<'a> {
 
     /// Whether the link names that host. For a section `on alpha beta`, it names both.
     pub(crate) fn leads_to(&self, host: &HostName) -> bool {
-        self.hosts.iter().any(|own| own.same_host(host))
+        self.hosts.contains(host)
     }
 
     /// Whether the link leads to that host, and drbd.conf names no other host for it.
     pub(crate) fn leads_only_to(&self, host: &HostName) -> bool {
-        self.host().is_some_and(|own| own.same_host(host))
+        self.host() == Some(host)
     }
 
     /// Whether the link leads to that host, or nothing says to which one it leads.
@@ -181,11 +181,8 @@ impl<'a> DrbdLink<'a> {
 
     /// The host, if it is connected and meant to have a disk.
     pub(crate) fn connected_host_with_disk(&self) -> Option<&HostName> {
-        if self.is_connected() && !self.is_diskless {
-            self.host()
-        } else {
-            None
-        }
+        self.host()
+            .filter(|_| self.is_connected() && !self.is_diskless)
     }
 
     pub fn is_standalone(&self) -> bool {
@@ -197,15 +194,19 @@ impl<'a> DrbdLink<'a> {
         self.peer.is_some() && !self.is_connected() && !self.is_standalone()
     }
 
+    /// Whether the kernel shows volumes of the peer, and the condition holds for each.
+    fn has_only_volumes(&self, condition: impl Fn(&PeerVolume) -> bool) -> bool {
+        self.peer
+            .is_some_and(|peer| peer.has_only_volumes(condition))
+    }
+
     /// Whether the link is StandAlone, and that says no more than if it were trying to connect. With
     /// fencing, a disconnect beside a Primary would have left the disk Outdated. And one side of a
     /// split brain would have writes of its own.
     pub(crate) fn is_standalone_but_idle(&self) -> bool {
-        let volumes = self.peer.map_or(&[][..], |peer| &peer.volumes);
         self.is_standalone()
             && self.has_fencing
-            && !volumes.is_empty()
-            && volumes.iter().all(|it| it.out_of_sync_kib == Some(0))
+            && self.has_only_volumes(|it| it.out_of_sync_kib == Some(0))
     }
 
     pub fn is_primary(&self) -> bool {
@@ -214,30 +215,19 @@ impl<'a> DrbdLink<'a> {
 
     /// Whether the peer is connected, and its disk there has every write.
     pub(crate) fn is_up_to_date(&self) -> bool {
-        let volumes = self.peer.map_or(&[][..], |peer| &peer.volumes);
-        self.is_connected()
-            && !volumes.is_empty()
-            && volumes.iter().all(|volume| volume.disk == Disk::UpToDate)
+        self.is_connected() && self.has_only_volumes(|it| it.disk == Disk::UpToDate)
     }
 
     /// Whether this host shows every disk of the peer as Outdated.
     pub(crate) fn is_outdated(&self) -> bool {
-        self.peer.is_some_and(|peer| {
-            !peer.volumes.is_empty()
-                && peer
-                    .volumes
-                    .iter()
-                    .all(|volume| volume.disk == Disk::Outdated)
-        })
+        self.has_only_volumes(|it| it.disk == Disk::Outdated)
     }
 
     /// Whether the peer is a connected Secondary that should have disks, and has lost them all.
     pub(crate) fn has_lost_its_disk(&self) -> bool {
-        let volumes = self.peer.map_or(&[][..], |peer| &peer.volumes);
         self.is_secondary()
             && !self.is_diskless
-            && !volumes.is_empty()
-            && volumes.iter().all(|it| it.disk.is_lost() && !it.client)
+            && self.has_only_volumes(|it| it.disk.is_lost() && !it.client)
     }
 
     /// Whether the peer is connected and Secondary, and so does not use the disk.

@@ -26,7 +26,8 @@ pub struct OutdateRequest {
     pub kind: OutdateKind,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, strum::Display, strum::EnumString)]
+#[strum(serialize_all = "lowercase")]
 pub enum OutdateKind {
     /// Only an older replica yields.
     Older,
@@ -35,12 +36,6 @@ pub enum OutdateKind {
     /// The asker's start has failed, and the replica that has yielded lacks no write.
     Unwritten,
 }
-
-const WORDS_OF_KINDS: [(OutdateKind, &str); 3] = [
-    (OutdateKind::Older, "older"),
-    (OutdateKind::Bid, "bid"),
-    (OutdateKind::Unwritten, "unwritten"),
-];
 
 /// The data of a replica, compared with the asker's.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -181,8 +176,7 @@ impl OutdateRequest {
 
     /// The kind, and `RESOURCE/CURRENT,…/BITMAP,…` for each resource.
     pub(crate) fn to_words(&self) -> Vec<String> {
-        let kinds = WORDS_OF_KINDS.iter().filter(|(kind, _)| *kind == self.kind);
-        let mut words = Vec::from_iter(kinds.map(|(_, word)| word.to_string()));
+        let mut words = vec![self.kind.to_string()];
         for (name, generation) in &self.generations {
             let current = join(&generation.current, ",");
             let bitmap = join(&generation.bitmap_uuids, ",");
@@ -208,7 +202,7 @@ impl OutdateRequest {
             };
             generations.insert(name.parse().ok()?, generation);
         }
-        let (kind, _) = WORDS_OF_KINDS.into_iter().find(|(_, word)| *word == kind)?;
+        let kind = kind.parse().ok()?;
         Some(OutdateRequest { generations, kind })
     }
 }

@@ -71,9 +71,14 @@ impl Peer {
         self.name != UNNAMED_PEER
     }
 
+    /// Whether the peer has volumes, and the condition holds for each.
+    pub(super) fn has_only_volumes(&self, condition: impl Fn(&PeerVolume) -> bool) -> bool {
+        !self.volumes.is_empty() && self.volumes.iter().all(condition)
+    }
+
     /// Whether the peer has no disk on purpose, like a tiebreaker that only votes for the quorum.
     pub fn is_client(&self) -> bool {
-        !self.volumes.is_empty() && self.volumes.iter().all(|volume| volume.client)
+        self.has_only_volumes(|volume| volume.client)
     }
 
     /// How many KiB are marked as out of sync although the peer's disk is UpToDate. An online
@@ -90,11 +95,7 @@ impl Peer {
     /// Whether all disks of the peer are UpToDate or Consistent, and their replication is
     /// `Established`: they are connected, and neither a resync nor an online verify is running.
     pub(crate) fn is_in_sync(&self) -> bool {
-        !self.volumes.is_empty()
-            && self
-                .volumes
-                .iter()
-                .all(|volume| volume.disk.may_be_newest() && volume.replication.is_established())
+        self.has_only_volumes(|it| it.disk.may_be_newest() && it.replication.is_established())
     }
 
     /// Whether a Primary here gives a disk of this connected peer none of its writes, and no resync
@@ -191,16 +192,16 @@ impl Replica {
 
     /// Whether there is a peer, and every peer is connected.
     pub fn is_connected(&self) -> bool {
-        !self.peers.is_empty()
-            && self
-                .peers
-                .iter()
-                .all(|p| p.connection == Connection::Connected)
+        !self.peers.is_empty() && self.connected_peers().count() == self.peers.len()
     }
 
     pub(crate) fn connected_peers(&self) -> impl Iterator<Item = &Peer> {
         let peers = self.peers.iter();
         peers.filter(|p| p.connection == Connection::Connected)
+    }
+
+    fn peer_volumes(&self) -> impl Iterator<Item = &PeerVolume> {
+        self.peers.iter().flat_map(|peer| &peer.volumes)
     }
 
     pub(crate) fn has_connected_peer(&self) -> bool {
@@ -280,10 +281,10 @@ impl Replica {
     /// Whether all disks are connected, and only Consistent. DRBD 9 leaves them so when it has filled
     /// a new disk from such a one. The disk that was replaced may have had newer data.
     pub(crate) fn is_left_consistent(&self) -> bool {
-        let mut of_peers = self.peers.iter().flat_map(|peer| &peer.volumes);
+        let is_consistent = |v: &PeerVolume| v.client || v.disk == Disk::Consistent;
         self.is_connected()
             && self.volumes.iter().any(|v| v.disk == Disk::Consistent)
-            && of_peers.all(|v| v.client || v.disk == Disk::Consistent)
+            && self.peer_volumes().all(is_consistent)
     }
 
     /// The state in which the disk here has stayed, although that volume of `peer` is UpToDate and
@@ -331,15 +332,15 @@ impl Replica {
     /// Whether requests to the device wait or fail. Besides a suspension, DRBD holds them back
     /// before a resync to this host (`drbd_state.c`, `state_is_stable`).
     pub(crate) fn holds_back_io(&self) -> bool {
-        let mut of_peers = self.peers.iter().flat_map(|peer| &peer.volumes);
+        let awaits_resync = |it: &PeerVolume| {
+            matches!(
+                it.replication,
+                Replication::BitMapTarget | Replication::SyncUuid
+            )
+        };
         !self.suspended.is_empty()
             || self.volumes.iter().any(|v| v.quorum == Some(false))
-            || of_peers.any(|v| {
-                matches!(
-                    v.replication,
-                    Replication::BitMapTarget | Replication::SyncUuid
-                )
-            })
+            || self.peer_volumes().any(awaits_resync)
     }
 
     /// Whether a connected disk may disagree with this one although DRBD does not show it. That
@@ -361,8 +362,8 @@ impl Replica {
 
     /// Whether a disk here is being resynced from a peer, or is about to be.
     pub(crate) fn is_resync_target(&self) -> bool {
-        let mut volumes = self.peers.iter().flat_map(|peer| &peer.volumes);
-        volumes.any(|volume| volume.replication.is_resync_target())
+        self.peer_volumes()
+            .any(|volume| volume.replication.is_resync_target())
     }
 
     /// A connected peer that is Inconsistent and gets no resync, although the disk here is good.
@@ -375,8 +376,7 @@ impl Replica {
         }
         let is_waiting =
             |v: &PeerVolume| v.replication == Replication::Established && v.disk != Disk::UpToDate;
-        let mut peer_volumes = self.peers.iter().flat_map(|peer| &peer.volumes);
-        if !peer_volumes.all(is_waiting) {
+        if !self.peer_volumes().all(is_waiting) {
             return None;
         }
         self.peers
@@ -395,11 +395,7 @@ impl Replica {
             volume.client || (volume.disk == Disk::UpToDate && volume.replication.is_established())
         };
         let has_peer_with_disk = self.peers.iter().any(|peer| !peer.is_client());
-        has_peer_with_disk
-            && self
-                .peers
-                .iter()
-                .all(|peer| !peer.volumes.is_empty() && peer.volumes.iter().all(is_current))
+        has_peer_with_disk && self.peers.iter().all(|it| it.has_only_volumes(is_current))
     }
 
     /// A volume of a connected peer that has not been compared with the one here.
@@ -425,12 +421,12 @@ impl Replica {
             }
         }
         let (name, role) = (&self.resource, &self.role);
-        let peer_volumes = || self.peers.iter().flat_map(|p| &p.volumes);
         let peer_roles = list(self.peers.iter().map(|p| &p.role));
         let connections = list(self.peers.iter().map(|p| &p.connection));
         let disks = list(self.volumes.iter().map(|v| &v.disk));
-        let peer_disks = list(peer_volumes().map(|v| &v.disk));
-        let copying: String = peer_volumes()
+        let peer_disks = list(self.peer_volumes().map(|v| &v.disk));
+        let copying: String = self
+            .peer_volumes()
             .filter(|v| !matches!(v.replication, Replication::Established | Replication::Off))
             .map(|v| format!(" {}", v.replication))
             .collect();
@@ -469,9 +465,8 @@ impl Replica {
 
     /// Whether this host or a connected one is without a disk that it should have.
     pub(crate) fn lacks_a_disk_somewhere(&self) -> bool {
-        let mut of_peers = self.peers.iter().flat_map(|peer| &peer.volumes);
-        self.volumes.iter().any(|it| it.disk.is_lost())
-            || of_peers.any(|it| !it.client && it.disk.is_lost())
+        let is_lost = |it: &PeerVolume| !it.client && it.disk.is_lost();
+        self.volumes.iter().any(|it| it.disk.is_lost()) || self.peer_volumes().any(is_lost)
     }
 
     /// Whether any peer is shown as Primary.

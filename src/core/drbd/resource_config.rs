@@ -1,8 +1,9 @@
 //! A resource as drbd.conf defines it, and what of that the kernel lacks. "The file" always means
 //! drbd.conf.
 
+use crate::core::drbd::links::hosts_of_section;
 use crate::core::drbd::policies::SplitBrainPolicies;
-use crate::core::drbd::{Fencing, Options, Peer, Protocol, Replica};
+use crate::core::drbd::{Options, Peer, Protocol, Replica};
 use crate::core::report::names::{HostName, ResourceName, join};
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -63,12 +64,9 @@ impl ResourceConfig {
 
     /// The section of the file that names `host`.
     pub(crate) fn peer_on(&self, host: &HostName) -> Option<&ConfiguredPeer> {
-        self.peers.iter().find(|peer| {
-            peer.hosts
-                .iter()
-                .filter_map(|name| name.parse::<HostName>().ok())
-                .any(|name| name.same_host(host))
-        })
+        self.peers
+            .iter()
+            .find(|peer| hosts_of_section(peer).contains(host))
     }
 
     /// The section of the only other host, whatever the file calls it. With several other hosts it
@@ -202,10 +200,7 @@ impl ResourceConfig {
 
     /// Whether DRBD outdates a replica that is disconnected on purpose beside a Primary.
     pub(crate) fn has_fencing(&self) -> bool {
-        matches!(
-            self.options.fencing,
-            Fencing::ResourceOnly | Fencing::Stonith
-        )
+        self.options.fencing.prevents_lone_promotion()
     }
 
     /// The devices, for a command: `/dev/drbd0 /dev/drbd1`.

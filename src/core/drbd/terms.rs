@@ -48,7 +48,7 @@ pub(crate) fn secret_checksum(secret: &str, mut ends: [String; 2]) -> u16 {
 
 impl ConnectionTerms {
     pub(crate) fn may_lead_to(&self, host: &HostName) -> bool {
-        self.peer_hosts.is_empty() || self.peer_hosts.iter().any(|peer| peer.same_host(host))
+        self.peer_hosts.is_empty() || self.peer_hosts.contains(host)
     }
 
     /// What the other end has otherwise.

@@ -58,7 +58,7 @@ pub(crate) fn has_narrow_key(file: &str) -> bool {
 }
 
 fn is_line_of(line: &str, peer: &HostName) -> bool {
-    super::migration_key(line).is_some_and(|(owner, _)| owner.same_host(peer))
+    super::migration_key(line).is_some_and(|(owner, _)| owner == *peer)
 }
 
 /// The file with `new_line` in place of a line that differs from it only in the addresses. That one

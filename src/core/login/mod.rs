@@ -11,7 +11,7 @@ pub(crate) mod sshd;
 pub(crate) mod trace;
 
 use crate::core::report::advice::{Advice, Note};
-use crate::core::report::names::{HostName, add_host};
+use crate::core::report::names::{HostName, unique};
 use crate::msg;
 use sshd::SshdSettings;
 use std::net::IpAddr;
@@ -222,13 +222,13 @@ pub(crate) fn peers_with_several_keys(authorized_keys: &str) -> Vec<HostName> {
     for (peer, key) in authorized_keys.lines().filter_map(migration_key) {
         if keys
             .iter()
-            .any(|(host, other)| host.same_host(&peer) && *other != key)
+            .any(|(host, other)| *host == peer && *other != key)
         {
-            add_host(&mut peers, &peer);
+            peers.push(peer.clone());
         }
         keys.push((peer, key));
     }
-    peers
+    unique(peers)
 }
 
 /// The peer and the key of a line as `setup` writes it:

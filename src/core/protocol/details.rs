@@ -11,23 +11,17 @@ pub(super) fn inquiry_words(inquiry: &Inquiry) -> Vec<String> {
         ("pools", inquiry.pools),
         ("root-ssh", inquiry.root_ssh),
     ];
-    let flags = flags
-        .into_iter()
-        .filter(|(_, is_set)| *is_set)
-        .map(|(word, _)| word.to_string());
-    let domus = inquiry
-        .guest_cpuids
-        .iter()
-        .map(|domu| format!("domu={domu}"));
-    let files = inquiry
-        .files
-        .iter()
-        .map(|path| format!("file={}", hex(path.as_bytes())));
-    let disks = inquiry
-        .disks
-        .iter()
-        .map(|path| format!("disk={}", hex(path.as_bytes())));
-    flags.chain(domus).chain(files).chain(disks).collect()
+    let mut words = Vec::new();
+    for (word, is_set) in flags {
+        words.extend(is_set.then(|| word.to_string()));
+    }
+    words.extend(inquiry.guest_cpuids.iter().map(|it| format!("domu={it}")));
+    for (key, paths) in [("file", &inquiry.files), ("disk", &inquiry.disks)] {
+        for path in paths {
+            words.push(format!("{key}={}", hex(path.as_bytes())));
+        }
+    }
+    words
 }
 
 /// Parses the arguments of `details`.

@@ -2,6 +2,7 @@
 //!
 //! A request is sent as `lifecycle DOMU` and a few words, such as `lifecycle web stop 300`.
 
+use crate::core::protocol::parsing::parse_each;
 use crate::core::protocol::{decode_hex, hex};
 use crate::core::report::names::{ResourceName, join};
 use crate::core::stored::domu_record::{StopMark, Takeover};
@@ -128,8 +129,7 @@ impl LifecycleRequest {
 
 /// Parses a list of at least one resource.
 fn parse_resources(words: &[&str]) -> Option<Vec<ResourceName>> {
-    let names: Option<Vec<_>> = words.iter().map(|word| word.parse().ok()).collect();
-    names.filter(|names| !names.is_empty())
+    parse_each(words).filter(|names| !names.is_empty())
 }
 
 #[cfg(test)]

@@ -187,7 +187,7 @@ fn parse_domu_request(verb: &str, domu: DomuName, words: &[&str]) -> Option<Requ
 }
 
 /// Parses all words. `None` if one of them is invalid.
-fn parse_each<T: FromStr>(words: &[&str]) -> Option<Vec<T>> {
+pub(super) fn parse_each<T: FromStr>(words: &[&str]) -> Option<Vec<T>> {
     words.iter().map(|word| word.parse().ok()).collect()
 }
 

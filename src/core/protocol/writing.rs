@@ -4,7 +4,6 @@ use super::details::inquiry_words;
 use super::receive::receive_options;
 use super::{IncomingDomu, Request, RequestKind, TAGGED_LINES_OPTION};
 use crate::core::action::Action;
-use crate::core::inventory::InventoryScope;
 use crate::core::report::names::{DomuName, ResourceName, join};
 use crate::core::snapshot::PROTOCOL;
 use crate::core::stored::absence::SurvivorView;
@@ -28,28 +27,31 @@ impl fmt::Display for Request {
                 };
                 format!("looks{}", domus.iter().map(word).collect::<String>())
             }
-            RequestKind::Inventory(InventoryScope {
-                domus,
-                includes_health: health,
-            }) => {
-                let health = if *health { " @health" } else { "" };
-                let words = domus.iter().map(|(domu, names)| scope_word(domu, names));
-                format!("survey{health}{}", with_spaces(&words.collect::<Vec<_>>()))
+            RequestKind::Inventory(scope) => {
+                let health = if scope.includes_health {
+                    " @health"
+                } else {
+                    ""
+                };
+                let words = scope
+                    .domus
+                    .iter()
+                    .map(|(domu, names)| scope_word(domu, names));
+                format!("survey{health}{}", with_spaces(words))
             }
             RequestKind::Details(inquiry) => {
-                format!("details{}", with_spaces(&inquiry_words(inquiry)))
+                format!("details{}", with_spaces(inquiry_words(inquiry)))
             }
             RequestKind::Probe { hosts } => format!("hear{}", with_spaces(hosts)),
             RequestKind::RunningOn { host } => format!("running-on {host}"),
             RequestKind::NotDead { host } => format!("not-dead {host}"),
             RequestKind::Absences(absences) => {
-                let words: Vec<String> =
-                    absences.iter().map(SurvivorView::to_request_word).collect();
-                format!("absences{}", with_spaces(&words))
+                let words = absences.iter().map(SurvivorView::to_request_word);
+                format!("absences{}", with_spaces(words))
             }
             RequestKind::Outdate { resource } => format!("outdate {resource}"),
             RequestKind::OutdateByGeneration(request) => {
-                format!("outdate-if{}", with_spaces(&request.to_words()))
+                format!("outdate-if{}", with_spaces(request.to_words()))
             }
             RequestKind::ProtectLoneWrites(names) => format!("protect{}", with_spaces(names)),
             RequestKind::Moved(news) => format!(
@@ -59,9 +61,8 @@ impl fmt::Display for Request {
                 with_spaces(&news.now_on)
             ),
             RequestKind::RunActions { domu, actions } => {
-                let words: Vec<String> =
-                    actions.iter().filter_map(Action::to_request_word).collect();
-                format!("do {domu}{}", with_spaces(&words))
+                let words = actions.iter().filter_map(Action::to_request_word);
+                format!("do {domu}{}", with_spaces(words))
             }
             RequestKind::Send { domu, options } => format!("send {domu}{}", with_spaces(options)),
             RequestKind::Lifecycle { domu, request } => {
@@ -84,35 +85,26 @@ impl fmt::Display for Request {
                 incoming: Some(incoming),
                 xl_arguments,
             } => {
-                let IncomingDomu {
-                    domu,
-                    host,
-                    has_frames,
-                    checks,
-                } = incoming;
-                format!(
-                    "receive {domu}{} {host} xl{}",
-                    receive_options(*has_frames, checks),
-                    with_spaces(xl_arguments)
-                )
+                let IncomingDomu { domu, host, .. } = incoming;
+                let options = receive_options(incoming.has_frames, &incoming.checks);
+                let arguments = with_spaces(xl_arguments);
+                format!("receive {domu}{options} {host} xl{arguments}")
             }
-        };
-        let request = if self.wants_tags {
-            format!("{TAGGED_LINES_OPTION} {request}")
-        } else {
-            request
         };
         write!(f, "xen-migrate/{PROTOCOL} ")?;
         if let Some(from) = &self.from {
             write!(f, "from={from} ")?;
+        }
+        if self.wants_tags {
+            write!(f, "{TAGGED_LINES_OPTION} ")?;
         }
         f.write_str(&request)
     }
 }
 
 /// The words, each with a space before it.
-fn with_spaces<T: fmt::Display>(words: &[T]) -> String {
-    words.iter().map(|word| format!(" {word}")).collect()
+fn with_spaces(words: impl IntoIterator<Item = impl fmt::Display>) -> String {
+    words.into_iter().map(|word| format!(" {word}")).collect()
 }
 
 /// Encodes a domU with its resources as `web=r0,r1`, or as `web` if they are not known.

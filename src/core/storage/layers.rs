@@ -115,18 +115,27 @@ impl Layer {
         &self,
         configured: &'a [ResourceConfig],
     ) -> Option<&'a ResourceName> {
+        Some(&self.drbd_volume(configured)?.0.resource)
+    }
+
+    /// The resource and the number of its volume, if this layer is a DRBD device of drbd.conf.
+    fn drbd_volume<'a>(
+        &self,
+        configured: &'a [ResourceConfig],
+    ) -> Option<(&'a ResourceConfig, u32)> {
         let LayerKind::Drbd { minor } = self.kind else {
             return None;
         };
-        volume_of(minor, configured).map(|(config, _)| &config.resource)
+        configured.iter().find_map(|config| {
+            let volume = config.volumes.iter().find(|volume| volume.minor == minor)?;
+            Some((config, volume.number))
+        })
     }
 
     /// The part of DRBD that this layer takes up. Its name is built like the identity, except that
     /// a logical volume is named by its uuid alone.
     pub(crate) fn extent(&self, configured: &[ResourceConfig]) -> DiskExtent {
-        if let LayerKind::Drbd { minor } = self.kind
-            && let Some((config, number)) = volume_of(minor, configured)
-        {
+        if let Some((config, number)) = self.drbd_volume(configured) {
             return DiskExtent::of_volume(&config.resource, number);
         }
         let mut lower: Vec<DiskExtent> = self
@@ -203,9 +212,7 @@ impl<'a> LayerFindings<'a> {
     /// Walks down from this layer, records what it finds, and returns the layer's identity. That
     /// has no name or number that a host chooses by itself, so it is equal on all hosts.
     fn visit(&mut self, layer: &Layer, configured: &'a [ResourceConfig]) -> String {
-        if let LayerKind::Drbd { minor } = layer.kind
-            && let Some((config, number)) = volume_of(minor, configured)
-        {
+        if let Some((config, number)) = layer.drbd_volume(configured) {
             self.resources.push(config);
             return format!("drbd {}/{number}", config.resource);
         }
@@ -236,14 +243,6 @@ impl LayerKind {
             LayerKind::Drbd { .. } | LayerKind::Other(_) => "other".to_string(),
         }
     }
-}
-
-/// The resource and the number of the volume that has this DRBD minor.
-fn volume_of(minor: u32, configured: &[ResourceConfig]) -> Option<(&ResourceConfig, u32)> {
-    configured.iter().find_map(|config| {
-        let volume = config.volumes.iter().find(|volume| volume.minor == minor)?;
-        Some((config, volume.number))
-    })
 }
 
 #[cfg(test)]

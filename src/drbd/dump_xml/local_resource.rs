@@ -11,8 +11,7 @@ use crate::core::drbd::{
     ConfiguredPeer, ConfiguredVolume, Fencing, Options, Protocol, ResourceConfig,
 };
 use crate::core::inventory::AfterSplitBrain;
-use crate::core::report::names::unique;
-use crate::core::report::names::{HostName, ResourceName};
+use crate::core::report::names::{HostName, ResourceName, unique};
 use crate::drbd::show::{strength, weakest};
 use roxmltree::Node;
 use std::net::IpAddr;
@@ -90,15 +89,6 @@ impl<'a, 'i> LocalResource<'a, 'i> {
     /// Whether this host's section is `floating`, and so has no name.
     fn is_floating(&self) -> bool {
         self.names.is_empty()
-    }
-
-    pub(super) fn fence_peer_handler(&self) -> Option<&str> {
-        self.option(&[], "handlers", "fence-peer")
-    }
-
-    pub(super) fn has_our_handler(&self) -> bool {
-        let handler = self.fence_peer_handler();
-        handler.is_some_and(|command| command.trim_end().ends_with("xen-drbd fence-peer"))
     }
 
     /// Whether this value of the option `quorum` lets only one side of a split network have quorum.
@@ -264,7 +254,6 @@ impl<'a, 'i> LocalResource<'a, 'i> {
                 policies: self.policies_of(self.net_places()),
                 diskless: is_diskless(section),
                 has_no_vote: self.takes_vote_away(self.net_places()),
-                breaks_no_tie: false,
                 ..ConfiguredPeer::default()
             };
         }

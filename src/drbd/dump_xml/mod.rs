@@ -139,32 +139,33 @@ fn add_resource<'a, 'i>(
     options: &'a DumpOptions<'a>,
     host: &str,
 ) -> Result<(), String> {
-    let Some(our_resource) = LocalResource::find(resource, common, options, host)? else {
+    let Some(local) = LocalResource::find(resource, common, options, host)? else {
         return Ok(());
     };
-    let configured = our_resource.configured(host)?;
-    let policies = our_resource.after_split_brain(&configured.resource);
-    found.after_split_brain.extend(policies);
-    if our_resource.is_promoted_at_boot() {
-        found.promoted_at_boot.push(configured.resource.clone());
+    let configured = local.configured(host)?;
+    let name = &configured.resource;
+    found
+        .after_split_brain
+        .extend(local.after_split_brain(name));
+    if local.is_promoted_at_boot() {
+        found.promoted_at_boot.push(name.clone());
     }
     let file = resource.attribute("conf-file-line");
     if file.is_some_and(|file| file.starts_with("/var/lib/linstor.d/")) {
-        found.managed_by_linstor.push(configured.resource.clone());
+        found.managed_by_linstor.push(name.clone());
     }
-    if our_resource.has_our_handler() {
-        found.with_our_handler.push(configured.resource.clone());
+    match local.option(&[], "handlers", "fence-peer") {
+        None => found.without_handler.push(name.clone()),
+        Some(command) if command.trim_end().ends_with("xen-drbd fence-peer") => {
+            found.with_our_handler.push(name.clone());
+        }
+        Some(_) => {}
     }
-    if our_resource.fence_peer_handler().is_none() {
-        found.without_handler.push(configured.resource.clone());
-    }
-    found
-        .connection_terms
-        .extend(our_resource.connection_terms(&configured.resource));
-    found.addresses.extend(our_resource.peer_addresses());
+    found.connection_terms.extend(local.connection_terms(name));
+    found.addresses.extend(local.peer_addresses());
     found
         .own_addresses
-        .insert(configured.resource.clone(), our_resource.own_addresses());
+        .insert(name.clone(), local.own_addresses());
     found.resources.push(configured);
     Ok(())
 }
