@@ -108,11 +108,8 @@ impl RemoteHost<'_> {
     /// Has the peer disconnect its replica if that has writes of its own. It is tried once and
     /// briefly, because Xen gives a hotplug script only 40 seconds.
     pub(crate) fn protect_lone_writes(&self, name: &ResourceName) -> Result<(), PeerError> {
-        let call = self.build_call(RequestKind::ProtectLoneWrites(vec![name.clone()]), 15);
-        match self.read_answer(self.system.run(&call))? {
-            Answer::Ended(0) => Ok(()),
-            other => Err(self.unexpected(&other)),
-        }
+        let kind = RequestKind::ProtectLoneWrites(vec![name.clone()]);
+        self.expect_success(self.ask_once(kind, 15)?)
     }
 
     /// Tells the peer that its replica was replaced. Returns whether it still has the resource.
@@ -125,10 +122,7 @@ impl RemoteHost<'_> {
 
     /// Ends the peer's declaration that a host is dead.
     pub(crate) fn end_dead_declaration(&self, host: &HostName) -> Result<(), PeerError> {
-        match self.ask(RequestKind::NotDead { host: host.clone() }, 30)? {
-            Answer::Ended(0) => Ok(()),
-            other => Err(self.unexpected(&other)),
-        }
+        self.expect_success(self.ask(RequestKind::NotDead { host: host.clone() }, 30)?)
     }
 
     /// Tells the peer since when other hosts have been absent here, and returns its own view.

@@ -19,7 +19,7 @@ use crate::core::report::command::OwnCommand;
 use crate::core::report::message::Message;
 use crate::msg;
 use crate::system::poll::Poll;
-use crate::system::{Call, CallError, ExitStatus, Output, shortened};
+use crate::system::{Call, CallError, CallResult, ExitStatus, Output, shortened};
 use std::time::Duration;
 
 /// For how long after its first attempt a request is repeated if the connection is lost.
@@ -64,11 +64,21 @@ impl RemoteHost<'_> {
         }
     }
 
+    /// Like [`Self::ask`], with only one attempt.
+    pub(super) fn ask_once(&self, kind: RequestKind, seconds: u64) -> Result<Answer, PeerError> {
+        self.read_answer(self.system.run(&self.build_call(kind, seconds)))
+    }
+
+    /// Checks the answer to a request that has nothing to return.
+    pub(super) fn expect_success(&self, answer: Answer) -> Result<(), PeerError> {
+        match answer {
+            Answer::Ended(0) => Ok(()),
+            other => Err(self.unexpected(&other)),
+        }
+    }
+
     /// Reads the answer from the output of ssh. A refusal is returned as an error.
-    pub(super) fn read_answer(
-        &self,
-        output: Result<Output, CallError>,
-    ) -> Result<Answer, PeerError> {
+    pub(super) fn read_answer(&self, output: CallResult) -> Result<Answer, PeerError> {
         let output = output.map_err(|error| self.call_error(error))?;
         let lines = output.stdout.lines().filter(|line| !line.trim().is_empty());
         let (answer_lines, other_lines): (Vec<&str>, Vec<&str>) =

@@ -61,14 +61,8 @@ pub(crate) fn sshd_here(system: &dyn System) -> Option<SshdSettings> {
     system.read(Path::new(SSHD_CONFIG)).ok()?;
     let config = system.real_path(SSHD_CONFIG);
     let call = Call::new("sshd", ["-T", "-f", &config, "-C", "user=root,host=,addr="]);
-    let output = system
-        .run(&call)
-        .ok()
-        .filter(|output| output.is_success())?;
-    Some(SshdSettings::parse(
-        &output.stdout,
-        &system.real_path("/root"),
-    ))
+    let settings = call.stdout_on(system)?;
+    Some(SshdSettings::parse(&settings, &system.real_path("/root")))
 }
 
 /// A note that ssh has probably tried the wrong port, if the error and the ssh configs suggest

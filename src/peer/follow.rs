@@ -27,8 +27,7 @@ impl RemoteHost<'_> {
     ) -> Result<i32, PeerError> {
         let mut request = self.request(kind);
         request.wants_tags = true;
-        let mut call = self.ssh_call(&request);
-        call.limit = None;
+        let call = self.ssh_call(&request).without_time_limit();
         let mut filter = PeerLineFilter::default();
         let mut on_event = |event: ProgramEvent<'_>| {
             if let ProgramEvent::Line(line) = event

@@ -10,13 +10,8 @@ pub(crate) fn own(system: &dyn System) -> Vec<String> {
     let mut keys = Vec::new();
     for name in system.list(Path::new("/etc/ssh")).unwrap_or_default() {
         if name.starts_with("ssh_host_") && name.ends_with("_key.pub") {
-            let bytes = system
-                .read(&Path::new("/etc/ssh").join(name))
-                .unwrap_or_default();
-            keys.push(join(
-                String::from_utf8_lossy(&bytes).split_whitespace().take(2),
-                " ",
-            ));
+            let text = system.read_text_or_empty(&format!("/etc/ssh/{name}"));
+            keys.push(join(text.split_whitespace().take(2), " "));
         }
     }
     keys

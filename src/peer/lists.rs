@@ -5,7 +5,7 @@ use super::{Answer, PeerError, RemoteHost};
 use crate::core::protocol::RequestKind;
 use crate::core::report::names::DomuName;
 use crate::core::stored::domu_list::{ListReceipt, ListTransfer};
-use crate::system::{Call, CallError, Input, Output};
+use crate::system::{Call, CallResult};
 
 /// The time limit for sending a list.
 const SEND_LIST_SECONDS: u64 = 45;
@@ -15,17 +15,16 @@ const REQUEST_SECONDS: u64 = 30;
 impl RemoteHost<'_> {
     /// The call that sends a list of domUs.
     pub(crate) fn list_call(&self, transfer: &ListTransfer) -> Call {
-        Call {
-            // A list is plain data, whose conversion to JSON does not fail.
-            stdin: Input::Bytes(serde_json::to_vec(transfer).unwrap_or_default()),
-            ..self.build_call(RequestKind::TakeList, SEND_LIST_SECONDS)
-        }
+        // A list is plain data, whose conversion to JSON does not fail.
+        let json = serde_json::to_vec(transfer).unwrap_or_default();
+        self.build_call(RequestKind::TakeList, SEND_LIST_SECONDS)
+            .with_input(json)
     }
 
     /// Reads the peer's receipt for a list. `None`: it takes no lists.
     pub(crate) fn read_list_receipt(
         &self,
-        output: Result<Output, CallError>,
+        output: CallResult,
     ) -> Result<Option<ListReceipt>, PeerError> {
         match self.read_answer(output)? {
             Answer::ListReceipt(receipt) => Ok(receipt),
@@ -44,14 +43,7 @@ impl RemoteHost<'_> {
     /// Stores a copy of a domU's config on the peer.
     pub(crate) fn store_config(&self, domu: &DomuName, text: Vec<u8>) -> Result<(), PeerError> {
         let (domu, length) = (domu.clone(), text.len());
-        let call = Call {
-            stdin: Input::Bytes(text),
-            ..self.build_call(RequestKind::TakeConfig { domu, length }, REQUEST_SECONDS)
-        };
-        let mut no_work_meanwhile = || ();
-        match self.ask_with_call(&call, &mut no_work_meanwhile)? {
-            Answer::Ended(0) => Ok(()),
-            other => Err(self.unexpected(&other)),
-        }
+        let call = self.build_call(RequestKind::TakeConfig { domu, length }, REQUEST_SECONDS);
+        self.expect_success(self.ask_with_call(&call.with_input(text), &mut || ())?)
     }
 }

@@ -6,7 +6,7 @@
 
 use crate::core::report::names::{HostName, unique};
 use crate::peer::ssh::{self, SshRoute};
-use crate::system::{Background, Call, CallError, ExitStatus, Output, System};
+use crate::system::{Background, Call, CallError, CallResult, ExitStatus, System};
 use std::net::IpAddr;
 use std::time::Duration;
 
@@ -73,14 +73,10 @@ impl<'a> OtherAddressProbes<'a> {
 
 impl Endpoint {
     fn probe_call(&self, connect_timeout: u32) -> Call {
-        let (port, timeout) = (
-            self.port.to_string(),
-            format!("ConnectTimeout={connect_timeout}"),
-        );
-        let words =
-            PROBE_OPTIONS
-                .split(' ')
-                .chain(["-o", &timeout, "-p", &port, "--", &self.target]);
+        let port = self.port.to_string();
+        let timeout = format!("ConnectTimeout={connect_timeout}");
+        let mut words = Vec::from_iter(PROBE_OPTIONS.split(' '));
+        words.extend(["-o", &timeout, "-p", &port, "--", &self.target]);
         // `ConnectTimeout` does not cover resolving a name, so a name gets that limit from here.
         // For an address, this limit only ends an ssh that hangs.
         let seconds = if is_address(&self.target) { 30 } else { 10 };
@@ -92,7 +88,7 @@ impl Endpoint {
     ///
     /// For a silent address, ssh gives up by itself and says so. If our time limit has to end it,
     /// ssh has hung, and that shows nothing. For a name, it may just have waited for the resolver.
-    fn is_silent(&self, result: &Result<Output, CallError>) -> bool {
+    fn is_silent(&self, result: &CallResult) -> bool {
         match result {
             Ok(output) => ssh::has_reached_nobody(&output.stderr),
             Err(CallError::TimedOut { .. }) => !is_address(&self.target),
@@ -171,7 +167,7 @@ fn known_names(
     let mut names = vec![host.to_string()];
     names.extend(routes.into_iter().filter_map(|route| route.host));
     for (name, address) in in_drbd_conf {
-        if name.same_host(host) {
+        if name == host {
             names.extend([name.to_string(), address.to_string()]);
         }
     }

@@ -11,9 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::{Answer, PeerError, RemoteHost, printable, retry};
 use crate::core::protocol::{PassedCommand, RequestKind};
 use crate::core::report::names::{DomuName, join};
-use crate::system::{
-    Call, CallError, Console, Flow, Input, Output, ProgramEvent, To, progress_bar,
-};
+use crate::system::{Call, CallResult, Console, Flow, Input, ProgramEvent, To, progress_bar};
 
 /// How long a peer may take for a command that only reads. It may have to wait for silent hosts.
 const READING_TIME_LIMIT: Duration = Duration::from_mins(10);
@@ -43,16 +41,13 @@ impl RemoteHost<'_> {
     ) -> Result<i32, PeerError> {
         let command = self.passed_command(console, words, user);
         let id = command.id;
-        let mut call = self.ssh_call(&self.request(RequestKind::Run(command)));
-        call.limit = None;
+        let request = self.request(RequestKind::Run(command));
+        let call = self.ssh_call(&request).without_time_limit();
 
         let mut screen = PassedOutput::new(console);
         let mut is_cancelled = false;
         let mut on_event = |event: ProgramEvent<'_>| {
-            // Any other line is ssh's or the answer, and is read below.
-            if let ProgramEvent::Line(line) = event
-                && let Ok(line) = serde_json::from_str(line)
-            {
+            if let ProgramEvent::Line(line) = event {
                 screen.show(line);
             }
             if self.system.is_stop_requested() && !is_cancelled {
@@ -89,13 +84,11 @@ impl RemoteHost<'_> {
     pub(crate) fn show_finished_command(
         &self,
         console: &dyn Console,
-        output: Result<Output, CallError>,
+        output: CallResult,
     ) -> Result<i32, PeerError> {
         let mut screen = PassedOutput::new(console);
         for line in output.iter().flat_map(|output| output.stderr.lines()) {
-            if let Ok(line) = serde_json::from_str(line) {
-                screen.show(line);
-            }
+            screen.show(line);
         }
         self.exit_code_in(output)
     }
@@ -115,7 +108,7 @@ impl RemoteHost<'_> {
         }
     }
 
-    fn exit_code_in(&self, mut output: Result<Output, CallError>) -> Result<i32, PeerError> {
+    fn exit_code_in(&self, mut output: CallResult) -> Result<i32, PeerError> {
         // An error quotes what ssh has printed, and must not repeat the command's output.
         if let Ok(output) = &mut output {
             let lines = output.stderr.lines();
@@ -132,10 +125,8 @@ impl RemoteHost<'_> {
 
     /// Returns whether the command was told to stop. It is not, if it has not begun yet.
     fn cancel_command(&self, id: u64) -> bool {
-        matches!(
-            self.ask(RequestKind::Cancel { id }, 30),
-            Ok(Answer::Ended(0))
-        )
+        let answer = self.ask(RequestKind::Cancel { id }, 30);
+        matches!(answer, Ok(Answer::Ended(0)))
     }
 }
 
@@ -155,7 +146,11 @@ impl<'a> PassedOutput<'a> {
         }
     }
 
-    fn show(&mut self, line: OutputLine) {
+    /// A line that is no [`OutputLine`] is ssh's or the answer, and is not shown.
+    fn show(&mut self, line: &str) {
+        let Ok(line) = serde_json::from_str(line) else {
+            return;
+        };
         match line {
             OutputLine::Out(text) => {
                 // This may be the end of a migration. The bars of the others come back.

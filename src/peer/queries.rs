@@ -9,7 +9,7 @@ use crate::core::inventory::{Inventory, InventoryScope, Reachability};
 use crate::core::protocol::{self, RequestKind};
 use crate::core::report::names::{DomuName, HostName, ResourceName};
 use crate::core::snapshot::{Details, DomuSnapshot, Inquiry};
-use crate::system::{Call, CallError, Output};
+use crate::system::{Call, CallResult};
 
 impl RemoteHost<'_> {
     pub fn ping(&self) -> Result<Pong, PeerError> {
@@ -21,7 +21,7 @@ impl RemoteHost<'_> {
     }
 
     /// Reads the output of [`RemoteHost::ping_call`].
-    pub(crate) fn parse_pong(&self, output: Result<Output, CallError>) -> Result<Pong, PeerError> {
+    pub(crate) fn parse_pong(&self, output: CallResult) -> Result<Pong, PeerError> {
         match self.read_answer(output)? {
             Answer::Pong(pong) => Ok(pong),
             other => Err(self.unexpected(&other)),
@@ -37,7 +37,7 @@ impl RemoteHost<'_> {
     /// Reads the output of [`RemoteHost::probe_call`].
     pub fn parse_probe_results(
         &self,
-        output: Result<Output, CallError>,
+        output: CallResult,
     ) -> Result<Vec<(HostName, Reachability)>, PeerError> {
         match self.read_answer(output)? {
             Answer::Probed(probed) => Ok(probed),
@@ -47,8 +47,7 @@ impl RemoteHost<'_> {
 
     /// Asks which domUs run on a host that only the peer can reach.
     pub(crate) fn running_on(&self, host: &HostName) -> Result<WitnessedGuests, PeerError> {
-        let call = self.build_call(RequestKind::RunningOn { host: host.clone() }, 60);
-        match self.read_answer(self.system.run(&call))? {
+        match self.ask_once(RequestKind::RunningOn { host: host.clone() }, 60)? {
             Answer::Running(domus) => Ok(domus),
             other => Err(self.unexpected(&other)),
         }
@@ -117,7 +116,7 @@ impl RemoteHost<'_> {
     pub fn parse_snapshots(
         &self,
         domus: &[DomuAndResources],
-        output: Result<Output, CallError>,
+        output: CallResult,
     ) -> Result<Vec<DomuSnapshot>, PeerError> {
         let asked = domus.iter().map(|(domu, _)| domu);
         match self.read_answer(output)? {
@@ -149,10 +148,7 @@ impl RemoteHost<'_> {
         self.build_call(RequestKind::Inventory(scope.clone()), seconds)
     }
 
-    pub(crate) fn parse_inventory(
-        &self,
-        output: Result<Output, CallError>,
-    ) -> Result<Inventory, PeerError> {
+    pub(crate) fn parse_inventory(&self, output: CallResult) -> Result<Inventory, PeerError> {
         match self.read_answer(output)? {
             Answer::Survey(inventory) => Ok(*inventory),
             other => Err(self.unexpected(&other)),

@@ -1,7 +1,8 @@
 //! Repeats requests to peers whose sshd refuses connections for the moment.
 
 use crate::peer::ssh::SshFailure;
-use crate::system::{Call, CallError, ExitStatus, Flow, Output, ProgramEvent, SleepEnd, System};
+use crate::system::{Call, CallResult, ExitStatus, Flow, Output, ProgramEvent, SleepEnd, System};
+use std::slice;
 use std::time::Duration;
 
 /// The seconds before each new attempt, after sshd has closed the connection at once or was too
@@ -10,7 +11,7 @@ pub(crate) const RETRY_DELAY_SECONDS: [u64; 4] = [1, 2, 4, 9];
 
 /// Whether the peer's sshd has dropped the connection before the login, or was too slow.
 /// ssh exits with 255 for its own errors.
-pub(super) fn is_turned_away(answer: &Result<Output, CallError>) -> bool {
+pub(super) fn is_turned_away(answer: &CallResult) -> bool {
     let turned_away = |output: &Output| {
         output.status == ExitStatus::Exit(255)
             && output.stdout.is_empty()
@@ -23,35 +24,19 @@ pub(super) fn is_turned_away(answer: &Result<Output, CallError>) -> bool {
 }
 
 /// Asks one peer, and repeats the request if it is turned away.
-pub(super) fn run(system: &dyn System, call: &Call) -> Result<Output, CallError> {
-    run_all(system, std::slice::from_ref(call), 1).remove(0)
+pub(super) fn run(system: &dyn System, call: &Call) -> CallResult {
+    run_all(system, slice::from_ref(call), 1).remove(0)
 }
 
 /// Like [`run`], and does `work` while the first attempt is under way.
-pub(super) fn run_beside(
-    system: &dyn System,
-    call: &Call,
-    work: &mut dyn FnMut(),
-) -> Result<Output, CallError> {
-    let answer = system.run_beside(call, work);
-    let at_once = 1;
-    repeat(
-        system,
-        std::slice::from_ref(call),
-        vec![answer],
-        at_once,
-        &is_turned_away,
-    )
-    .remove(0)
+pub(super) fn run_beside(system: &dyn System, call: &Call, work: &mut dyn FnMut()) -> CallResult {
+    let answers = vec![system.run_beside(call, work)];
+    repeat(system, slice::from_ref(call), answers, 1, &is_turned_away).remove(0)
 }
 
 /// Asks several peers, at most `at_once` at a time. Repeating a request is safe, because one that
 /// was turned away has never reached the peer's program.
-pub(crate) fn run_all(
-    system: &dyn System,
-    calls: &[Call],
-    at_once: usize,
-) -> Vec<Result<Output, CallError>> {
+pub(crate) fn run_all(system: &dyn System, calls: &[Call], at_once: usize) -> Vec<CallResult> {
     let answers = match calls {
         [call] => vec![system.run(call)],
         _ => system.run_all(calls, at_once),
@@ -63,16 +48,11 @@ pub(crate) fn run_all(
 pub(crate) fn run_all_while(
     system: &dyn System,
     calls: &[Call],
-    has_failed: &dyn Fn(&Result<Output, CallError>) -> bool,
-) -> Vec<Result<Output, CallError>> {
+    has_failed: &dyn Fn(&CallResult) -> bool,
+) -> Vec<CallResult> {
     let at_once = calls.len().max(1);
-    repeat(
-        system,
-        calls,
-        system.run_all(calls, at_once),
-        at_once,
-        has_failed,
-    )
+    let answers = system.run_all(calls, at_once);
+    repeat(system, calls, answers, at_once, has_failed)
 }
 
 /// Repeats the requests that were turned away, and replaces their answers. `answers[n]` belongs to
@@ -80,10 +60,10 @@ pub(crate) fn run_all_while(
 fn repeat(
     system: &dyn System,
     calls: &[Call],
-    mut answers: Vec<Result<Output, CallError>>,
+    mut answers: Vec<CallResult>,
     at_once: usize,
-    is_turned_away: &dyn Fn(&Result<Output, CallError>) -> bool,
-) -> Vec<Result<Output, CallError>> {
+    is_turned_away: &dyn Fn(&CallResult) -> bool,
+) -> Vec<CallResult> {
     for pause in RETRY_DELAY_SECONDS {
         let turned_away: Vec<usize> = (0..answers.len())
             .filter(|n| is_turned_away(&answers[*n]))
@@ -104,7 +84,7 @@ pub(super) fn watch(
     system: &dyn System,
     call: &Call,
     on_event: &mut dyn FnMut(ProgramEvent<'_>) -> Flow,
-) -> Result<Output, CallError> {
+) -> CallResult {
     let mut output = system.watch(call, on_event);
     for seconds in RETRY_DELAY_SECONDS {
         if !is_turned_away(&output) {

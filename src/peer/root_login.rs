@@ -8,7 +8,7 @@ use crate::msg;
 use crate::peer::root_program::is_silence;
 use crate::peer::ssh::{self, SshFailure};
 use crate::peer::{host_keys, printable};
-use crate::system::{Call, CallError, Input, Output, System};
+use crate::system::{Call, CallResult, Input, Output, System};
 use std::time::Duration;
 
 /// Prints root's home directory, and then the settings of sshd for this very connection.
@@ -80,8 +80,7 @@ impl<'a> RootLogin<'a> {
     pub(crate) fn call_with_input(&self, command: &str, input: Vec<u8>) -> Call {
         // A host that loses its power in a long step is noticed within a minute.
         let options = ["-o", "BatchMode=yes", "-o", "ServerAliveInterval=15"];
-        let mut call = self.call_with(&options, command);
-        call.stdin = Input::Bytes(input);
+        let call = self.call_with(&options, command).with_input(input);
         call.with_time_limit(STEP_TIME_LIMIT)
     }
 
@@ -104,10 +103,10 @@ impl<'a> RootLogin<'a> {
     /// and the call is repeated.
     pub(crate) fn repeat_if_refused(
         &mut self,
-        output: Result<Output, CallError>,
+        output: CallResult,
         may_ask: bool,
         call: impl Fn(&Self) -> Call,
-    ) -> Result<Output, CallError> {
+    ) -> CallResult {
         let output = output?;
         let is_refused = output.code() == Some(255) && !is_silence(&output);
         if may_ask && is_refused && self.socket.is_none() && self.log_in_at_terminal() {
@@ -119,33 +118,34 @@ impl<'a> RootLogin<'a> {
     /// Logs in at the terminal, where ssh may ask for a password or about a host key. Later calls
     /// use that connection. The caller holds a lock, which has created the folder of the socket.
     pub(crate) fn log_in_at_terminal(&mut self) -> bool {
-        let Some(socket) = ssh::new_socket(self.system) else {
+        if !self.use_new_socket(&[]) {
             return false;
-        };
-        self.route.push(format!(
-            "ControlPath=\"{}\"",
-            self.system.real_path(&socket)
-        ));
-        self.socket = Some(socket);
+        }
         let options = ["-n", "-o", "ControlMaster=yes", "-o", "ControlPersist=30m"];
         let mut call = self.call_with(&options, "true");
         call.stdin = Input::Inherited;
-        let ended = self
-            .system
-            .run(&call.with_time_limit(Duration::from_mins(5)));
-        ended.is_ok_and(|output| output.is_success())
+        call.with_time_limit(Duration::from_mins(5))
+            .stdout_on(self.system)
+            .is_some()
     }
 
     /// Keeps the connection of the next call open for the later ones.
     pub(crate) fn share_connection(&mut self) {
-        if self.socket.is_none()
-            && let Some(socket) = ssh::new_socket(self.system)
-        {
-            let path = format!("ControlPath=\"{}\"", self.system.real_path(&socket));
-            let options = ["ControlMaster=auto", "ControlPersist=1m", &path];
-            self.route.extend(options.map(String::from));
-            self.socket = Some(socket);
+        if self.socket.is_none() {
+            self.use_new_socket(&["ControlMaster=auto", "ControlPersist=1m"]);
         }
+    }
+
+    /// Gives all later calls these options and a control socket. False: there can be no socket.
+    fn use_new_socket(&mut self, options: &[&str]) -> bool {
+        let Some(socket) = ssh::new_socket(self.system) else {
+            return false;
+        };
+        let path = self.system.real_path(&socket);
+        self.route.extend(options.iter().map(ToString::to_string));
+        self.route.push(format!("ControlPath=\"{path}\""));
+        self.socket = Some(socket);
+        true
     }
 
     /// The host keys that root's own ssh has accepted for the peer.

@@ -9,7 +9,7 @@ use crate::msg;
 use crate::peer::root_login::{RootLogin, STEP_TIME_LIMIT};
 use crate::peer::ssh::{SshFailure, changed_host_key_advice};
 use crate::peer::version::{Unsupported, check_release};
-use crate::system::{Call, CallError, Console, Input, Output, System, shortened};
+use crate::system::{Call, CallResult, Console, Output, System, shortened};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -29,7 +29,7 @@ pub(crate) struct FirstContact<'a> {
     pub login: RootLogin<'a>,
     /// The path of `xen-migrate` there.
     pub program: String,
-    pub output: Result<Output, CallError>,
+    pub output: CallResult,
 }
 
 /// Logs in to the hosts side by side, and has each do the step. Without `program`, the usual paths
@@ -113,9 +113,8 @@ pub(crate) fn step_call_here<S: RootStep>(
     step: &S,
     options: Vec<String>,
 ) -> Call {
-    let mut call = own_call(system, &Vec::from_iter(S::ARGUMENTS.split(' ')), options);
-    call.stdin = Input::Bytes(serde_json::to_vec(step).unwrap_or_default());
-    call
+    let words = Vec::from_iter(S::ARGUMENTS.split(' '));
+    own_call(system, &words, options).with_input(serde_json::to_vec(step).unwrap_or_default())
 }
 
 /// A command of `xen-migrate` on this host.
@@ -132,9 +131,7 @@ pub(crate) fn is_silence(output: &Output) -> bool {
     SshFailure::of(&output.stderr).is_some_and(|failure| failure.is_silence())
 }
 
-pub(crate) fn read_report<R: DeserializeOwned>(
-    output: Result<Output, CallError>,
-) -> Result<R, Message> {
+pub(crate) fn read_report<R: DeserializeOwned>(output: CallResult) -> Result<R, Message> {
     let output = output?;
     // Root's shell may print something first.
     let last_line = output.stdout.lines().last().unwrap_or_default();

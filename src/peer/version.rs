@@ -10,13 +10,8 @@ use crate::core::snapshot::PROTOCOL;
 use crate::msg;
 use serde_json::Value;
 
-const OLDEST_SUPPORTED: Version = Version { major: 0, minor: 9 };
-
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
-struct Version {
-    major: u32,
-    minor: u32,
-}
+/// The major and the minor number.
+const OLDEST_SUPPORTED: (u32, u32) = (0, 9);
 
 /// How it shows that a peer's version is unsupported.
 #[derive(Debug, PartialEq, Eq)]
@@ -50,7 +45,7 @@ impl Unsupported {
 pub(crate) fn is_supported(version: &str) -> bool {
     let mut numbers = version.split('.').map(str::parse);
     match (numbers.next(), numbers.next()) {
-        (Some(Ok(major)), Some(Ok(minor))) => Version { major, minor } >= OLDEST_SUPPORTED,
+        (Some(Ok(major)), Some(Ok(minor))) => (major, minor) >= OLDEST_SUPPORTED,
         _ => false,
     }
 }

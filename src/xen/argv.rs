@@ -51,9 +51,7 @@ pub(crate) fn migrate(
         args.extend(["-s", transport]);
     }
     args.extend([domu.as_str(), host.as_str()]);
-    let mut call = Call::new(toolstack.program(), args);
-    call.limit = None;
-    call
+    Call::new(toolstack.program(), args).without_time_limit()
 }
 
 /// The call that prints a line at once, and a second one when `xl` asks the guest to suspend.

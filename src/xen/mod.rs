@@ -41,7 +41,7 @@ pub(crate) use crate::xen::parse::info::XenInfo;
 use crate::core::domu_config::DomuConfig;
 use crate::core::report::names::DomuName;
 use crate::core::report::xen::{BlockDevice, Domain, Toolstack};
-use crate::system::{Call, CallError, Output, System};
+use crate::system::{Call, CallResult, Output, System};
 use crate::xen::parse::UnparsedOutput;
 use crate::xen::parse::list::DomainListing;
 use std::path::Path;
@@ -55,9 +55,6 @@ const CREATE_LIMIT: Duration = Duration::from_mins(5);
 /// Added for each GiB of the domU: with autoballoon `xl` waits as long as Dom0 shrinks (`freemem`),
 /// and Xen scrubs the memory.
 const CREATE_LIMIT_PER_GIB: Duration = Duration::from_secs(4);
-
-/// The result of running a command of the toolstack, before its exit code is checked.
-type ToolAnswer = Result<Output, CallError>;
 
 /// The toolstack of this host. With `wanted` no other is tried.
 pub fn detect_toolstack(
@@ -103,7 +100,7 @@ pub fn info(system: &dyn System, toolstack: Toolstack) -> Result<XenInfo, XenErr
 }
 
 /// Parses the [`XenInfo`] from the output of [`argv::info`].
-pub(crate) fn parse_info(toolstack: Toolstack, answer: ToolAnswer) -> Result<XenInfo, XenError> {
+pub(crate) fn parse_info(toolstack: Toolstack, answer: CallResult) -> Result<XenInfo, XenError> {
     let call = argv::info(toolstack);
     let output = successful_output(toolstack, &call, answer)?;
     parse::info::info(&output.stdout).map_err(|unparsed| {
@@ -141,7 +138,7 @@ pub fn domains(system: &dyn System, toolstack: Toolstack) -> Result<Vec<Domain>,
 /// Parses the [`domains`] from the output of [`argv::list`].
 pub(crate) fn parse_domains(
     toolstack: Toolstack,
-    answer: ToolAnswer,
+    answer: CallResult,
 ) -> Result<Vec<Domain>, XenError> {
     Ok(parse_listing(toolstack, answer)?.domains)
 }
@@ -187,7 +184,7 @@ pub fn stored_config(
 /// the ids with [`domains`]. `xm` also prints managed domains that are halted, without an id.
 pub(crate) fn parse_all_stored_configs(
     toolstack: Toolstack,
-    answer: ToolAnswer,
+    answer: CallResult,
 ) -> Result<Vec<StoredDomainConfig>, XenError> {
     let call = argv::list_long(toolstack, None);
     let found = parse_stored_configs(toolstack, &call, answer)?;
@@ -202,7 +199,7 @@ pub(crate) fn parse_all_stored_configs(
 fn parse_stored_configs(
     toolstack: Toolstack,
     call: &Call,
-    answer: ToolAnswer,
+    answer: CallResult,
 ) -> Result<Vec<StoredDomainConfig>, XenError> {
     let output = successful_output(toolstack, call, answer)?;
     let parsed = match toolstack {
@@ -247,18 +244,15 @@ pub fn config(
     toolstack: Toolstack,
     path: &str,
 ) -> Result<DomuConfig, ConfigError> {
-    parse_config_output(
-        toolstack,
-        path,
-        system.run(&argv::create_dry_run(toolstack, path)),
-    )
+    let answer = system.run(&argv::create_dry_run(toolstack, path));
+    parse_config_output(toolstack, path, answer)
 }
 
 /// Parses the [`config`] from the output of [`argv::create_dry_run`].
 pub(crate) fn parse_config_output(
     toolstack: Toolstack,
     path: &str,
-    answer: ToolAnswer,
+    answer: CallResult,
 ) -> Result<DomuConfig, ConfigError> {
     let call = argv::create_dry_run(toolstack, path);
     let output = answer.map_err(XenError::from)?;
@@ -321,7 +315,7 @@ pub fn create_call(
 pub fn parse_create_output(
     toolstack: Toolstack,
     call: &Call,
-    answer: ToolAnswer,
+    answer: CallResult,
 ) -> Result<String, XenError> {
     let output = successful_output(toolstack, call, answer)?;
     let text = [output.stdout.trim(), output.stderr.trim()].join("\n");
@@ -387,13 +381,8 @@ pub fn unpause(
     id: u32,
     name: &str,
 ) -> Result<(), XenError> {
-    change_domain(
-        system,
-        toolstack,
-        id,
-        name,
-        domain_call(toolstack, "unpause", id),
-    )
+    let call = domain_call(toolstack, "unpause", id);
+    change_domain(system, toolstack, id, name, call)
 }
 
 /// Resumes a suspended domain, if it still has this name. `xm` has no command for this.
@@ -427,14 +416,9 @@ pub fn rename(
     from: &str,
     to: &DomuName,
 ) -> Result<(), XenError> {
-    let words = ["rename", &id.to_string(), to.as_str()];
-    change_domain(
-        system,
-        toolstack,
-        id,
-        from,
-        Call::new(toolstack.program(), words),
-    )
+    let mut call = domain_call(toolstack, "rename", id);
+    call.args.push(to.to_string());
+    change_domain(system, toolstack, id, from, call)
 }
 
 /// Runs a command that changes a domain, if the domain still has this name.
@@ -459,13 +443,10 @@ fn check_name(
     id: u32,
     name: &str,
 ) -> Result<(), XenError> {
-    if find_unchanged_domain(system, toolstack, id, name)?.is_some() {
-        Ok(())
-    } else {
-        Err(XenError::Failed(format!(
-            "{name} (id {id}) is gone; nothing was done"
-        )))
-    }
+    let gone = || XenError::Failed(format!("{name} (id {id}) is gone; nothing was done"));
+    find_unchanged_domain(system, toolstack, id, name)?
+        .map(drop)
+        .ok_or_else(gone)
 }
 
 /// Checks a domain before a command addresses it by its id:
@@ -506,7 +487,7 @@ fn find_unchanged_domain(
     )))
 }
 
-fn parse_listing(toolstack: Toolstack, answer: ToolAnswer) -> Result<DomainListing, XenError> {
+fn parse_listing(toolstack: Toolstack, answer: CallResult) -> Result<DomainListing, XenError> {
     let call = argv::list(toolstack);
     let output = successful_output(toolstack, &call, answer)?;
     parse::list::list(toolstack, &output.stdout).map_err(|unparsed| not_understood(&call, unparsed))
@@ -520,7 +501,7 @@ fn run_checked(system: &dyn System, toolstack: Toolstack, call: &Call) -> Result
 fn successful_output(
     toolstack: Toolstack,
     call: &Call,
-    answer: ToolAnswer,
+    answer: CallResult,
 ) -> Result<Output, XenError> {
     let output = answer?;
     if output.is_success() {

@@ -145,22 +145,14 @@ fn parse_list(text: &str) -> Vec<BackendWithState> {
 }
 
 fn backend_with_state(path: &str, keys: &BTreeMap<&str, &str>) -> Option<BackendWithState> {
-    let [params, mode, backend_type, device, online, script] = [
-        "params",
-        "mode",
-        "type",
-        "physical-device",
-        "online",
-        "script",
-    ]
-    .map(|key| keys.get(key).copied().unwrap_or_default());
-    let backend = backend(path, params, mode, backend_type)?;
+    let value = |key: &str| keys.get(key).copied().unwrap_or_default();
+    let backend = backend(path, value("params"), value("mode"), value("type"))?;
     // `physical-device` is `MAJOR:MINOR`, in hex.
-    let minor = device.strip_prefix(&format!("{DRBD_MAJOR:x}:"));
+    let minor = value("physical-device").strip_prefix(&format!("{DRBD_MAJOR:x}:"));
     Some(BackendWithState {
         minor: minor.and_then(|minor| u32::from_str_radix(minor, 16).ok()),
-        is_online: online != "0",
-        has_block_drbd: backend.is_xend_drbd_disk || script.ends_with("block-drbd"),
+        is_online: value("online") != "0",
+        has_block_drbd: backend.is_xend_drbd_disk || value("script").ends_with("block-drbd"),
         backend,
     })
 }

@@ -58,9 +58,7 @@ impl SshFailure {
                 | SshFailure::BadConfig
         )
     }
-}
 
-impl SshFailure {
     /// Whether the peer did not react, so it may be dead.
     pub(crate) fn is_silence(self) -> bool {
         matches!(

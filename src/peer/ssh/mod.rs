@@ -16,9 +16,8 @@ pub(crate) use failure::{
 };
 
 use crate::core::cluster::unattended::{FENCES_FILE, FenceRecord};
-use crate::core::login::AUTHORIZED_KEYS;
-use crate::core::login::USUAL_PORT;
 use crate::core::login::key_lines::{KeyRights, has_narrow_key, rights_of};
+use crate::core::login::{AUTHORIZED_KEYS, USUAL_PORT};
 use crate::core::report::names::HostName;
 use crate::core::stored::state_file::Moment;
 use crate::system::{Call, System};
@@ -114,7 +113,7 @@ pub(super) fn connect_timeout(system: &dyn System, peer: &HostName) -> u32 {
 
     let is_just_fenced = fences
         .iter()
-        .any(|it| it.host.same_host(peer) && it.is_recent(Moment::from(system.now())));
+        .any(|it| it.host == *peer && it.is_recent(Moment::from(system.now())));
     // The config may name a jump host, behind which a dead host seems slow with its banner.
     if is_just_fenced && !has_config(system) {
         2
@@ -248,13 +247,8 @@ pub(crate) fn route(system: &dyn System, peer: &HostName) -> Option<SshRoute> {
 /// How ssh reaches a peer with this config file, if there is one.
 pub(super) fn route_in(system: &dyn System, config: &str, peer: &HostName) -> Option<SshRoute> {
     system.read(Path::new(config)).ok()?;
-    let output = system
-        .run(&Call::new(
-            "ssh",
-            ["-F", &system.real_path(config), "-G", "--", peer.as_str()],
-        ))
-        .ok()?;
-    output.is_success().then(|| SshRoute::of(&output.stdout))
+    let words = ["-F", &system.real_path(config), "-G", "--", peer.as_str()];
+    Some(SshRoute::of(&Call::new("ssh", words).stdout_on(system)?))
 }
 
 impl SshRoute {
@@ -301,11 +295,9 @@ impl SshRoute {
         };
         let is_proxied = value("proxyjump").is_some() || value("proxycommand").is_some();
         let mut known_hosts_files = Vec::new();
-        for files in [value("userknownhostsfile"), value("globalknownhostsfile")]
-            .iter()
-            .flatten()
-        {
-            known_hosts_files.extend(files.split(' ').map(|file| file.replace("~/", "/root/")));
+        for option in ["userknownhostsfile", "globalknownhostsfile"] {
+            let files = value(option).unwrap_or_default().replace("~/", "/root/");
+            known_hosts_files.extend(files.split_whitespace().map(String::from));
         }
         SshRoute {
             host: value("hostname"),

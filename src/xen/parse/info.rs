@@ -40,12 +40,9 @@ impl XenInfo {
 /// `xl info` exits 0 even if it cannot reach the hypervisor. Then `xen_major` is missing, which is
 /// an error here.
 pub(crate) fn info(text: &str) -> Result<XenInfo, UnparsedOutput> {
-    let lines = text.lines().filter_map(|line| line.split_once(':'));
-    let lines: Vec<_> = lines
-        .map(|(name, value)| (name.trim_ascii_end(), value))
-        .collect();
     let value = |key: &str| {
-        let (_, value) = lines.iter().find(|(name, _)| *name == key)?;
+        let mut lines = text.lines().filter_map(|line| line.split_once(':'));
+        let (_, value) = lines.find(|(name, _)| name.trim_ascii_end() == key)?;
         Some(value.trim())
     };
     let number = |key: &str| match value(key).map(str::parse::<u64>) {

@@ -73,9 +73,10 @@ fn parse_stored_config(config: &Value, id: Option<u32>) -> Option<StoredDomainCo
         add_bridge(&mut bridges, bridge, script, &backend);
     }
     let kind = kind(c_info, b_info);
-    let disks = disks(config)?;
+    let disks = entries(&config["disks"])?.iter().map(disk);
+    let disks = disks.collect::<Option<Vec<_>>>()?;
     Some(StoredDomainConfig {
-        name: name(config)?,
+        name: c_info["name"].as_str()?.to_string(),
         id,
         uuid: c_info["uuid"].as_str().map(str::to_ascii_lowercase),
         needs: needs(config, kind.as_deref(), &disks),
@@ -84,14 +85,6 @@ fn parse_stored_config(config: &Value, id: Option<u32>) -> Option<StoredDomainCo
         disks,
         bridges,
     })
-}
-
-fn name(config: &Value) -> Option<String> {
-    config["c_info"]["name"].as_str().map(String::from)
-}
-
-fn disks(config: &Value) -> Option<Vec<DomainDisk>> {
-    entries(&config["disks"])?.iter().map(disk).collect()
 }
 
 /// The elements of an array. A missing array counts as empty.

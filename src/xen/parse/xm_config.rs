@@ -21,11 +21,7 @@ pub fn config(text: &str) -> Option<DomuConfig> {
         {
             // The last assignment counts. One with an expression makes the name unknown.
             let is_literal = value.trim_start().starts_with(['"', '\'']);
-            name = if is_literal {
-                strings.first().copied()
-            } else {
-                None
-            };
+            name = strings.first().copied().filter(|_| is_literal);
         }
         for string in strings {
             let fields: Vec<&str> = string.split(',').collect();
