@@ -3,15 +3,16 @@
 
 use crate::core::batch::BatchPlan;
 use crate::core::batch::planner::{PlanRules, Planner};
-use crate::core::health::HostFacts;
+use crate::core::health::fleet::report_low_memory;
+use crate::core::health::{Findings, HostFacts};
 use crate::core::migration::{Migration, Transfer};
 use crate::core::report::advice::{Advice, Note};
-use crate::core::report::finding::{Finding, Subject};
+use crate::core::report::finding::Subject;
 use crate::core::report::names::join;
 use crate::msg;
 
 /// Warns if the domUs will not all have left by the deadline of the evacuation.
-pub(super) fn check_deadline(facts: &HostFacts<'_>, findings: &mut Vec<Finding>) {
+pub(super) fn check_deadline(facts: &HostFacts<'_>, findings: &mut Findings) {
     let Some(deadline) = facts.evacuation_deadline else {
         return;
     };
@@ -23,17 +24,13 @@ pub(super) fn check_deadline(facts: &HostFacts<'_>, findings: &mut Vec<Finding>)
     });
     if let Some(overrun) = facts.speeds.predict_overrun(&plan.moves, deadline) {
         let (what, advice) = (overrun.describe(), overrun.longer_deadline_advice());
-        findings.push(Finding::warning(
-            Subject::Shutdown,
-            "deadline",
-            Note::new(what, [advice]),
-        ));
+        findings.warn(Subject::Shutdown, "deadline", what, [advice]);
     }
 }
 
 /// Warns if the domUs do not all fit on the other hosts, although each one may fit on some host.
 /// That matters because `migrate ALL` migrates all or none.
-pub(super) fn check_memory(facts: &HostFacts<'_>, findings: &mut Vec<Finding>) {
+pub(super) fn check_memory(facts: &HostFacts<'_>, findings: &mut Findings) {
     let plan = facts.plan_migrate_all(PlanRules::default());
     if plan.can_migrate_all() {
         return;
@@ -43,7 +40,8 @@ pub(super) fn check_memory(facts: &HostFacts<'_>, findings: &mut Vec<Finding>) {
         join(plan.blocked_domus.iter().map(|blocked| &blocked.domu), ", ")
     );
     let advice = Advice::Do(msg!("Free memory there, or use --partial."));
-    findings.push(facts.low_memory_finding(Subject::AllDomus, "memory", Note::new(what, [advice])));
+    let note = Note::new(what, [advice]);
+    report_low_memory(facts, Subject::AllDomus, "memory", note, findings);
 }
 
 impl HostFacts<'_> {

@@ -3,51 +3,35 @@
 //! * `block-drbd` is the hotplug script that promotes and attaches `drbd:` disks. Ours refuses an
 //!   unsafe start. The one of drbd-utils, which the messages call the old one, does not.
 //! * xendomains is Xen's service that starts domUs at boot, and saves or stops them at shutdown.
-//!
-//! Each function examines one host. `inventory` and `health` are what that host has reported, and
-//! `facts.here` is the host on which `check` runs, and for which the advice is worded.
 
-use crate::core::health::HostFacts;
-use crate::core::inventory::xendomains::{
-    NoShutdownReason, SAVE_SETTING, XendomainsSnapshot, clear_setting,
-};
-use crate::core::inventory::{ConfigSummary, Health, Inventory};
-use crate::core::report::advice::Note;
+use crate::core::health::{CheckedHost, Findings};
+use crate::core::inventory::ConfigSummary;
+use crate::core::inventory::xendomains::{NoShutdownReason, SAVE_SETTING, clear_setting};
 use crate::core::report::command::OwnCommand;
-use crate::core::report::finding::Finding;
 use crate::core::report::message::Message;
-use crate::core::report::names::{HostName, ResourceName, join};
+use crate::core::report::names::{ResourceName, join};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::storage::Promoter;
 use crate::msg;
 
 /// Checks `block-drbd` on a host on which a domU has a `drbd:` disk.
-pub(super) fn check_block_drbd(
-    facts: &HostFacts<'_>,
-    inventory: &Inventory,
-    health: &Health,
-    findings: &mut Vec<Finding>,
-) {
-    let host = &inventory.host;
+pub(super) fn check_block_drbd(dom0: &CheckedHost<'_>, findings: &mut Findings) {
+    let (host, health) = (dom0.host, dom0.health);
     let has_script = |snapshot: &&DomuSnapshot| attached_by_script(snapshot).next().is_some();
     let users: Vec<&DomuSnapshot> = health.snapshots.iter().filter(has_script).collect();
     if users.is_empty() {
         return;
     }
-    let fix = facts.fix_on(host, OwnCommand::ReplaceBlockDrbd.to_string());
+    let fix = dom0.fix(OwnCommand::ReplaceBlockDrbd);
     if !health.block_drbd {
         let what = msg!(
             "/etc/xen/scripts/block-drbd is missing, {} cannot start",
             join(users.iter().map(|snapshot| &snapshot.domu), ", ")
         );
-        findings.push(Finding::fault(host, "block-drbd", Note::new(what, [fix])));
+        findings.fault(host, "block-drbd", what, [fix]);
     } else if health.block_drbd_is_ours == Some(false) {
         for what in risks_of_old_script(&users) {
-            findings.push(Finding::warning(
-                host,
-                "block-drbd",
-                Note::new(what, [fix.clone()]),
-            ));
+            findings.warn(host, "block-drbd", what, [fix.clone()]);
         }
     }
 }
@@ -103,36 +87,32 @@ fn risks_of_old_script(users: &[&DomuSnapshot]) -> Vec<Message> {
 }
 
 /// Warns if xendomains saves domUs, starts those on DRBD, or does not shut them down.
-pub(super) fn check_xendomains(
-    facts: &HostFacts<'_>,
-    inventory: &Inventory,
-    health: &Health,
-    findings: &mut Vec<Finding>,
-) {
-    let host = &inventory.host;
-    let xendomains = &health.xendomains;
+pub(super) fn check_xendomains(dom0: &CheckedHost<'_>, findings: &mut Findings) {
+    let xendomains = &dom0.health.xendomains;
     if let Some(file) = &xendomains.saving_set_in {
         let what = msg!("xendomains saves domUs at shutdown; restoring one can ruin its disks");
         let fix = clear_setting(SAVE_SETTING, file);
-        findings.push(Finding::warning(host, "xendomains", Note::new(what, [fix])));
+        findings.warn(dom0.host, "xendomains", what, [fix]);
     }
-    findings.extend(no_shutdown_warning(facts, host, xendomains));
-    warn_of_starts_at_boot(facts, inventory, health, xendomains, findings);
+    // Do not advise to enable xendomains while it would save or start domUs. That has a warning of
+    // its own.
+    let would_harm = xendomains.saving_set_in.is_some() || !xendomains.starts.is_empty();
+    if let Some(why) = &xendomains.no_shutdown
+        && !(would_harm && matches!(why, NoShutdownReason::Disabled(_)))
+    {
+        let (what, advice) = why.describe();
+        findings.warn(dom0.host, "xendomains", what, [dom0.advice(advice)]);
+    }
+    warn_of_starts_at_boot(dom0, findings);
 }
 
 /// Warns of each domU on DRBD that xendomains starts at boot.
-fn warn_of_starts_at_boot(
-    facts: &HostFacts<'_>,
-    inventory: &Inventory,
-    health: &Health,
-    xendomains: &XendomainsSnapshot,
-    findings: &mut Vec<Finding>,
-) {
-    let host = &inventory.host;
+fn warn_of_starts_at_boot(dom0: &CheckedHost<'_>, findings: &mut Findings) {
+    let (host, health) = (dom0.host, dom0.health);
     let is_on_drbd = |config: &&ConfigSummary| config.all_resources().next().is_some();
-    for config in inventory.configs.iter().filter(is_on_drbd) {
+    for config in dom0.inventory.configs.iter().filter(is_on_drbd) {
         // `starts` has each domU that xendomains starts, with the way to prevent that.
-        let Some(fix) = xendomains.starts.get(&config.domu) else {
+        let Some(fix) = health.xendomains.starts.get(&config.domu) else {
             continue;
         };
         let domu = &config.domu;
@@ -150,30 +130,8 @@ fn warn_of_starts_at_boot(
                 domu
             )
         };
-        let fix = fix.advice().on(host).as_seen_from(&facts.here.host);
-        // `auto` is the name of this check in `--json`.
-        findings.push(Finding::warning(host, "auto", Note::new(what, [fix])));
-    }
-}
 
-/// The warning that xendomains does not shut the domUs down with the host.
-fn no_shutdown_warning(
-    facts: &HostFacts<'_>,
-    host: &HostName,
-    xendomains: &XendomainsSnapshot,
-) -> Option<Finding> {
-    let why = xendomains.no_shutdown.as_ref()?;
-    // Do not advise to enable xendomains while it would save or start domUs. That has a warning of
-    // its own.
-    let would_harm = xendomains.saving_set_in.is_some() || !xendomains.starts.is_empty();
-    if would_harm && matches!(why, NoShutdownReason::Disabled(_)) {
-        return None;
+        // `auto` is the name of this check in `--json`.
+        findings.warn(host, "auto", what, [dom0.advice(fix.advice())]);
     }
-    let (what, advice) = why.describe();
-    let advice = advice.on(host).as_seen_from(&facts.here.host);
-    Some(Finding::warning(
-        host,
-        "xendomains",
-        Note::new(what, [advice]),
-    ))
 }

@@ -15,7 +15,7 @@
 pub(crate) mod disks;
 pub(crate) mod domus;
 mod evacuation;
-mod fleet;
+pub(crate) mod fleet;
 pub(crate) mod host;
 mod hotplug;
 pub(crate) mod power;
@@ -23,20 +23,19 @@ pub(crate) mod settings;
 
 use crate::core::batch::deadline::MigrationSpeeds;
 use crate::core::config::file_error::Fault;
-use crate::core::fleet::Fleet;
 use crate::core::fleet::{HostAnswer, Rehearsal};
-use crate::core::inventory::{Health, Inventory, UnmanagedDomain};
+use crate::core::inventory::{Health, Inventory};
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::finding::{Finding, Severity, Subject};
 use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, HostName};
 use crate::core::snapshot::DomuSnapshot;
-use crate::msg;
 use serde::Serialize;
 use std::time::Duration;
 
-/// The code for a domain that xen-drbd does not manage.
-const LEFT_OUT: &str = "left-out";
+/// The code for a domain that xen-drbd does not manage. It is no warning, because a domU may be
+/// meant to stay on its host.
+pub(crate) const LEFT_OUT: &str = "left-out";
 
 /// The code for a domU that could migrate now.
 const READY: &str = "ready";
@@ -120,25 +119,39 @@ pub(crate) enum KeyState {
     Mode(u32),
 }
 
+/// What the checks have found so far.
+#[derive(Debug, Default)]
+pub(crate) struct Findings(pub Vec<Finding>);
+
+/// A host that has answered with the facts for `check`.
+struct CheckedHost<'a> {
+    /// The host on which `check` runs, and for which the advice is worded.
+    us: &'a HostName,
+    host: &'a HostName,
+    inventory: &'a Inventory,
+    /// The part of the inventory with the further facts that `check` needs.
+    health: &'a Health,
+}
+
 /// Runs all checks. The findings come in the order in which they should be solved: the connections
 /// to the peers, DRBD, then each domU.
-pub(crate) fn findings(facts: &HostFacts<'_>) -> Vec<Finding> {
-    let mut found = Vec::new();
-    host::check_key(facts, &mut found);
-    host::check_table(facts, &mut found);
-    host::check_state_file_duplicate(facts, &mut found);
-    host::check_this_host(facts, &mut found);
+pub(crate) fn findings(facts: &HostFacts<'_>) -> Findings {
+    let mut findings = Findings::default();
+    host::check_key(facts, &mut findings);
+    host::check_table(facts, &mut findings);
+    host::check_state_file_duplicate(facts, &mut findings);
+    host::check_this_host(facts, &mut findings);
     for answer in facts.peer_answers {
-        host::check_peer(facts, answer, &mut found);
+        host::check_peer(facts, answer, &mut findings);
     }
-    fleet::check_records(facts, &mut found);
-    disks::check_drbd_options(facts, &mut found);
-    domus::check_domus(facts, &mut found);
-    evacuation::check_deadline(facts, &mut found);
-    evacuation::check_memory(facts, &mut found);
-    fleet::check_hangs(facts, &mut found);
-    fleet::check_failovers(facts, &mut found);
-    found
+    fleet::check_records(facts, &mut findings);
+    disks::check_drbd_options(facts, &mut findings);
+    domus::check_domus(facts, &mut findings);
+    evacuation::check_deadline(facts, &mut findings);
+    evacuation::check_memory(facts, &mut findings);
+    fleet::check_hangs(facts, &mut findings);
+    fleet::check_failovers(facts, &mut findings);
+    findings
 }
 
 /// Whether a migration would be refused or fail. An unreachable peer does not count here, see
@@ -176,81 +189,87 @@ impl Finding {
         }
     }
 
-    fn ok(about: impl Into<Subject>, code: &'static str, what: Message) -> Finding {
-        Finding::new(about, code, Severity::Ok, what)
-    }
-
-    /// The finding for a domain that xen-drbd does not manage. It is no warning, because a domU may
-    /// be meant to stay on its host.
-    pub(crate) fn of_unmanaged_domain(domain: &UnmanagedDomain) -> Finding {
-        Finding::ok(
-            Subject::DomainOrResource(domain.name.clone()),
-            LEFT_OUT,
-            msg!("left out: {}", domain.why),
-        )
-    }
-
-    /// The warning for a StandAlone resource that the checks of the domUs do not cover.
-    pub(crate) fn of_stray_replica(about: impl Into<Subject>, note: Note) -> Finding {
-        Finding::warning(about, "drbd", note)
-    }
-
-    /// Whether the cluster would fail over now. There is no finding without one.
-    pub(crate) fn of_cluster(fleet: &Fleet) -> Vec<Finding> {
-        let mut found = fleet.cluster_problems();
-        if fleet.has_cluster() && found.is_empty() {
-            let what = msg!("it has a quorum, fencing and the handlers");
-            found.push(Finding::ok(Subject::Cluster, "cluster", what));
-        }
-        if let Some(limit) = fleet.layout_limit().filter(|it| !it.is_accepted) {
-            found.push(Finding::warning(Subject::Cluster, "cluster", limit.note));
-        }
-        found
+    /// The domU of this finding, if it says that the domU is ready to migrate or to return.
+    pub(crate) fn ready_domu(&self) -> Option<&DomuName> {
+        self.subject.domu().filter(|_| self.code == READY)
     }
 
     pub(crate) fn is_unmanaged_domain(&self) -> bool {
         self.code == LEFT_OUT
     }
+}
 
-    fn fault(about: impl Into<Subject>, code: &'static str, note: impl Into<Note>) -> Finding {
-        Finding::new(about, code, Severity::Critical, note)
+impl Findings {
+    pub(crate) fn ok(&mut self, about: impl Into<Subject>, code: &'static str, what: Message) {
+        self.0.push(Finding::new(about, code, Severity::Ok, what));
+    }
+
+    pub(crate) fn warn(
+        &mut self,
+        about: impl Into<Subject>,
+        code: &'static str,
+        what: Message,
+        advice: impl IntoIterator<Item = Advice>,
+    ) {
+        self.0
+            .push(Finding::warning(about, code, Note::new(what, advice)));
+    }
+
+    pub(crate) fn fault(
+        &mut self,
+        about: impl Into<Subject>,
+        code: &'static str,
+        what: Message,
+        advice: impl IntoIterator<Item = Advice>,
+    ) {
+        let note = Note::new(what, advice);
+        self.0
+            .push(Finding::new(about, code, Severity::Critical, note));
+    }
+
+    /// The number of warnings and faults.
+    fn problem_count(&self) -> usize {
+        self.0.iter().filter(|it| it.level() != Level::Ok).count()
     }
 }
 
-impl HostFacts<'_> {
-    /// The advice to run a command on `host` that fixes the problem.
-    fn fix_on(&self, host: &HostName, command: String) -> Advice {
-        Advice::Fix(command).on(host).as_seen_from(&self.here.host)
+impl CheckedHost<'_> {
+    /// The advice to be followed on this host.
+    fn advice(&self, advice: Advice) -> Advice {
+        advice.on(self.host).as_seen_from(self.us)
     }
 
-    /// The advice to run a command on `host` that only shows something.
-    fn see_on(&self, host: &HostName, command: String) -> Advice {
-        Advice::See(command).on(host).as_seen_from(&self.here.host)
+    /// The advice to run a command on this host that fixes the problem.
+    fn fix(&self, command: impl ToString) -> Advice {
+        self.advice(Advice::Fix(command.to_string()))
+    }
+}
+
+impl<'a> HostFacts<'a> {
+    /// `None` if the inventory lacks the facts for `check`.
+    fn checked_host(&self, inventory: &'a Inventory) -> Option<CheckedHost<'a>> {
+        Some(CheckedHost {
+            us: &self.here.host,
+            host: &inventory.host,
+            inventory,
+            health: inventory.health.as_deref()?,
+        })
     }
 
-    /// The inventory of a peer, if it has sent one with the facts for `check`, its [`Health`].
-    fn answer(&self, host: &HostName) -> Option<(&Inventory, &Health)> {
-        let found = self
+    fn answer(&self, host: &HostName) -> Option<CheckedHost<'a>> {
+        let found = self.peer_answers.iter().find(|peer| peer.host == *host)?;
+        self.checked_host(found.answer.as_ref().ok()?)
+    }
+
+    /// This host and each peer that has answered.
+    fn answered_hosts(&self) -> Vec<CheckedHost<'a>> {
+        let peers = self
             .peer_answers
             .iter()
-            .find(|peer| peer.host.same_host(host))?;
-        let inventory = found.answer.as_ref().ok()?;
-        Some((inventory, inventory.health.as_deref()?))
-    }
-
-    /// Every host whose inventory has the facts for `check`, this one first.
-    fn answered_hosts(&self) -> Vec<(&Inventory, &Health)> {
-        let own = self
-            .here
-            .health
-            .as_deref()
-            .map(|health| (self.here, health));
-        own.into_iter()
-            .chain(
-                self.peer_answers
-                    .iter()
-                    .filter_map(|peer| self.answer(&peer.host)),
-            )
+            .filter_map(|peer| self.answer(&peer.host));
+        self.checked_host(self.here)
+            .into_iter()
+            .chain(peers)
             .collect()
     }
 }
@@ -265,5 +284,4 @@ impl Health {
 }
 
 #[cfg(test)]
-#[path = "tests.rs"]
 mod tests;

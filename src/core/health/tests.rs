@@ -1,5 +1,5 @@
 use super::*;
-use crate::core::drbd::{DrbdVersion, Fencing};
+use crate::core::drbd::{DrbdVersion, Fencing, Options};
 use crate::core::fleet::testing::inventory;
 use crate::core::fleet::{NoAnswer, NoAnswerKind};
 use crate::core::host_facts::asked::IfRequested;
@@ -79,21 +79,28 @@ impl Fixture {
     }
 
     fn asked(&self, answer: Result<Inventory, NoAnswer>) -> Vec<Finding> {
-        let asked = [HostAnswer {
-            host: "dom0-b".parse().unwrap(),
-            answer,
-        }];
-        let web = CheckedDomu {
-            domu: "web".parse().unwrap(),
-            partners: vec!["dom0-b".parse().unwrap()],
-            route: vec!["dom0-b".parse().unwrap()],
+        self.check([answer], &["web"])
+    }
+
+    /// Each of the `domus` may migrate to dom0-b and, with a second answer, to dom0-c.
+    fn check<const N: usize>(
+        &self,
+        answers: [Result<Inventory, NoAnswer>; N],
+        domus: &[&str],
+    ) -> Vec<Finding> {
+        let mut asked = Vec::new();
+        for (host, answer) in ["dom0-b", "dom0-c"].into_iter().zip(answers) {
+            let host = host.parse().unwrap();
+            asked.push(HostAnswer { host, answer });
+        }
+        let hosts = Vec::from_iter(asked.iter().map(|it| it.host.clone()));
+        let checked = |domu: &&str| CheckedDomu {
+            domu: domu.parse().unwrap(),
+            partners: hosts.clone(),
+            route: hosts.clone(),
             has_custom_transport: false,
             table_line: Some(1),
         };
-        self.check(&asked, vec![web])
-    }
-
-    fn check(&self, asked: &[HostAnswer], domus: Vec<CheckedDomu>) -> Vec<Finding> {
         findings(&HostFacts {
             evacuation_deadline: None,
             speeds: Default::default(),
@@ -107,10 +114,11 @@ impl Fixture {
             known_domu_names: vec![],
             has_table: true,
             is_state_duplicate_current: self.is_copied,
-            peer_answers: asked,
+            peer_answers: &asked,
             asked_between: (99, 101),
-            domus,
+            domus: domus.iter().map(checked).collect(),
         })
+        .0
     }
 
     fn health_here(&mut self) -> &mut Health {
@@ -120,6 +128,26 @@ impl Fixture {
     fn health_there(&mut self) -> &mut Health {
         self.there.health.as_mut().unwrap()
     }
+}
+
+fn options_in_force(health: &mut Health) -> &mut Options {
+    health.resources[0].options.as_mut().unwrap()
+}
+
+fn snapshots_of(inventory: &mut Inventory) -> &mut [DomuSnapshot] {
+    &mut inventory.health.as_mut().unwrap().snapshots
+}
+
+/// The findings that have these words.
+fn saying<'a>(found: &'a [Finding], words: &str) -> Vec<&'a Finding> {
+    let has_words = |finding: &&Finding| finding.note.what.english().contains(words);
+    found.iter().filter(has_words).collect()
+}
+
+fn has_fault_saying(found: &[Finding], words: &str) -> bool {
+    saying(found, words)
+        .iter()
+        .any(|f| f.level() == Level::Fault)
 }
 
 fn set(option: &str, policy: &str) -> AfterSplitBrain {
@@ -238,18 +266,10 @@ fn everything_that_can_be_wrong_is_reported() {
             f.health_here().block_drbd_is_ours = Some(false);
         }),
         ("was left enabled", Level::Warning, |f| {
-            f.health_there().resources[0]
-                .options
-                .as_mut()
-                .unwrap()
-                .two_primaries = true
+            options_in_force(f.health_there()).two_primaries = true
         }),
         ("not those of drbd.conf", Level::Warning, |f| {
-            f.health_here().resources[0]
-                .options
-                .as_mut()
-                .unwrap()
-                .fencing = Fencing::Stonith
+            options_in_force(f.health_here()).fencing = Fencing::Stonith
         }),
         ("cannot read the DRBD options", Level::Warning, |f| {
             f.health_here().resources[0].options = None
@@ -260,7 +280,7 @@ fn everything_that_can_be_wrong_is_reported() {
                 f.there.health.as_mut().unwrap(),
             ] {
                 health.resources[0].configured.options.two_primaries = true;
-                health.resources[0].options.as_mut().unwrap().two_primaries = true;
+                options_in_force(health).two_primaries = true;
             }
         }),
         ("(split brain): r0", Level::Warning, |f| {
@@ -313,10 +333,7 @@ fn everything_that_can_be_wrong_is_reported() {
             fixture.health_there().block_drbd = false;
         }
         let found = fixture.findings();
-        let text: Vec<&Finding> = found
-            .iter()
-            .filter(|f| f.note.what.english().contains(words))
-            .collect();
+        let text = saying(&found, words);
         assert!(!text.is_empty(), "{words}: {found:#?}");
         // These are messages of a parser or a program, which need no advice.
         let speaks_for_itself = ["entry ignored", "drbd.conf: broken"].contains(&words);
@@ -370,7 +387,7 @@ fn started_by_xendomains(fixture: &mut Fixture) {
 
 fn unfenced(health: &mut Health) {
     health.resources[0].configured.options.fencing = Fencing::DontCare;
-    health.resources[0].options.as_mut().unwrap().fencing = Fencing::DontCare;
+    options_in_force(health).fencing = Fencing::DontCare;
 }
 
 fn both(fixture: &mut Fixture, set: AfterSplitBrain) {
@@ -406,17 +423,11 @@ fn a_policy_that_discards_no_written_data_is_no_warning() {
 #[test]
 fn options_may_differ_while_a_migration_runs() {
     let mut fixture = well();
-    fixture.health_there().resources[0]
-        .options
-        .as_mut()
-        .unwrap()
-        .two_primaries = true;
+    options_in_force(fixture.health_there()).two_primaries = true;
     fixture.health_there().snapshots[0].receive_lock_holder = Some(LockHolder::running("migrate2"));
     let found = fixture.findings();
     assert!(
-        !found
-            .iter()
-            .any(|f| f.note.what.english().contains("without a migration")),
+        saying(&found, "without a migration").is_empty(),
         "{found:#?}"
     );
     assert!(
@@ -446,13 +457,7 @@ fn an_unreachable_peer_is_one_fault() {
 fn a_name_that_leads_to_another_host_is_a_fault() {
     let fixture = well();
     let found = fixture.asked(Ok(fixture.here.clone()));
-    assert!(
-        found
-            .iter()
-            .any(|f| f.level() == Level::Fault
-                && f.note.what.english().contains("leads to this host")),
-        "{found:#?}"
-    );
+    assert!(has_fault_saying(&found, "leads to this host"), "{found:#?}");
     let mut other = fixture.there.clone();
     other.host = "dom0-c".parse().unwrap();
     assert!(has_faults(&fixture.asked(Ok(other))));
@@ -481,15 +486,9 @@ fn for_a_domu_that_is_away_its_return_is_checked() {
     fixture.health_here().snapshots[0].free_memory = 10;
     let found = fixture.findings();
     let text = found.iter().find(|f| f.code == "memory").unwrap();
-    assert!(
-        text.level() == Level::Fault
-            && text
-                .note
-                .what
-                .english()
-                .starts_with("dom0-a has 10 MiB free"),
-        "{text:#?}"
-    );
+    assert_eq!(text.level(), Level::Fault);
+    let what = text.note.what.english();
+    assert!(what.starts_with("dom0-a has 10 MiB free"), "{what}");
 
     // A domU that was started there by hand is sent to this host only if the state file or the
     // table there names it.
@@ -509,42 +508,8 @@ fn for_a_domu_that_is_away_its_return_is_checked() {
 fn third(fixture: &Fixture) -> Inventory {
     let mut third = fixture.there.clone();
     third.host = "dom0-c".parse().unwrap();
+    snapshots_of(&mut third)[0].host = third.host.clone();
     third
-        .health
-        .as_mut()
-        .unwrap()
-        .snapshots
-        .iter_mut()
-        .for_each(|end| end.host = third.host.clone());
-    third
-}
-
-/// web may migrate to dom0-b and to dom0-c, which answer like this.
-fn with_two(
-    fixture: &Fixture,
-    answers: [Result<Inventory, NoAnswer>; 2],
-    domus: &[&str],
-) -> Vec<Finding> {
-    let hosts: Vec<HostName> = ["dom0-b", "dom0-c"]
-        .iter()
-        .map(|h| h.parse().unwrap())
-        .collect();
-    let asked: Vec<HostAnswer> = hosts
-        .iter()
-        .zip(answers)
-        .map(|(host, answer)| HostAnswer {
-            host: host.clone(),
-            answer,
-        })
-        .collect();
-    let wanted = |domu: &&str| CheckedDomu {
-        domu: domu.parse().unwrap(),
-        partners: hosts.clone(),
-        route: hosts.clone(),
-        has_custom_transport: false,
-        table_line: Some(1),
-    };
-    fixture.check(&asked, domus.iter().map(wanted).collect())
 }
 
 fn subjects_of_faults(found: &[Finding]) -> Vec<String> {
@@ -555,11 +520,7 @@ fn subjects_of_faults(found: &[Finding]) -> Vec<String> {
 #[test]
 fn each_host_of_an_entry_is_checked_and_a_problem_here_is_reported_once() {
     let fixture = well();
-    let found = with_two(
-        &fixture,
-        [Ok(fixture.there.clone()), Ok(third(&fixture))],
-        &["web"],
-    );
+    let found = fixture.check([Ok(fixture.there.clone()), Ok(third(&fixture))], &["web"]);
     assert!(found.iter().all(|f| f.level() == Level::Ok), "{found:#?}");
     assert_eq!(
         found
@@ -571,21 +532,15 @@ fn each_host_of_an_entry_is_checked_and_a_problem_here_is_reported_once() {
 
     // The second host of an entry is used when the first is dead.
     let mut spoilt = third(&fixture);
-    spoilt.health.as_mut().unwrap().snapshots[0]
-        .interfaces
-        .clear();
-    let found = with_two(&fixture, [Ok(fixture.there.clone()), Ok(spoilt)], &["web"]);
+    snapshots_of(&mut spoilt)[0].interfaces.clear();
+    let found = fixture.check([Ok(fixture.there.clone()), Ok(spoilt)], &["web"]);
     assert_eq!(subjects_of_faults(&found), ["web -> dom0-c"], "{found:#?}");
     assert!(has_faults(&found));
 
     let mut fixture = well();
     fixture.health_here().snapshots[0].state_entry =
         Some(testing::state_entry(MigrationState::Leaving));
-    let found = with_two(
-        &fixture,
-        [Ok(fixture.there.clone()), Ok(third(&fixture))],
-        &["web"],
-    );
+    let found = fixture.check([Ok(fixture.there.clone()), Ok(third(&fixture))], &["web"]);
     assert_eq!(subjects_of_faults(&found), ["web"], "{found:#?}");
 }
 
@@ -593,31 +548,22 @@ fn each_host_of_an_entry_is_checked_and_a_problem_here_is_reported_once() {
 fn problems_of_this_host_are_reported_if_no_peer_answers() {
     let no = || Err(no_answer("No route to host", Some("ssh root@dom0-b")));
     let mut fixture = well();
-    let found = with_two(&fixture, [no(), no()], &["web"]);
-    assert!(
-        found.iter().any(|f| f
-            .note
-            .what
-            .english()
-            .contains("not checked, its peers are unreachable")),
-        "{found:#?}"
-    );
+    let found = fixture.check([no(), no()], &["web"]);
+    let unchecked = saying(&found, "not checked, its peers are unreachable");
+    assert!(!unchecked.is_empty(), "{found:#?}");
     assert!(has_unreachable_peer(&found) && !has_faults(&found));
     fixture.health_here().snapshots[0].state_entry =
         Some(testing::state_entry(MigrationState::Leaving));
-    let found = with_two(&fixture, [no(), no()], &["web"]);
+    let found = fixture.check([no(), no()], &["web"]);
     assert!(
-        has_faults(&found)
-            && !found
-                .iter()
-                .any(|f| f.note.what.english().contains("not checked")),
+        has_faults(&found) && saying(&found, "not checked").is_empty(),
         "{found:#?}"
     );
     // A replication link that is down together with its host has no finding of its own.
     let mut fixture = well();
     fixture.health_here().snapshots[0].replicas[0].replica.peers[0].connection =
         crate::core::drbd::Connection::Connecting;
-    assert!(!has_faults(&with_two(&fixture, [no(), no()], &["web"])));
+    assert!(!has_faults(&fixture.check([no(), no()], &["web"])));
 }
 
 #[test]
@@ -631,12 +577,7 @@ fn without_the_key_a_migration_is_checked_by_what_this_host_shows() {
     fixture.health_here().snapshots[0].disks.to_mut()[0].promoter =
         crate::core::storage::Promoter::Nobody;
     let found = fixture.asked(Err(no_answer("no key", None)));
-    assert!(
-        found
-            .iter()
-            .any(|f| f.level() == Level::Fault && f.note.what.english().contains("is phy:")),
-        "{found:#?}"
-    );
+    assert!(has_fault_saying(&found, "is phy:"), "{found:#?}");
 }
 
 #[test]
@@ -651,36 +592,25 @@ fn all_domus_together_are_planned_as_by_migrate_all() {
     mail_there.domu = "mail".parse().unwrap();
     fixture.health_there().snapshots.push(mail_there);
     let free = |survey: &mut Inventory, mib: u64| {
-        survey
-            .health
-            .as_mut()
-            .unwrap()
-            .snapshots
-            .iter_mut()
-            .for_each(|end| end.free_memory = mib);
+        for end in snapshots_of(survey) {
+            end.free_memory = mib;
+        }
     };
     let (mut two, mut three) = (fixture.there.clone(), third(&fixture));
     free(&mut two, 600);
     free(&mut three, 600);
-    let found = with_two(
-        &fixture,
-        [Ok(two.clone()), Ok(three.clone())],
-        &["web", "mail"],
-    );
+    let found = fixture.check([Ok(two.clone()), Ok(three.clone())], &["web", "mail"]);
     assert!(!has_faults(&found), "{found:#?}");
     free(&mut three, 100);
-    let found = with_two(&fixture, [Ok(two), Ok(three)], &["web", "mail"]);
+    let found = fixture.check([Ok(two), Ok(three)], &["web", "mail"]);
     let all = found
         .iter()
         .find(|f| f.subject.to_string() == "ALL")
         .unwrap();
+    assert_eq!(all.level(), Level::Warning);
+    let what = all.note.what.english();
     assert!(
-        all.level() == Level::Warning
-            && all
-                .note
-                .what
-                .english()
-                .contains("not enough memory on the other hosts"),
-        "{found:#?}"
+        what.contains("not enough memory on the other hosts"),
+        "{what}"
     );
 }

@@ -2,6 +2,9 @@
 //! the hosts. They are looked for only in a check of all domUs.
 
 use crate::core::config::settings::SettingsFile;
+use crate::core::health::fleet::check_cluster;
+use crate::core::health::power::{CHECK, PowerFacts, TABLE};
+use crate::core::health::{Findings, HostFacts, LEFT_OUT};
 use crate::host::observe::readiness;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -11,12 +14,10 @@ use crate::core::batch::planner::PlanRules;
 use crate::core::drbd::Replica;
 use crate::core::drbd::links::DrbdLink;
 use crate::core::fleet::{Dependent, Fleet, failed_disk_problem};
-use crate::core::health::HostFacts;
-use crate::core::health::power::{PowerFacts, table_finding};
-use crate::core::report::advice::{Advice, Note};
+use crate::core::report::advice::Advice;
 use crate::core::report::exit::CommandResult;
-use crate::core::report::finding::{Finding, Subject};
-use crate::core::report::names::{DomuName, HostName, ResourceName, unique};
+use crate::core::report::finding::Subject;
+use crate::core::report::names::{HostName, ResourceName, unique};
 use crate::fleet::{self, LocalStatus};
 use crate::host::context::Context;
 use crate::host::observe::inspect::HostState;
@@ -26,38 +27,53 @@ use crate::msg;
 use crate::power;
 use crate::system::System;
 
-/// All of these findings. `whole_fleet` is `None` with `--peer`, which asks only one host.
-pub(super) fn findings(
+/// Adds all of these findings. `whole_fleet` is `None` with `--peer`, which asks only one host.
+pub(super) fn check(
     context: Context<'_>,
     facts: &HostFacts<'_>,
     host_state: HostState,
     whole_fleet: Option<&Fleet>,
-    checked: &[DomuName],
-) -> CommandResult<Vec<Finding>> {
-    let mut found = Vec::new();
+    findings: &mut Findings,
+) -> CommandResult<()> {
+    let checked = snapshots_in(facts.here);
+    // Whether a resource belongs to no checked domU, as on a standby.
+    let is_unchecked =
+        |name: &ResourceName| checked.iter().all(|it| it.any_replica(name).is_none());
     if let Some(fleet) = whole_fleet {
-        found.extend(dependents(facts, &host_state, fleet));
-        found.extend(lost_files(fleet));
-        found.extend(gaps(facts, fleet));
-        found.extend(power_switches(context, fleet));
-        found.extend(cluster(context.system, fleet));
+        dependents(facts, &host_state, fleet, findings);
+        lost_files(fleet, findings);
+        for gap in fleet.gaps_here(&[], is_unchecked) {
+            findings.warn(Subject::Drbd, "drbd", gap.what, gap.advice);
+        }
+        power_switches(context, fleet, findings);
+        cluster(context.system, fleet, findings);
     }
-    found.extend(failed_disks(facts, &host_state));
+    // The check of a domU names only the failed disk of its peer, if both have failed.
+    let us = &host_state.host;
+    for replica in &host_state.drbd.replicas {
+        if let Some(configured) = host_state.drbd.configured_resource(&replica.resource)
+            && let Some(problem) = failed_disk_problem(replica, configured)
+            && (!replica.peers_are_up_to_date() || is_unchecked(&replica.resource))
+        {
+            findings.warn(us, "drbd", problem.what.clone(), problem.all_advice(us));
+        }
+    }
     let managed = fleet::known_domus(context, &host_state);
-    let unmanaged = fleet::unmanaged_domains(context.system, &host_state, &managed);
-    found.extend(unmanaged.iter().map(Finding::of_unmanaged_domain));
-    found.extend(stray_replicas(context, host_state, checked)?);
-    Ok(found)
+    for domain in fleet::unmanaged_domains(context.system, &host_state, &managed) {
+        let what = msg!("left out: {}", domain.why);
+        findings.ok(Subject::DomainOrResource(domain.name), LEFT_OUT, what);
+    }
+    stray_replicas(context, facts, host_state, findings)
 }
 
 /// Asks every switch of power-tab.txt, unless a peer has passed the command: no migration key may
 /// use a switch. A host without that file has no finding.
-fn power_switches(context: Context<'_>, fleet: &Fleet) -> Vec<Finding> {
+fn power_switches(context: Context<'_>, fleet: &Fleet, findings: &mut Findings) {
     let system = context.system;
     let table = match power_tab::read(system) {
-        Ok(table) if table.ways.is_empty() => return Vec::new(),
+        Ok(table) if table.ways.is_empty() => return,
         Ok(table) => table,
-        Err(note) => return vec![table_finding(note)],
+        Err(note) => return findings.warn(TABLE, CHECK, note.what, note.advice),
     };
     let mut facts = PowerFacts {
         table: &table,
@@ -72,7 +88,7 @@ fn power_switches(context: Context<'_>, fleet: &Fleet) -> Vec<Finding> {
         let checks = SwitchChecks::read(system);
         let with_check = |way| (way, checks.of(way).cloned());
         facts.stored_checks = table.ways.iter().map(with_check).collect();
-        return facts.findings();
+        return facts.check(findings);
     }
 
     let switches = table.ways.iter().flat_map(|way| &way.switches);
@@ -82,86 +98,55 @@ fn power_switches(context: Context<'_>, fleet: &Fleet) -> Vec<Finding> {
         }
     }
     facts.readings = power::read(system, &Vec::from_iter(&table.ways));
-    let mut found = facts.findings();
+    facts.check(findings);
     let mut readings = facts.readings;
     readings.retain(|reading| fleet.has_answered(&reading.way.host));
-    let recorded = power::checks::record(system, &fleet.here.host, &table, readings);
-    found.extend(recorded.err().map(|why| table_finding(why.into())));
-    found
+    if let Err(why) = power::checks::record(system, &fleet.here.host, &table, readings) {
+        findings.warn(TABLE, CHECK, why, []);
+    }
 }
 
 /// Judges the cluster by what the switches have just answered.
-fn cluster(system: &dyn System, fleet: &Fleet) -> Vec<Finding> {
+fn cluster(system: &dyn System, fleet: &Fleet, findings: &mut Findings) {
     let mut fleet = Cow::Borrowed(fleet);
     if let Some(mut report) = fleet.here.cluster.clone() {
         report.readiness = readiness::read(system, &fleet.here.host, &report.members);
         fleet.to_mut().here.cluster = Some(report);
     }
-    Finding::of_cluster(&fleet)
+    check_cluster(&fleet, findings);
 }
 
-/// The lost peers and disks of the resources that belong to no checked domU, as on a standby.
-fn gaps(facts: &HostFacts<'_>, fleet: &Fleet) -> Vec<Finding> {
-    let checked = snapshots_in(facts.here);
-    let notes = fleet.gaps_here(&[], |name| {
-        checked.iter().all(|it| it.any_replica(name).is_none())
-    });
-    notes.into_iter().map(Finding::of_gap).collect()
-}
-
-/// The failed disks here that belong to no checked domU, as on a standby. The check of a domU names
-/// only the failed disk of its peer, if both have failed.
-fn failed_disks(facts: &HostFacts<'_>, host_state: &HostState) -> Vec<Finding> {
-    let checked = snapshots_in(facts.here);
-    let mut found = Vec::new();
-    for replica in &host_state.drbd.replicas {
-        let name = &replica.resource;
-        if let Some(configured) = host_state.drbd.configured_resource(name)
-            && let Some(problem) = failed_disk_problem(replica, configured)
-            && (!replica.peers_are_up_to_date()
-                || checked
-                    .iter()
-                    .all(|snapshot| snapshot.any_replica(name).is_none()))
-        {
-            found.push(Finding::of_failed_disk(&host_state.host, &problem));
-        }
-    }
-    found
-}
-
-/// The problems of replicas whose domUs were not `checked`, as on a host that is only their
+/// The problems of replicas whose domUs were not checked, as on a host that is only their
 /// standby. They are looked for only if some replica here is StandAlone.
 fn stray_replicas(
     context: Context<'_>,
+    facts: &HostFacts<'_>,
     host_state: HostState,
-    checked: &[DomuName],
-) -> CommandResult<Vec<Finding>> {
+    findings: &mut Findings,
+) -> CommandResult<()> {
     if !host_state.drbd.replicas.iter().any(Replica::is_standalone) {
-        return Ok(Vec::new());
+        return Ok(());
     }
     let status = LocalStatus::from_host_state(context, host_state, &[])?;
-    let mut found = Vec::new();
     // The replicas that belong to no domU that `status` would list here.
     for problem in status.stray_replica_problems(context.system) {
         let note = problem.note_for(&status.host_state.host);
-        found.push(Finding::of_stray_replica(Subject::Drbd, note));
+        findings.warn(Subject::Drbd, "drbd", note.what, note.advice);
     }
     // Those of the domUs that `status` would list, but `check` has left out.
     for domu in status.domus() {
         let is_disconnected = domu.here().links().any(DrbdLink::is_standalone);
-        if is_disconnected && !checked.contains(&domu.name) {
+        if is_disconnected && facts.domus.iter().all(|it| it.domu != domu.name) {
             let what = msg!("DRBD is StandAlone");
-            let note = Note::new(what, [Advice::compare_sides()]);
-            found.push(Finding::of_stray_replica(&domu.name, note));
+            findings.warn(&domu.name, "drbd", what, [Advice::compare_sides()]);
         }
     }
-    Ok(found)
+    Ok(())
 }
 
 /// The table entries and configs that a host has lost, as when its machine was replaced.
-fn lost_files(fleet: &Fleet) -> Vec<Finding> {
+fn lost_files(fleet: &Fleet, findings: &mut Findings) {
     let this_host = &fleet.here.host;
-    let mut found = Vec::new();
     for inventory in fleet.inventories() {
         // A host may report such a loss itself, with the advice to run `init`. Or the loss shows
         // only when its files are compared with what the others know.
@@ -171,15 +156,20 @@ fn lost_files(fleet: &Fleet) -> Vec<Finding> {
             .iter()
             .filter(|problem| problem.is_fixed_by_init());
         for problem in reported_by_host.chain(&found_by_comparing) {
-            found.push(Finding::of_lost_files(&inventory.host, problem, this_host));
+            let note = problem.finding(&inventory.host, this_host).note;
+            findings.warn(&inventory.host, "table", note.what, note.advice);
         }
     }
-    found
 }
 
 /// The domUs on other hosts for which this host must stay up, for example because it has their only
 /// good disk. Also those for which it would have to after `migrate ALL`.
-fn dependents(facts: &HostFacts<'_>, host_state: &HostState, fleet: &Fleet) -> Vec<Finding> {
+fn dependents(
+    facts: &HostFacts<'_>,
+    host_state: &HostState,
+    fleet: &Fleet,
+    findings: &mut Findings,
+) {
     // `planned` has the hosts on which resources are assumed to be in use, beyond those of now.
     let dependents_with = |planned: &[(ResourceName, HostName)]| {
         let mut dependents = fleet::dependents_in(fleet, host_state, planned);
@@ -195,9 +185,21 @@ fn dependents(facts: &HostFacts<'_>, host_state: &HostState, fleet: &Fleet) -> V
             planned.push((name.clone(), planned_move.to.clone()));
         }
     }
-    let mut foreseen = dependents_with(&planned);
-    foreseen.retain(|dependent| present.iter().all(|other| other.name != dependent.name));
-    let mut found: Vec<Finding> = present.iter().map(Finding::of_dependent).collect();
-    found.extend(foreseen.iter().map(Finding::of_foreseen_dependent));
-    found
+    for dependent in &present {
+        let about = Subject::DomainOrResource(dependent.name.clone());
+        let note = dependent.note();
+        findings.fault(about, "dependent", note.what, note.advice);
+    }
+    for foreseen in dependents_with(&planned) {
+        if present.iter().all(|other| other.name != foreseen.name) {
+            let note = foreseen.note();
+            let what = msg!(
+                "after migrate ALL, this host must stay up: {} {}",
+                foreseen.name,
+                note.what
+            );
+            let about = Subject::DomainOrResource(foreseen.name);
+            findings.warn(about, "dependent", what, note.advice);
+        }
+    }
 }

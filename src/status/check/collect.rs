@@ -5,9 +5,9 @@ use super::{beyond_domus, domus, peers, snapshots};
 use crate::cli::status::CheckArgs;
 use crate::core::batch::deadline;
 use crate::core::config::settings::SettingsFile;
-use crate::core::fleet::{Fleet, Rehearsal};
+use crate::core::fleet::Rehearsal;
 use crate::core::health::{self, HostFacts, Key, KeyState};
-use crate::core::inventory::{Inventory, InventoryScope};
+use crate::core::inventory::InventoryScope;
 use crate::core::memory_stream::options::WireOptions;
 use crate::core::report::exit::CommandResult;
 use crate::core::report::finding::Finding;
@@ -32,30 +32,27 @@ pub(crate) fn run_checks(
 ) -> CommandResult<(HostName, Vec<Finding>, usize)> {
     // Select the domUs. Unless all are checked, the findings are limited to the selected ones.
     let host_state = inspect_host(context)?.prefetch_for_many_domus(context.system);
-    let checked_domus = domus::select(context, &host_state, args)?;
-    let checked_names: Vec<DomuName> = checked_domus
-        .iter()
-        .map(|checked| checked.domu.clone())
-        .collect();
+    let domus = domus::select(context, &host_state, args)?;
+    let checked_names: Vec<DomuName> = domus.iter().map(|checked| checked.domu.clone()).collect();
     let checks_all = args.domus.is_empty() || args.domus.iter().any(|word| word == "ALL");
     let limited_to = (!checks_all).then_some(checked_names.as_slice());
 
     // Collect what this host and the peers show of these domUs. A peer's clock counts as right if
     // its answer has a time between the two readings of the clock here.
-    let mut here = inventory_here(context, &host_state, &checked_names)?;
+    let scope = InventoryScope {
+        // No resources are named, because this host finds them itself.
+        domus: domus.iter().map(|it| (it.domu.clone(), vec![])).collect(),
+        includes_health: true,
+    };
+    let asking_peer = None;
+    let mut here =
+        own_inventory::from_host_state(context, host_state.clone(), &scope, asking_peer)?;
     let time_before = Moment::from(context.system.now()).0;
-    let mut answers = peers::ask(
-        context,
-        &host_state,
-        &here,
-        &checked_domus,
-        args,
-        checks_all,
-    );
+    let mut answers = peers::ask(context, &host_state, &here, &domus, args, checks_all);
     snapshots::add_disks_of_peers(context, &host_state, &mut here, &answers)?;
     if args.sync {
         snapshots::sync_configs_and_marks(context, &mut here, &mut answers);
-        snapshots::send_lists(context, args, &checked_domus);
+        snapshots::send_lists(context, args, &domus);
     }
     snapshots::add_details(context, &mut here, &mut answers);
     let table_faults = fleet::table_faults(context.system, &host_state, limited_to);
@@ -64,18 +61,15 @@ pub(crate) fn run_checks(
 
     // What would not survive each host's death can only be told from the whole fleet, which
     // `--peer` does not ask.
-    let whole_fleet = match args.peer {
-        Some(_) => None,
-        None => Some(fleet::ask_all_except_failed(
-            context,
-            &host_state,
-            &answers,
-        )?),
-    };
-    let rehearsal = match &whole_fleet {
-        Some(fleet) => rehearse_failovers(context, fleet, limited_to),
-        None => Rehearsal::default(),
-    };
+    let (mut whole_fleet, mut rehearsal) = (None, Rehearsal::default());
+    if args.peer.is_none() {
+        let fleet = fleet::ask_all_except_failed(context, &host_state, &answers)?;
+        rehearsal = rehearsal::rehearse(context.system, &fleet, &fleet.domus());
+        if let Some(names) = limited_to {
+            rehearsal.keep_only(names);
+        }
+        whole_fleet = Some(fleet);
+    }
 
     // Turn the facts into findings.
     let facts = HostFacts {
@@ -88,55 +82,17 @@ pub(crate) fn run_checks(
         peer_answers: &answers,
         asked_between: (time_before, time_after),
         rehearsal,
-        domus: checked_domus,
+        domus,
         evacuation_deadline: evacuation_deadline(context),
         speeds: history::speeds(context.system, WireOptions::default()),
     };
     let mut findings = health::findings(&facts);
     if checks_all {
-        findings.extend(beyond_domus::findings(
-            context,
-            &facts,
-            host_state,
-            whole_fleet.as_ref(),
-            &checked_names,
-        )?);
+        let fleet = whole_fleet.as_ref();
+        beyond_domus::check(context, &facts, host_state, fleet, &mut findings)?;
     }
-    findings.extend(settings::findings(context.system));
-    Ok((here.host, findings, checked_names.len()))
-}
-
-/// This host's inventory of these domUs, with the further facts that `check` needs (`health`).
-fn inventory_here(
-    context: Context<'_>,
-    host_state: &HostState,
-    names: &[DomuName],
-) -> CommandResult<Inventory> {
-    let scope = InventoryScope {
-        // No resources are named, because this host finds them itself.
-        domus: names.iter().map(|name| (name.clone(), vec![])).collect(),
-        includes_health: true,
-    };
-    let asking_peer = None;
-    Ok(own_inventory::from_host_state(
-        context,
-        host_state.clone(),
-        &scope,
-        asking_peer,
-    )?)
-}
-
-/// What `failover ALL` would do if a host died now, for all domUs or those of `limited_to`.
-fn rehearse_failovers(
-    context: Context<'_>,
-    fleet: &Fleet,
-    limited_to: Option<&[DomuName]>,
-) -> Rehearsal {
-    let mut rehearsed = rehearsal::rehearse(context.system, fleet, &fleet.domus());
-    if let Some(names) = limited_to {
-        rehearsed.keep_only(names);
-    }
-    rehearsed
+    findings.0.extend(settings::findings(context.system));
+    Ok((here.host, findings.0, checked_names.len()))
 }
 
 /// The domUs that have a config with a DRBD resource here, or a domain. If a name in the table

@@ -13,7 +13,8 @@ use crate::host::observe::inspect::HostState;
 use crate::migration::route;
 use crate::status::named_domus;
 
-/// The domUs to check. `--peer` keeps only those that have to do with that host.
+/// The domUs to check. `--peer` keeps only those that have that host as a partner, went there or
+/// came from there.
 pub(super) fn select(
     context: Context<'_>,
     host_state: &HostState,
@@ -24,18 +25,11 @@ pub(super) fn select(
         .map(|domu| checked_domu(context, host_state, domu))
         .collect();
     if let Some(peer) = &args.peer {
-        domus.retain(|domu| has_to_do_with(host_state, domu, peer));
+        domus.retain(|it| {
+            it.partners.contains(peer) || host_of_state_entry(host_state, &it.domu) == Some(peer)
+        });
     }
     Ok(domus)
-}
-
-/// Whether `host` is a partner of the domU, or the domU went there or came from there.
-fn has_to_do_with(host_state: &HostState, domu: &CheckedDomu, host: &HostName) -> bool {
-    let mut hosts = domu
-        .partners
-        .iter()
-        .chain(host_of_state_entry(host_state, &domu.domu));
-    hosts.any(|other| other.same_host(host))
 }
 
 /// The domUs that `words` names. If it names none, all that are in migrate-tab.txt or in the state
@@ -85,11 +79,11 @@ fn checked_domu(context: Context<'_>, host_state: &HostState, domu: DomuName) ->
     let mut partners: Vec<HostName> = entry.map(|e| e.hosts.clone()).unwrap_or_default();
     let state_entry = host_state.state_file.state_entry(&domu);
     if let Some(home) = state_entry.and_then(|state_entry| state_entry.home.as_ref())
-        && !partners.iter().any(|h| h.same_host(home))
+        && !partners.contains(home)
     {
         partners.insert(0, home.clone());
     }
-    partners.retain(|host| !host.same_host(&host_state.host));
+    partners.retain(|host| *host != host_state.host);
     let faulty = host_state.table.faulty_line(&domu);
     // Unlike the partners, the route has the hosts among which `migrate` would choose now, also for
     // a domU without an entry.

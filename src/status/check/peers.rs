@@ -7,8 +7,7 @@ use crate::core::fleet::HostAnswer;
 use crate::core::health::CheckedDomu;
 use crate::core::inventory::{Inventory, InventoryScope};
 use crate::core::protocol::scope_word;
-use crate::core::report::names::{DomuName, HostName, ResourceName, add_host};
-use crate::core::report::names::{has_host, unique};
+use crate::core::report::names::{DomuName, HostName, ResourceName, unique};
 use crate::core::stored::state_file::MigrationState;
 use crate::fleet::{self, FleetRequest, WithoutKey};
 use crate::host::context::Context;
@@ -30,30 +29,20 @@ pub(super) fn ask(
 ) -> Vec<HostAnswer> {
     let request = FleetRequest::new(request_scopes(here), WithoutKey::AskNobody);
     if let Some(peer) = &args.peer {
-        return fleet::ask_transitively(
-            context.system,
-            here,
-            vec![peer.clone()],
-            &request,
-            |_| vec![],
-        );
+        let hosts = vec![peer.clone()];
+        return fleet::ask_transitively(context.system, here, hosts, &request, |_| vec![]);
     }
     let needed = hosts_to_ask(host_state, here, domus, checks_all);
     // A third replica need not be in the table, nor accept the key. But its drbd.conf must agree.
     let mut optional = Vec::new();
-    for replica in snapshots_in(here)
-        .iter()
-        .flat_map(|snapshot| &snapshot.replicas)
-        .filter(|_| checks_all)
-    {
-        for link in replica.links() {
-            optional.extend(
-                link.connected_host_with_disk()
-                    .filter(|host| !has_host(&needed, host))
-                    .cloned(),
-            );
+    if checks_all {
+        for replica in snapshots_in(here).iter().flat_map(|it| &it.replicas) {
+            for link in replica.links() {
+                optional.extend(link.connected_host_with_disk().cloned());
+            }
         }
     }
+    optional.retain(|host| !needed.contains(host));
     let hosts = unique([needed, optional.clone()].concat());
     let mut answers = fleet::ask_transitively(context.system, here, hosts, &request, |there| {
         there
@@ -65,7 +54,7 @@ pub(super) fn ask(
             .map(|entry| entry.host.clone())
             .collect()
     });
-    answers.retain(|asked| asked.answer.is_ok() || !has_host(&optional, &asked.host));
+    answers.retain(|asked| asked.answer.is_ok() || !optional.contains(&asked.host));
     answers
 }
 
@@ -77,31 +66,17 @@ fn hosts_to_ask(
     domus: &[CheckedDomu],
     checks_all: bool,
 ) -> Vec<HostName> {
-    let mut hosts = Vec::new();
-    let partners = domus.iter().flat_map(|domu| &domu.partners);
-    let hosts_of_state_entries = domus
-        .iter()
-        .filter_map(|domu| host_of_state_entry(host_state, &domu.domu));
-    for host in partners.chain(hosts_of_state_entries) {
-        add_host(&mut hosts, host);
+    let mut hosts = Vec::from_iter(domus.iter().flat_map(|domu| &domu.partners));
+    for checked in domus {
+        hosts.extend(host_of_state_entry(host_state, &checked.domu));
     }
     if checks_all {
-        for host in host_state
-            .table
-            .entries
-            .iter()
-            .flat_map(|entry| &entry.hosts)
-        {
-            add_host(&mut hosts, host);
-        }
+        hosts.extend(host_state.table.entries.iter().flat_map(|it| &it.hosts));
         // A domU that was taken over has no entry, and can go to the hosts that DRBD reaches.
-        for host in domus.iter().flat_map(|domu| &domu.route) {
-            if here.resource_connected_to(host).is_some() {
-                add_host(&mut hosts, host);
-            }
-        }
+        let routes = domus.iter().flat_map(|domu| &domu.route);
+        hosts.extend(routes.filter(|host| here.resource_connected_to(host).is_some()));
     }
-    hosts
+    unique(hosts.into_iter().cloned())
 }
 
 /// The domUs to ask about, with their resources as this host knows them, in as many requests as

@@ -5,7 +5,7 @@ use crate::core::health::Level;
 use crate::core::report::advice::Advice;
 use crate::core::report::finding::{Finding, Subject};
 use crate::core::report::message::Message;
-use crate::core::report::names::{HostName, join};
+use crate::core::report::names::{HostName, add_missing, join};
 use crate::host::context::Context;
 use crate::msg;
 use crate::system::To;
@@ -42,26 +42,20 @@ fn group_findings<'a>(this_host: &HostName, shown: Vec<&'a Finding>) -> Vec<Find
     for finding in shown {
         let key = (finding.level(), finding.note.what.english());
         let position = *positions.entry(key).or_insert(groups.len());
-        let advice = finding
-            .note
-            .advice
-            .iter()
-            .map(|advice| advice.as_seen_from(this_host));
-        match groups.get_mut(position) {
-            Some(group) => {
-                group.subjects.push(&finding.subject);
-                for advice in advice {
-                    if !group.advice.contains(&advice) {
-                        group.advice.push(advice);
-                    }
-                }
-            }
-            None => groups.push(FindingGroup {
+        if position == groups.len() {
+            groups.push(FindingGroup {
                 first: finding,
-                subjects: vec![&finding.subject],
-                advice: advice.collect(),
-            }),
+                subjects: Vec::new(),
+                advice: Vec::new(),
+            });
         }
+        let group = &mut groups[position];
+        group.subjects.push(&finding.subject);
+        let advice = finding.note.advice.iter();
+        add_missing(
+            &mut group.advice,
+            advice.map(|it| it.as_seen_from(this_host)),
+        );
     }
     groups
 }
@@ -120,24 +114,25 @@ fn print_summary(
     if ready.len() == domu_count && errors + warnings + left_out == 0 {
         return context.out(msg!("{}, all ready.", domus_checked));
     }
-    let errors_text = match errors {
-        0 => None,
-        1 => Some(msg!("1 error")),
-        n => Some(msg!("{} errors", n)),
-    };
-    let warnings_text = match warnings {
-        0 => None,
-        1 => Some(msg!("1 warning")),
-        n => Some(msg!("{} warnings", n)),
-    };
-    let ready_text = Some(msg!("{} ready", ready.len()));
-    let left_out_text = (left_out > 0).then(|| msg!("{} left out", left_out));
-    let counts = Message::join([ready_text, left_out_text].into_iter().flatten(), ", ");
-    let mut summary = msg!("{}: {}.", domus_checked, counts);
-    // These count the lines above, and not domUs: a domU or a host can have several, or share one.
-    if errors_text.is_some() || warnings_text.is_some() {
-        let findings = Message::join([errors_text, warnings_text].into_iter().flatten(), ", ");
-        summary = msg!("{} Found {}.", summary, findings);
+    let mut counts = vec![msg!("{} ready", ready.len())];
+    if left_out > 0 {
+        counts.push(msg!("{} left out", left_out));
     }
-    context.console.print_message(To::Out, &summary);
+    let mut summary = msg!("{}: {}.", domus_checked, Message::join(counts, ", "));
+    // These count the lines above, and not domUs: a domU or a host can have several, or share one.
+    let mut problems = Vec::new();
+    match errors {
+        0 => {}
+        1 => problems.push(msg!("1 error")),
+        n => problems.push(msg!("{} errors", n)),
+    }
+    match warnings {
+        0 => {}
+        1 => problems.push(msg!("1 warning")),
+        n => problems.push(msg!("{} warnings", n)),
+    }
+    if !problems.is_empty() {
+        summary = msg!("{} Found {}.", summary, Message::join(problems, ", "));
+    }
+    context.out(summary);
 }

@@ -1,19 +1,19 @@
 //! Checks for settings in drbd.conf that get in the way of starts or migrations. Fencing and the
 //! `after-sb` options have modules of their own.
 
+use super::names_where;
 use super::safe_advice::change_drbd_conf;
-use super::{DrbdOnHost, names_where};
 use crate::core::drbd::DrbdVersion;
+use crate::core::health::{CheckedHost, Findings};
 use crate::core::replication::shared::unnamed_hosts_problem;
-use crate::core::report::advice::{Advice, Note};
-use crate::core::report::finding::Finding;
+use crate::core::report::advice::Advice;
 use crate::core::report::names::{ResourceName, join, unique};
 use crate::msg;
 
 /// Warns of `become-primary-on` for a domU's own resource.
-pub(super) fn check_promotion_at_boot(drbd: &DrbdOnHost<'_>, findings: &mut Vec<Finding>) {
-    let promoted = &drbd.health.promoted_at_boot;
-    let Some(names) = names_where(drbd.own_resources(), |resource| {
+pub(super) fn check_promotion_at_boot(dom0: &CheckedHost<'_>, findings: &mut Findings) {
+    let promoted = &dom0.health.promoted_at_boot;
+    let Some(names) = names_where(dom0.own_resources(), |resource| {
         promoted.contains(&resource.replica.resource)
     }) else {
         return;
@@ -22,49 +22,49 @@ pub(super) fn check_promotion_at_boot(drbd: &DrbdOnHost<'_>, findings: &mut Vec<
         "DRBD promotes {} at boot, so xen-drbd-auto starts no domU on it",
         names
     );
-    let advice = change_drbd_conf(drbd, msg!("Remove become-primary-on"));
-    findings.push(drbd.warning("boot", what, advice));
+    let advice = change_drbd_conf(dom0, msg!("Remove become-primary-on"));
+    findings.warn(dom0.host, "boot", what, [advice]);
 }
 
 /// Warns of `allow-two-primaries` for a domU's own resource, which needs it only during a
 /// migration. A shared resource always needs it.
-pub(super) fn check_two_primaries(drbd: &DrbdOnHost<'_>, findings: &mut Vec<Finding>) {
+pub(super) fn check_two_primaries(dom0: &CheckedHost<'_>, findings: &mut Findings) {
     // DRBD 8.3 cannot change the option at run time, so its drbd.conf must have it.
-    if drbd.health.major_version == Some(DrbdVersion::V83) {
+    if dom0.health.major_version == Some(DrbdVersion::V83) {
         return;
     }
-    let Some(names) = names_where(drbd.own_resources(), |resource| {
+    let Some(names) = names_where(dom0.own_resources(), |resource| {
         resource.configured.options.two_primaries
     }) else {
         return;
     };
     let what = msg!("two Primaries are always allowed for {}", names);
     // drbdadm rejects a file that has `become-primary-on both` without `allow-two-primaries`.
-    let instruction = if drbd.health.promoted_at_boot.is_empty() {
+    let instruction = if dom0.health.promoted_at_boot.is_empty() {
         msg!("Remove allow-two-primaries")
     } else {
         msg!("Remove become-primary-on and allow-two-primaries")
     };
-    let advice = change_drbd_conf(drbd, instruction);
-    findings.push(drbd.warning("two-primaries", what, advice));
+    let advice = change_drbd_conf(dom0, instruction);
+    findings.warn(dom0.host, "two-primaries", what, [advice]);
 }
 
 /// Warns of resources that LINSTOR manages. It runs `drbdadm adjust` whenever it checks a resource,
 /// and so takes back the options of a migration.
-pub(super) fn check_linstor(drbd: &DrbdOnHost<'_>, findings: &mut Vec<Finding>) {
+pub(super) fn check_linstor(dom0: &CheckedHost<'_>, findings: &mut Findings) {
     let mut used: Vec<&ResourceName> = Vec::new();
-    for resource in drbd.all_resources() {
+    for resource in dom0.all_resources() {
         used.push(&resource.replica.resource);
     }
     // The resources that lie below a disk through other layers, such as LVM, count too.
-    let snapshots = drbd.health.snapshots.iter();
+    let snapshots = dom0.health.snapshots.iter();
     for disk in snapshots.flat_map(|snapshot| &snapshot.disks) {
         if let Some(stack) = &disk.stack {
             used.extend(&stack.resources);
         }
     }
     let mut names = unique(used);
-    names.retain(|name| drbd.health.managed_by_linstor.contains(name));
+    names.retain(|name| dom0.health.managed_by_linstor.contains(name));
     if names.is_empty() {
         return;
     }
@@ -75,16 +75,16 @@ pub(super) fn check_linstor(drbd: &DrbdOnHost<'_>, findings: &mut Vec<Finding>) 
     let advice = Advice::Do(msg!(
         "Do not change the resource, its snapshots or its nodes in LINSTOR while a domU migrates or starts."
     ));
-    findings.push(drbd.warning("linstor", what, advice));
+    findings.warn(dom0.host, "linstor", what, [advice]);
 }
 
 /// Reports the shared resources whose hosts drbd.conf does not name, as with `floating`. A start on
 /// such a resource has to ask each of them.
-pub(super) fn check_hosts_are_named(drbd: &DrbdOnHost<'_>, findings: &mut Vec<Finding>) {
-    let shared = drbd.shared_resources.iter();
+pub(super) fn check_hosts_are_named(dom0: &CheckedHost<'_>, findings: &mut Findings) {
+    let shared = dom0.shared_resources();
     for configured in unique(shared.map(|resource| &resource.configured)) {
         if let Some((what, advice)) = unnamed_hosts_problem(configured) {
-            findings.push(Finding::fault(drbd.host, "drbd", Note::new(what, [advice])));
+            findings.fault(dom0.host, "drbd", what, [advice]);
         }
     }
 }

@@ -9,33 +9,34 @@
 //! The checks for `resource-and-stonith` report a resource only while it is connected. Their advice
 //! ends with `drbdadm adjust`, which could otherwise reconnect a split brain.
 
+use super::names_where;
 use super::safe_advice::change_drbd_conf;
-use super::{DrbdOnHost, names_where};
 use crate::core::drbd::{ConfiguredPeer, DrbdVersion, Fencing, ResourceConfig};
-use crate::core::report::finding::Finding;
+use crate::core::health::{CheckedHost, Findings};
 use crate::core::snapshot::ResourceSnapshot;
 use crate::msg;
 
 /// Runs all checks of fencing on one host.
-pub(super) fn check(drbd: &DrbdOnHost<'_>, findings: &mut Vec<Finding>) {
-    check_own_resources_are_fenced(drbd, findings);
-    check_shared_resources_have_stonith(drbd, findings);
-    check_handler_of_shared_resources(drbd, findings);
-    check_stonith_has_handler(drbd, findings);
+pub(super) fn check(dom0: &CheckedHost<'_>, findings: &mut Findings) {
+    check_own_resources_are_fenced(dom0, findings);
+    check_shared_resources_have_stonith(dom0, findings);
+    check_handler_of_shared_resources(dom0, findings);
+    check_stonith_has_handler(dom0, findings);
 }
 
 /// Warns of a domU's own resources that a host could promote while it is cut off.
-fn check_own_resources_are_fenced(drbd: &DrbdOnHost<'_>, findings: &mut Vec<Finding>) {
-    let Some(names) = names_where(drbd.own_resources(), |resource| {
+fn check_own_resources_are_fenced(dom0: &CheckedHost<'_>, findings: &mut Findings) {
+    let Some(names) = names_where(dom0.own_resources(), |resource| {
         can_promote_when_cut_off(&resource.configured)
     }) else {
         return;
     };
     let what = msg!("no fencing (split brain): {}", names);
     // The advice names the existing section, because drbdadm rejects a second one of that name.
-    let section = fencing_section(drbd);
+    let section = fencing_section(dom0);
     let instruction = msg!("Add fencing resource-only; to the {} section", section);
-    findings.push(drbd.warning("fencing", what, change_drbd_conf(drbd, instruction)));
+    let advice = change_drbd_conf(dom0, instruction);
+    findings.warn(dom0.host, "fencing", what, [advice]);
 }
 
 /// Whether nothing keeps a host that is cut off from promoting its replica: neither fencing nor a
@@ -56,8 +57,8 @@ fn can_promote_when_cut_off(configured: &ResourceConfig) -> bool {
 }
 
 /// Warns of shared resources whose two Primaries would both go on writing if their link failed.
-fn check_shared_resources_have_stonith(drbd: &DrbdOnHost<'_>, findings: &mut Vec<Finding>) {
-    let Some(names) = drbd.shared_names_where(|resource| {
+fn check_shared_resources_have_stonith(dom0: &CheckedHost<'_>, findings: &mut Findings) {
+    let Some(names) = dom0.shared_names_where(|resource| {
         resource.replica.is_connected() && would_both_go_on_writing(&resource.configured)
     }) else {
         return;
@@ -65,9 +66,10 @@ fn check_shared_resources_have_stonith(drbd: &DrbdOnHost<'_>, findings: &mut Vec
     let what = msg!("two Primaries without fencing (split brain): {}", names);
     let instruction = msg!(
         "Add a fence-peer handler that switches the peer off, and set fencing resource-and-stonith; in the {} section",
-        fencing_section(drbd)
+        fencing_section(dom0)
     );
-    findings.push(drbd.warning("fencing", what, change_drbd_conf(drbd, instruction)));
+    let advice = change_drbd_conf(dom0, instruction);
+    findings.warn(dom0.host, "fencing", what, [advice]);
 }
 
 /// Whether two Primaries both write on when their link fails. `resource-only` prevents no more than
@@ -82,9 +84,9 @@ fn would_both_go_on_writing(configured: &ResourceConfig) -> bool {
 
 /// Warns of shared resources with our `fence-peer` handler. Our handler switches no host off, so
 /// two Primaries that lose each other both wait.
-fn check_handler_of_shared_resources(drbd: &DrbdOnHost<'_>, findings: &mut Vec<Finding>) {
-    let with_our_handler = &drbd.health.with_our_handler;
-    let Some(names) = drbd.shared_names_where(|resource| {
+fn check_handler_of_shared_resources(dom0: &CheckedHost<'_>, findings: &mut Findings) {
+    let with_our_handler = &dom0.health.with_our_handler;
+    let Some(names) = dom0.shared_names_where(|resource| {
         is_connected_with_stonith(resource) && with_our_handler.contains(&resource.replica.resource)
     }) else {
         return;
@@ -94,14 +96,15 @@ fn check_handler_of_shared_resources(drbd: &DrbdOnHost<'_>, findings: &mut Vec<F
         names
     );
     let instruction = msg!("Replace it by a handler that does,");
-    findings.push(drbd.warning("fencing", what, change_drbd_conf(drbd, instruction)));
+    let advice = change_drbd_conf(dom0, instruction);
+    findings.warn(dom0.host, "fencing", what, [advice]);
 }
 
 /// Warns of `resource-and-stonith` without a handler. A Primary that loses its peer would wait in
 /// vain for the handler to succeed.
-fn check_stonith_has_handler(drbd: &DrbdOnHost<'_>, findings: &mut Vec<Finding>) {
-    let without_handler = &drbd.health.without_handler;
-    let Some(names) = names_where(drbd.resources, |resource| {
+fn check_stonith_has_handler(dom0: &CheckedHost<'_>, findings: &mut Findings) {
+    let without_handler = &dom0.health.without_handler;
+    let Some(names) = names_where(&dom0.health.resources, |resource| {
         is_connected_with_stonith(resource) && without_handler.contains(&resource.replica.resource)
     }) else {
         return;
@@ -111,7 +114,8 @@ fn check_stonith_has_handler(drbd: &DrbdOnHost<'_>, findings: &mut Vec<Finding>)
         names
     );
     let instruction = msg!("Add a handler, or set fencing resource-only;");
-    findings.push(drbd.warning("fencing", what, change_drbd_conf(drbd, instruction)));
+    let advice = change_drbd_conf(dom0, instruction);
+    findings.warn(dom0.host, "fencing", what, [advice]);
 }
 
 fn is_connected_with_stonith(resource: &ResourceSnapshot) -> bool {
@@ -119,8 +123,8 @@ fn is_connected_with_stonith(resource: &ResourceSnapshot) -> bool {
 }
 
 /// The section of drbd.conf that has the option `fencing`.
-fn fencing_section(drbd: &DrbdOnHost<'_>) -> &'static str {
-    match drbd.health.major_version {
+fn fencing_section(dom0: &CheckedHost<'_>) -> &'static str {
+    match dom0.health.major_version {
         Some(DrbdVersion::V9) => "net",
         _ => "disk",
     }

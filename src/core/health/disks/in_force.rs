@@ -3,11 +3,10 @@
 //! A migration changes the options for a while, for example to allow two Primaries. So a difference
 //! is reported only if no migration or other command accounts for it.
 
+use super::names_where;
 use super::safe_advice::{if_safe_to_connect, may_connect_all};
-use super::{DrbdOnHost, names_where};
-use crate::core::health::HostFacts;
-use crate::core::report::advice::{Advice, Note};
-use crate::core::report::finding::Finding;
+use crate::core::health::{CheckedHost, Findings};
+use crate::core::report::advice::Advice;
 use crate::core::report::names::{ResourceName, join, unique};
 use crate::core::snapshot::ResourceSnapshot;
 use crate::msg;
@@ -40,61 +39,57 @@ impl OptionsProblem {
 
 /// Warns of options that differ from drbd.conf or cannot be read, with one warning for each kind of
 /// problem.
-pub(super) fn check_options(
-    facts: &HostFacts<'_>,
-    drbd: &DrbdOnHost<'_>,
-    findings: &mut Vec<Finding>,
-) {
+pub(super) fn check_options(dom0: &CheckedHost<'_>, findings: &mut Findings) {
     let names_with = |problem: OptionsProblem| {
-        names_where(drbd.resources, |resource| {
+        names_where(&dom0.health.resources, |resource| {
             resource.replica.is_up()
-                && !is_change_expected(drbd, &resource.replica.resource)
+                && !is_change_expected(dom0, &resource.replica.resource)
                 && OptionsProblem::of(resource) == Some(problem)
         })
     };
     let adjust = |names: &str| {
-        let fix = facts.fix_on(drbd.host, format!("drbdadm adjust {names}"));
-        if_safe_to_connect(drbd, fix)
+        let fix = dom0.fix(format!("drbdadm adjust {names}"));
+        if_safe_to_connect(dom0, fix)
     };
     if let Some(names) = names_with(OptionsProblem::LeftDualPrimary) {
         let what = msg!("dual-primary mode of {} was left enabled", names);
-        findings.push(drbd.warning(OPTIONS_CHECK, what, adjust(&names)));
+        findings.warn(dom0.host, OPTIONS_CHECK, what, [adjust(&names)]);
     }
     if let Some(names) = names_with(OptionsProblem::OtherwiseChanged) {
         let what = msg!("the options of {} are not those of drbd.conf", names);
-        findings.push(drbd.warning(OPTIONS_CHECK, what, adjust(&names)));
+        findings.warn(dom0.host, OPTIONS_CHECK, what, [adjust(&names)]);
     }
     if let Some(names) = names_with(OptionsProblem::Unreadable) {
-        let show = facts.see_on(drbd.host, format!("drbdsetup show {names}"));
+        let show = dom0.advice(Advice::See(format!("drbdsetup show {names}")));
         let what = msg!("cannot read the DRBD options of {}", names);
-        findings.push(drbd.warning(OPTIONS_CHECK, what, show));
+        findings.warn(dom0.host, OPTIONS_CHECK, what, [show]);
     }
 }
 
 /// Whether changed options of this resource have an explanation: a command holds the lock of its
 /// domU, or the state file says that they are still to be restored. The latter is reported with the
 /// domU.
-fn is_change_expected(drbd: &DrbdOnHost<'_>, name: &ResourceName) -> bool {
-    let mut snapshots = drbd.health.snapshots.iter();
+fn is_change_expected(dom0: &CheckedHost<'_>, name: &ResourceName) -> bool {
+    let mut snapshots = dom0.health.snapshots.iter();
     let its_domu = snapshots.find(|snapshot| snapshot.replica(name).is_some());
     let is_locked = its_domu.is_some_and(|snapshot| snapshot.lock_holder().is_some());
-    let mut entries = drbd.inventory.state_entries.iter();
+    let mut entries = dom0.inventory.state_entries.iter();
     is_locked || entries.any(|entry| entry.resources_to_restore.contains(name))
 }
 
 /// Whether every resource that is up is known to have the options of drbd.conf.
-pub(super) fn are_as_in_drbd_conf(drbd: &DrbdOnHost<'_>) -> bool {
-    let mut resources = drbd.resources.iter();
+pub(super) fn are_as_in_drbd_conf(dom0: &CheckedHost<'_>) -> bool {
+    let mut resources = dom0.health.resources.iter();
     !resources.any(|resource| resource.replica.is_up() && resource.has_changed_options())
 }
 
 /// Reports the resources that are down, with the advice to bring them up.
-pub(super) fn check_resources_are_up(
-    facts: &HostFacts<'_>,
-    drbd: &DrbdOnHost<'_>,
-    findings: &mut Vec<Finding>,
-) {
-    let replicas = drbd.resources.iter().map(|resource| &resource.replica);
+pub(super) fn check_resources_are_up(dom0: &CheckedHost<'_>, findings: &mut Findings) {
+    let replicas = dom0
+        .health
+        .resources
+        .iter()
+        .map(|resource| &resource.replica);
     let down: Vec<&ResourceName> = replicas
         .filter(|replica| !replica.is_up())
         .map(|replica| &replica.resource)
@@ -103,22 +98,21 @@ pub(super) fn check_resources_are_up(
         return;
     }
     let names = join(&down, " ");
-    let bring_up = facts.fix_on(drbd.host, format!("drbdadm up {names}"));
-    let advice = match may_connect_all(drbd) {
+    let bring_up = dom0.fix(format!("drbdadm up {names}"));
+    let advice = match may_connect_all(dom0) {
         Ok(()) => {
             // A disk that has been replaced has no metadata yet, and needs `create-md` first.
             let down = unique(down);
-            let on_new_disks = Advice::bring_up_on_new_disks(&down).on(drbd.host);
-            let rebuild = Advice::rebuild_disks(&down, drbd.host);
+            let on_new_disks = dom0.advice(Advice::bring_up_on_new_disks(&down));
             vec![
                 bring_up,
-                on_new_disks.as_seen_from(&facts.here.host),
-                rebuild,
+                on_new_disks,
+                Advice::rebuild_disks(&down, dom0.host),
             ]
         }
         // The advice for new disks is left out, because it runs `drbdadm up` too.
         Err(refusal) => vec![refusal.advice_instead_of(bring_up)],
     };
     let what = msg!("DRBD is down for {}", names);
-    findings.push(Finding::fault(drbd.host, "drbd", Note::new(what, advice)));
+    findings.fault(dom0.host, "drbd", what, advice);
 }

@@ -22,86 +22,64 @@ mod out_of_sync;
 mod safe_advice;
 mod sectors;
 
-use crate::core::health::{HostFacts, Level};
-use crate::core::inventory::{Health, Inventory};
-use crate::core::report::advice::{Advice, Note};
-use crate::core::report::finding::Finding;
-use crate::core::report::message::Message;
-use crate::core::report::names::{HostName, join, unique};
+use crate::core::health::{CheckedHost, Findings, HostFacts};
+use crate::core::report::names::{join, unique};
 use crate::core::snapshot::ResourceSnapshot;
 use crate::msg;
 
 /// Runs all checks of DRBD: first on each host that has answered, then those that compare hosts.
-pub(crate) fn check_drbd_options(facts: &HostFacts<'_>, findings: &mut Vec<Finding>) {
-    for (inventory, health) in facts.answered_hosts() {
-        check_host(facts, &DrbdOnHost::new(inventory, health), findings);
+pub(crate) fn check_drbd_options(facts: &HostFacts<'_>, findings: &mut Findings) {
+    let hosts = facts.answered_hosts();
+    for dom0 in &hosts {
+        check_host(dom0, findings);
     }
-    after_sb::check_same_on_all_hosts(facts, findings);
-    agreement::check_connection_terms(facts, findings);
-    sectors::check_are_alike(facts, findings);
-    out_of_sync::check_third_hosts(facts, findings);
+    if let [here, peers @ ..] = hosts.as_slice() {
+        after_sb::check_same_on_all_hosts(here, peers, findings);
+        agreement::check_connection_terms(here, peers, findings);
+        sectors::check_are_alike(here, peers, findings);
+        out_of_sync::check_third_hosts(here, &facts.domus, findings);
+    }
 }
 
 /// Runs the checks that look at one host, and adds an "ok" if nothing is wrong there.
-fn check_host(facts: &HostFacts<'_>, drbd: &DrbdOnHost<'_>, findings: &mut Vec<Finding>) {
-    let before = findings.len();
-    in_force::check_options(facts, drbd, findings);
-    in_force::check_resources_are_up(facts, drbd, findings);
-    drbd_conf::check_promotion_at_boot(drbd, findings);
-    drbd_conf::check_two_primaries(drbd, findings);
-    fencing::check(drbd, findings);
-    after_sb::check_policies(drbd, findings);
-    drbd_conf::check_linstor(drbd, findings);
-    drbd_conf::check_hosts_are_named(drbd, findings);
+fn check_host(dom0: &CheckedHost<'_>, findings: &mut Findings) {
+    let before = findings.problem_count();
+    in_force::check_options(dom0, findings);
+    in_force::check_resources_are_up(dom0, findings);
+    drbd_conf::check_promotion_at_boot(dom0, findings);
+    drbd_conf::check_two_primaries(dom0, findings);
+    fencing::check(dom0, findings);
+    after_sb::check_policies(dom0, findings);
+    drbd_conf::check_linstor(dom0, findings);
+    drbd_conf::check_hosts_are_named(dom0, findings);
 
-    let has_only_ok_findings = findings[before..]
-        .iter()
-        .all(|finding| finding.level() == Level::Ok);
+    let is_well = findings.problem_count() == before;
     // While a migration has changed the options, there is no warning about them. But they must not
     // be called "ok" either.
-    if has_only_ok_findings && !drbd.resources.is_empty() && in_force::are_as_in_drbd_conf(drbd) {
-        let resources = drbd.resources.iter();
+    if is_well && !dom0.health.resources.is_empty() && in_force::are_as_in_drbd_conf(dom0) {
+        let resources = dom0.health.resources.iter();
         let names = join(resources.map(|resource| &resource.replica.resource), ", ");
         let what = msg!("DRBD options of {}", names);
-        findings.push(Finding::ok(drbd.host, "options", what));
+        findings.ok(dom0.host, "options", what);
     }
 }
 
-/// What one host shows of DRBD, for the domUs that are checked.
-struct DrbdOnHost<'a> {
-    host: &'a HostName,
-    inventory: &'a Inventory,
-    /// The part of the inventory with the further facts that `check` needs.
-    health: &'a Health,
-    /// The resources that are themselves a disk of a domU. A shared resource can be among them, if
-    /// a config names its DRBD device directly; [`Self::own_resources`] leaves that out.
-    resources: &'a [ResourceSnapshot],
+impl<'a> CheckedHost<'a> {
     /// The shared resources below the domUs' disks. Each appears once for every domU on it.
-    shared_resources: Vec<&'a ResourceSnapshot>,
-}
-
-impl<'a> DrbdOnHost<'a> {
-    fn new(inventory: &'a Inventory, health: &'a Health) -> Self {
-        let snapshots = health.snapshots.iter();
-        let shared = snapshots.flat_map(|snapshot| &snapshot.shared_replicas);
-        DrbdOnHost {
-            host: &inventory.host,
-            inventory,
-            health,
-            resources: &health.resources,
-            shared_resources: shared.collect(),
-        }
+    fn shared_resources(&self) -> impl Iterator<Item = &'a ResourceSnapshot> {
+        let snapshots = self.health.snapshots.iter();
+        snapshots.flat_map(|snapshot| &snapshot.shared_replicas)
     }
 
-    /// `resources` and `shared_resources` together.
-    fn all_resources(&self) -> Vec<&'a ResourceSnapshot> {
-        let shared = self.shared_resources.iter().copied();
-        self.resources.iter().chain(shared).collect()
+    /// The resources that are themselves a disk of a domU, and the shared ones.
+    fn all_resources(&self) -> impl Iterator<Item = &'a ResourceSnapshot> {
+        self.health.resources.iter().chain(self.shared_resources())
     }
 
-    /// Those of `resources` that no config shows to be shared.
+    /// The resources that are themselves a disk of a domU. A config may name the DRBD device of a
+    /// shared resource directly, so those that any config shows to be shared are left out.
     fn own_resources(&self) -> Vec<&'a ResourceSnapshot> {
-        let mut own: Vec<&'a ResourceSnapshot> = self.resources.iter().collect();
+        let mut own: Vec<&'a ResourceSnapshot> = self.health.resources.iter().collect();
         for config in &self.inventory.configs {
             // If the path of a disk does not exist, `shared_resources` also has the resources on
             // which that disk may yet appear. It is not certain that those are shared.
@@ -116,15 +94,11 @@ impl<'a> DrbdOnHost<'a> {
 
     /// Like [`names_where`] for the shared resources, but with each name only once.
     fn shared_names_where(&self, matches: impl Fn(&ResourceSnapshot) -> bool) -> Option<String> {
-        let shared = self.shared_resources.iter().copied();
-        let matching = shared.filter(|&resource| matches(resource));
+        let matching = self
+            .shared_resources()
+            .filter(|&resource| matches(resource));
         let names = unique(matching.map(|resource| &resource.replica.resource));
         (!names.is_empty()).then(|| join(names, " "))
-    }
-
-    /// A warning about this host.
-    fn warning(&self, check: &'static str, what: Message, advice: Advice) -> Finding {
-        Finding::warning(self.host, check, Note::new(what, [advice]))
     }
 }
 

@@ -5,39 +5,30 @@
 //! a partner such blocks prevent a migration, and are reported with the domU instead.
 
 use crate::core::drbd::{Peer, Role};
-use crate::core::health::HostFacts;
+use crate::core::health::{CheckedDomu, CheckedHost, Findings};
 use crate::core::replication::verify;
-use crate::core::report::advice::Note;
-use crate::core::report::finding::Finding;
 use crate::core::report::names::HostName;
-use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
+use crate::core::snapshot::ResourceSnapshot;
 
 /// Checks the resources of each checked domU that are Primary on this host.
-pub(super) fn check_third_hosts(facts: &HostFacts<'_>, findings: &mut Vec<Finding>) {
-    let Some(health) = facts.here.health.as_deref() else {
-        return;
-    };
-    for checked in &facts.domus {
-        if let Some(snapshot) = health.snapshot_of(&checked.domu) {
-            check_domu(&facts.here.host, snapshot, &checked.partners, findings);
-        }
-    }
-}
-
-fn check_domu(
-    us: &HostName,
-    snapshot: &DomuSnapshot,
-    partners: &[HostName],
-    findings: &mut Vec<Finding>,
+pub(super) fn check_third_hosts(
+    here: &CheckedHost<'_>,
+    domus: &[CheckedDomu],
+    findings: &mut Findings,
 ) {
-    let resources = snapshot.replicas.iter();
-    for resource in resources.filter(|resource| resource.replica.role == Role::Primary) {
-        for peer in &resource.replica.peers {
-            if let Some((what, advice)) = verify::report_differing_blocks(snapshot, resource, peer)
-                && !is_partner(resource, peer, partners)
-            {
-                let note = Note::new(what, [advice.as_seen_from(us)]);
-                findings.push(Finding::warning(us, "drbd", note));
+    for checked in domus {
+        let Some(snapshot) = here.health.snapshot_of(&checked.domu) else {
+            continue;
+        };
+        let resources = snapshot.replicas.iter();
+        for resource in resources.filter(|resource| resource.replica.role == Role::Primary) {
+            for peer in &resource.replica.peers {
+                if let Some((what, advice)) =
+                    verify::report_differing_blocks(snapshot, resource, peer)
+                    && !is_partner(resource, peer, &checked.partners)
+                {
+                    findings.warn(here.host, "drbd", what, [advice.as_seen_from(here.us)]);
+                }
             }
         }
     }

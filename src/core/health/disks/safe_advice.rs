@@ -4,7 +4,7 @@
 //! finds a split brain, an `after-sb` policy or the quorum can make it overwrite one side unasked.
 //! [`connect::may_adjust`] refuses if that could happen.
 
-use super::DrbdOnHost;
+use crate::core::health::CheckedHost;
 use crate::core::replication::connect::{self, ConnectRefusal};
 use crate::core::report::advice::Advice;
 use crate::core::report::message::Message;
@@ -12,19 +12,19 @@ use crate::msg;
 
 /// The advice to change drbd.conf on both hosts, and to apply the change. `instruction` is the
 /// beginning of a sentence that goes on with "in drbd.conf".
-pub(super) fn change_drbd_conf(drbd: &DrbdOnHost<'_>, instruction: Message) -> Advice {
+pub(super) fn change_drbd_conf(dom0: &CheckedHost<'_>, instruction: Message) -> Advice {
     let advice = Advice::Do(msg!(
         "{} in drbd.conf on both hosts, then run: {}",
         instruction,
         "drbdadm adjust all"
     ));
-    if_safe_to_connect(drbd, advice)
+    if_safe_to_connect(dom0, advice)
 }
 
 /// Returns `advice` if it is safe to connect. Otherwise it returns what has to be done first, or
 /// `advice` with the condition that the endangered changes are not needed.
-pub(super) fn if_safe_to_connect(drbd: &DrbdOnHost<'_>, advice: Advice) -> Advice {
-    match may_connect_all(drbd) {
+pub(super) fn if_safe_to_connect(dom0: &CheckedHost<'_>, advice: Advice) -> Advice {
+    match may_connect_all(dom0) {
         Ok(()) => advice,
         Err(refusal) => refusal.advice_instead_of(advice),
     }
@@ -32,8 +32,8 @@ pub(super) fn if_safe_to_connect(drbd: &DrbdOnHost<'_>, advice: Advice) -> Advic
 
 /// Refuses if connecting could overwrite changes on any resource of the checked domUs, whether or
 /// not the advice names that resource.
-pub(super) fn may_connect_all(drbd: &DrbdOnHost<'_>) -> Result<(), ConnectRefusal> {
-    for resource in drbd.all_resources() {
+pub(super) fn may_connect_all(dom0: &CheckedHost<'_>) -> Result<(), ConnectRefusal> {
+    for resource in dom0.all_resources() {
         if resource.replica.is_connected() {
             continue;
         }

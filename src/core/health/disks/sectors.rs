@@ -1,27 +1,26 @@
 //! Finds replicas on disks with different logical sector sizes. DRBD calls them UpToDate, but a
 //! guest cannot use both.
 
-use crate::core::health::HostFacts;
+use crate::core::health::{CheckedHost, Findings};
 use crate::core::inventory::SectorSize;
-use crate::core::report::advice::{Advice, Note};
-use crate::core::report::finding::Finding;
+use crate::core::report::advice::Advice;
 use crate::msg;
 
-pub(super) fn check_are_alike(facts: &HostFacts<'_>, findings: &mut Vec<Finding>) {
-    let Some(here) = facts.here.health.as_deref() else {
-        return;
-    };
-    // The first host that has answered is this one.
-    for (peer, there) in facts.answered_hosts().into_iter().skip(1) {
-        for own in &here.sector_sizes {
+pub(super) fn check_are_alike(
+    here: &CheckedHost<'_>,
+    peers: &[CheckedHost<'_>],
+    findings: &mut Findings,
+) {
+    for peer in peers {
+        for own in &here.health.sector_sizes {
             let differs = |it: &&SectorSize| {
                 it.resource == own.resource && it.volume == own.volume && it.bytes != own.bytes
             };
             // Two pairs of hosts may each have a resource of this name.
-            let is_a_namesake = here.resources.iter().any(|it| {
-                it.replica.resource == own.resource && !it.configured.may_have_host(&peer.host)
+            let is_a_namesake = here.health.resources.iter().any(|it| {
+                it.replica.resource == own.resource && !it.configured.may_have_host(peer.host)
             });
-            let Some(theirs) = there.sector_sizes.iter().find(differs) else {
+            let Some(theirs) = peer.health.sector_sizes.iter().find(differs) else {
                 continue;
             };
             if is_a_namesake {
@@ -32,12 +31,11 @@ pub(super) fn check_are_alike(facts: &HostFacts<'_>, findings: &mut Vec<Finding>
                 own.resource,
                 theirs.bytes,
                 own.bytes,
-                facts.here.host
+                here.host
             );
             let advice =
                 msg!("Move the newer replica to disks with the sector size of the older one.");
-            let note = Note::new(what, [Advice::Do(advice)]);
-            findings.push(Finding::fault(&peer.host, "sectors", note));
+            findings.fault(peer.host, "sectors", what, [Advice::Do(advice)]);
         }
     }
 }

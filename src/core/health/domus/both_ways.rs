@@ -1,12 +1,13 @@
 //! What the checks of a migration have in common, whether it leaves this host or returns to it.
 
+use crate::core::health::Findings;
 use crate::core::lifecycle::configs;
 use crate::core::migration::Migration;
 use crate::core::migration::precheck::{self, Objection};
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::check::Check;
 use crate::core::report::command::OwnCommand;
-use crate::core::report::finding::{Finding, Subject};
+use crate::core::report::finding::{Finding, Severity, Subject};
 use crate::core::report::names::add_missing;
 use crate::core::snapshot::{DomuSnapshot, network};
 use crate::msg;
@@ -46,17 +47,17 @@ pub(super) fn blank_target(source: &DomuSnapshot, target: &DomuSnapshot) -> Opti
 }
 
 /// Turns an objection to a migration into a finding.
-pub(super) fn finding(about: &Subject, objection: &Objection) -> Finding {
-    let word = word_for(objection.check);
-    let (mut what, advice) = (objection.what.clone(), objection.advice.clone());
+pub(super) fn finding(about: impl Into<Subject>, objection: &Objection) -> Finding {
+    let mut note = Note::new(objection.what.clone(), [objection.advice.clone()]);
     if objection.can_move_cold {
-        what += msg!("; it can move with --cold");
+        note.what += msg!("; it can move with --cold");
     }
-    match objection.check {
+    let severity = match objection.check {
         // It will end by itself.
-        Check::Busy => Finding::warning(about, word, Note::new(what, [advice])),
-        _ => Finding::fault(about, word, Note::new(what, [advice])),
-    }
+        Check::Busy => Severity::Warning,
+        _ => Severity::Critical,
+    };
+    Finding::new(about, word_for(objection.check), severity, note)
 }
 
 /// The word by which `check --json` names the kind of a finding.
@@ -86,11 +87,11 @@ pub(super) fn warn_of_missed_changes(
     about: &Subject,
     here: &DomuSnapshot,
     there: &DomuSnapshot,
-    findings: &mut Vec<Finding>,
+    findings: &mut Findings,
 ) {
     for what in configs::missed_changes(here, there) {
         let fix = OwnCommand::CheckSync.as_fix();
-        findings.push(Finding::warning(about, "config", Note::new(what, [fix])));
+        findings.warn(about, "config", what, [fix]);
     }
 }
 
@@ -98,9 +99,10 @@ pub(super) fn warn_of_missed_changes(
 pub(super) fn warn_of_bridge_settings(
     source: &DomuSnapshot,
     target: &DomuSnapshot,
-    findings: &mut Vec<Finding>,
+    findings: &mut Findings,
 ) {
     for note in network::bridge_warnings(source, target) {
-        add_missing(findings, [Finding::warning(&target.host, "bridges", note)]);
+        let warning = Finding::warning(&target.host, "bridges", note);
+        add_missing(&mut findings.0, [warning]);
     }
 }

@@ -16,7 +16,7 @@ mod way_back;
 
 use crate::core::config::migrate_tab;
 use crate::core::fleet::{Domu, InCheck, Location, running_twice_warning};
-use crate::core::health::{CheckedDomu, HostFacts};
+use crate::core::health::{CheckedDomu, Findings, HostFacts};
 use crate::core::lifecycle::configs;
 use crate::core::placement::{Home, HostRecords, Placement};
 use crate::core::report::advice::{Advice, Note};
@@ -30,7 +30,7 @@ use crate::msg;
 use std::ops::ControlFlow;
 
 /// Checks each domU that `check` was asked about.
-pub(crate) fn check_domus(facts: &HostFacts<'_>, findings: &mut Vec<Finding>) {
+pub(crate) fn check_domus(facts: &HostFacts<'_>, findings: &mut Findings) {
     for checked in &facts.domus {
         if let Some(here) = facts.snapshot_here(checked) {
             check_domu(facts, checked, here, findings);
@@ -43,7 +43,7 @@ fn check_domu(
     facts: &HostFacts<'_>,
     checked: &CheckedDomu,
     here: &DomuSnapshot,
-    findings: &mut Vec<Finding>,
+    findings: &mut Findings,
 ) {
     let domu = &checked.domu;
     let on_all_hosts =
@@ -56,14 +56,16 @@ fn check_domu(
         && let Some(blank) = both_ways::blank_target(running, here)
     {
         let about = Subject::Return(domu.clone(), running.host.clone());
-        findings.push(both_ways::finding(&about, &blank));
+        findings.0.push(both_ways::finding(&about, &blank));
         return;
     }
-    findings.extend(warning_of_loss_at_restart(facts, &on_all_hosts, here));
+    findings
+        .0
+        .extend(warning_of_loss_at_restart(facts, &on_all_hosts, here));
     if let Some(running) = running {
         // A card without `mac=` gets a new address at each start.
         for note in network::cards_without_mac(running, here) {
-            findings.push(Finding::warning(domu, "config", note));
+            findings.warn(domu, "config", note.what, note.advice);
         }
     }
     check_next_migration(facts, checked, here, &on_all_hosts, findings);
@@ -75,18 +77,18 @@ fn report_problems(
     domu: &DomuName,
     on_all_hosts: &Domu<'_>,
     us: &HostName,
-    findings: &mut Vec<Finding>,
+    findings: &mut Findings,
 ) -> ControlFlow<()> {
     for problem in on_all_hosts.problems() {
         let note = problem.note(us);
         match problem.problem.in_check() {
-            Some(InCheck::Warn(code)) => findings.push(Finding::warning(domu, code, note)),
-            Some(InCheck::Fault(code)) => findings.push(Finding::fault(domu, code, note)),
+            Some(InCheck::Warn(code)) => findings.warn(domu, code, note.what, note.advice),
+            Some(InCheck::Fault(code)) => findings.fault(domu, code, note.what, note.advice),
             Some(InCheck::OwnFault(code)) if problem.host == *us => {
-                findings.push(Finding::fault(domu, code, note));
+                findings.fault(domu, code, note.what, note.advice);
             }
             Some(InCheck::LastFault(code)) => {
-                findings.push(Finding::fault(domu, code, note));
+                findings.fault(domu, code, note.what, note.advice);
                 return ControlFlow::Break(());
             }
             Some(InCheck::OwnFault(_)) | None => {}
@@ -102,7 +104,7 @@ fn check_next_migration(
     checked: &CheckedDomu,
     here: &DomuSnapshot,
     on_all_hosts: &Domu<'_>,
-    findings: &mut Vec<Finding>,
+    findings: &mut Findings,
 ) {
     let domu = &checked.domu;
     // The domU runs on another host, so its next migration is the return.
@@ -117,7 +119,7 @@ fn check_next_migration(
     }
     // This host only has the disks of another host's domU, so there is no migration to check.
     if let Some(host) = on_all_hosts.primary_host_if_standby() {
-        findings.push(Finding::ok(domu, "domu", msg!("running on {}", host)));
+        findings.ok(domu, "domu", msg!("running on {}", host));
         return;
     }
     if checked.partners.is_empty() {
@@ -130,9 +132,8 @@ fn check_next_migration(
     {
         let path = migrate_tab::PATH;
         let what = msg!("{}:{}: no domU or config named \"{}\"", path, line, domu);
-        let note = Note::new(what, suggest_similar_name(facts, domu));
-        let about = Subject::File("table");
-        findings.push(Finding::fault(about, "table", note));
+        let advice = suggest_similar_name(facts, domu);
+        findings.fault(Subject::File("table"), "table", what, advice);
         return;
     }
     partners::check_migrations(facts, checked, here, on_all_hosts, findings);
@@ -143,14 +144,13 @@ fn check_without_valid_entry(
     facts: &HostFacts<'_>,
     checked: &CheckedDomu,
     here: &DomuSnapshot,
-    findings: &mut Vec<Finding>,
+    findings: &mut Findings,
 ) {
     let domu = &checked.domu;
     // The domU may run here on a StandAlone disk. The peer cannot see that, and may have started it
     // too. For a domU with a valid entry, the checks of the migration report such a disk.
     if let Some(warning) = running_twice_warning(here) {
-        let note = Note::new(warning.what, [Advice::compare_sides()]);
-        findings.push(Finding::fault(domu, "drbd", note));
+        findings.fault(domu, "drbd", warning.what, [Advice::compare_sides()]);
     }
     // The table has an entry, but with an error. That is reported with the faults of the table.
     if checked.table_line.is_some() {
@@ -161,23 +161,22 @@ fn check_without_valid_entry(
             Some(home) => msg!("taken over from {}", home),
             None => msg!("taken over; its home is unknown"),
         };
-        findings.push(Finding::ok(domu, "domu", what));
+        findings.ok(domu, "domu", what);
         return;
     }
     // It was started here, and `migrate ALL` sends it home.
     if let Home::On(home) = Placement::resolve(&[HostRecords::of(here)]).home {
-        findings.push(Finding::ok(domu, "domu", msg!("its home is {}", home)));
+        findings.ok(domu, "domu", msg!("its home is {}", home));
         return;
     }
     if let Some(why) = here.why_tied_to_this_host() {
-        let note = Note::new(why, [own_resource_advice()]);
-        findings.push(Finding::warning(domu, "disks", note));
+        findings.warn(domu, "disks", why, [own_resource_advice()]);
         return;
     }
     let path = migrate_tab::PATH;
     let what = msg!("no entry in {}, so migrate ALL leaves it here", path);
     let advice = OwnCommand::InitWrite.as_fix_if(msg!("no other host lists it"));
-    findings.push(Finding::warning(domu, "table", Note::new(what, [advice])));
+    findings.warn(domu, "table", what, [advice]);
 }
 
 /// Suggests the known domU that a mistyped name may mean.
@@ -212,11 +211,8 @@ fn warning_of_loss_at_restart(
         lost
     );
     let advice = Advice::Do(msg!("Correct {} on {}.", config.path, here.host));
-    Some(Finding::warning(
-        &here.domu,
-        "config",
-        Note::new(what, [advice]),
-    ))
+    let note = Note::new(what, [advice]);
+    Some(Finding::warning(&here.domu, "config", note))
 }
 
 impl HostFacts<'_> {
@@ -230,15 +226,13 @@ impl HostFacts<'_> {
         host: &HostName,
         checked: &CheckedDomu,
     ) -> Option<&DomuSnapshot> {
-        let (_, health) = self.answer(host)?;
-        health.snapshot_of(&checked.domu)
+        self.answer(host)?.health.snapshot_of(&checked.domu)
     }
 
     /// Whether no domU can return from that host. That is a finding about the host.
     fn has_reverse_ssh_error(&self, host: &HostName) -> bool {
-        self.answer(host)
-            .and_then(|(_, health)| health.reverse_ssh_error.as_ref())
-            .is_some()
+        let peer = self.answer(host);
+        peer.is_some_and(|it| it.health.reverse_ssh_error.is_some())
     }
 
     fn snapshots_of_peers(&self, checked: &CheckedDomu) -> impl Iterator<Item = &DomuSnapshot> {

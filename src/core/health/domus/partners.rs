@@ -5,14 +5,13 @@ use super::both_ways::{
     blank_target, finding, objections, warn_of_bridge_settings, warn_of_missed_changes,
 };
 use crate::core::fleet::{Domu, Location};
-use crate::core::health::READY;
-use crate::core::health::{CheckedDomu, HostFacts, KeyState};
+use crate::core::health::{CheckedDomu, Findings, HostFacts, KeyState, READY};
 use crate::core::lifecycle::configs;
 use crate::core::migration::Migration;
 use crate::core::migration::precheck::{self, Objection};
 use crate::core::report::advice::Note;
 use crate::core::report::check::Check;
-use crate::core::report::finding::{Finding, Subject};
+use crate::core::report::finding::Subject;
 use crate::core::report::names::{DomuName, HostName};
 use crate::core::snapshot::{DomuSnapshot, has_other_disks_in_copy};
 use crate::core::stored::state_file::MigrationState;
@@ -24,7 +23,7 @@ pub(super) fn check_migrations(
     checked: &CheckedDomu,
     here: &DomuSnapshot,
     on_all_hosts: &Domu<'_>,
-    findings: &mut Vec<Finding>,
+    findings: &mut Findings,
 ) {
     let domu = &checked.domu;
     let partners = checked.partners.iter();
@@ -33,18 +32,16 @@ pub(super) fn check_migrations(
         .collect();
 
     let common = common_objections(&partners);
-    findings.extend(
-        common
-            .iter()
-            .map(|objection| finding(&domu.into(), objection)),
-    );
+    for objection in &common {
+        findings.0.push(finding(domu, objection));
+    }
     let is_stopped_away = has_stopped_while_away(on_all_hosts);
     if let Some(entry) = &here.state_entry
         && is_stopped_away
     {
         let what = msg!("stopped on {}", entry.host);
         let advice = on_all_hosts.here().how_to_start(domu);
-        findings.push(Finding::fault(domu, "domu", Note::new(what, [advice])));
+        findings.fault(domu, "domu", what, [advice]);
     }
 
     // `migrate` refuses an entry that has a fault, and a domU that is stopped away is not here to
@@ -53,8 +50,10 @@ pub(super) fn check_migrations(
     let start_refusal = why_it_stays_down(on_all_hosts);
     for partner in &partners {
         let about = Subject::Migration(domu.clone(), partner.host.clone());
-        for objection in partner.objections_other_than(&common) {
-            findings.push(finding(&about, objection));
+        for objection in &partner.objections {
+            if !common.iter().any(|it| it.what == objection.what) {
+                findings.0.push(finding(&about, objection));
+            }
         }
         let Some(there) = partner.there else {
             continue;
@@ -65,7 +64,7 @@ pub(super) fn check_migrations(
                 Some(_) => msg!("ready"),
                 None => msg!("ready, but stopped"),
             };
-            findings.push(Finding::ok(&about, READY, what));
+            findings.ok(&about, READY, what);
         }
     }
     // This takes the place of "ready". Any other finding has most likely told the reason already.
@@ -74,11 +73,7 @@ pub(super) fn check_migrations(
         && partners.iter().any(PartnerCheck::would_take_domu)
     {
         let what = msg!("stopped, and cannot start: {}", why.what);
-        findings.push(Finding::warning(
-            domu,
-            "restart",
-            Note::new(what, why.advice),
-        ));
+        findings.warn(domu, "restart", what, why.advice);
     }
 
     // If no partner could be checked, the report might not mention the domU at all. That is no
@@ -87,7 +82,7 @@ pub(super) fn check_migrations(
         |partner: &PartnerCheck<'_>| partner.there.is_none() && partner.objections.is_empty();
     if here.running_domain().is_some() && partners.iter().all(is_unchecked) {
         let what = msg!("not checked, its peers are unreachable");
-        findings.push(Finding::ok(domu, "domu", what));
+        findings.ok(domu, "domu", what);
     }
 }
 
@@ -130,7 +125,7 @@ fn warn_about_partner(
     partner: &HostName,
     here: &DomuSnapshot,
     there: &DomuSnapshot,
-    findings: &mut Vec<Finding>,
+    findings: &mut Findings,
 ) {
     let about = Subject::Migration(domu.clone(), partner.clone());
     warn_of_missed_changes(&about, here, there, findings);
@@ -139,15 +134,12 @@ fn warn_about_partner(
             "{} has taken it over, with other disks in its config",
             there.host
         );
-        findings.push(Finding::warning(
-            &about,
-            "config",
-            Note::new(what, [configs::advice_to_compare_configs()]),
-        ));
+        let advice = configs::advice_to_compare_configs();
+        findings.warn(&about, "config", what, [advice]);
     }
     warn_of_bridge_settings(here, there, findings);
     for what in precheck::cautions(here, there) {
-        findings.push(Finding::warning(&about, "guest", what));
+        findings.warn(&about, "guest", what, []);
     }
     // A partner that cannot reach this host at all has one finding for all domUs.
     if precheck::has_no_way_back(here, there) && !facts.has_reverse_ssh_error(partner) {
@@ -157,11 +149,7 @@ fn warn_about_partner(
             domu
         );
         let setup = there.key_advice(&here.host).on(partner);
-        findings.push(Finding::warning(
-            &about,
-            "way-back",
-            Note::new(what, [setup]),
-        ));
+        findings.warn(&about, "way-back", what, [setup]);
     }
 }
 
@@ -220,12 +208,6 @@ impl<'a> PartnerCheck<'a> {
 
     fn has(&self, objection: &Objection) -> bool {
         self.objections.iter().any(|own| own.what == objection.what)
-    }
-
-    /// The objections for this partner that are not among those `reported` already.
-    fn objections_other_than(&self, reported: &[&Objection]) -> Vec<&Objection> {
-        let is_new = |own: &&Objection| !reported.iter().any(|other| other.what == own.what);
-        self.objections.iter().filter(is_new).collect()
     }
 }
 

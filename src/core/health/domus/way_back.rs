@@ -1,11 +1,9 @@
 //! Checks the return of a domU that runs on another host, as `reverse` would make it.
 
 use super::both_ways::{finding, objections, warn_of_bridge_settings, warn_of_missed_changes};
-use crate::core::health::READY;
-use crate::core::health::{CheckedDomu, HostFacts};
+use crate::core::health::{CheckedDomu, Findings, HostFacts, READY};
 use crate::core::migration::{Migration, precheck};
-use crate::core::report::advice::Note;
-use crate::core::report::finding::{Finding, Subject};
+use crate::core::report::finding::Subject;
 use crate::core::report::names::HostName;
 use crate::core::snapshot::DomuSnapshot;
 use crate::msg;
@@ -17,7 +15,7 @@ pub(super) fn check_return(
     host: &HostName,
     there: &DomuSnapshot,
     here: &DomuSnapshot,
-    findings: &mut Vec<Finding>,
+    findings: &mut Findings,
 ) {
     let about = Subject::Return(checked.domu.clone(), host.clone());
     let this_host = &here.host;
@@ -32,16 +30,12 @@ pub(super) fn check_return(
         // The messages say "here" and "there" as seen from the sending host.
         let mut reported = finding(&about, objection);
         reported.note.what = msg!("{} (reported by {})", reported.note.what, host);
-        findings.push(reported);
+        findings.0.push(reported);
     }
     // Apart from those checks, that host has to be willing to send the domU to this one.
     if let Some(objection) = precheck::refusal_to_send(there, this_host) {
-        findings.push(Finding::fault(
-            &about,
-            "way-back",
-            Note::new(objection.what, [objection.advice]),
-        ));
+        findings.fault(&about, "way-back", objection.what, [objection.advice]);
     } else if objections.is_empty() && here.maintenance.is_none() {
-        findings.push(Finding::ok(&about, READY, msg!("ready to return")));
+        findings.ok(&about, READY, msg!("ready to return"));
     }
 }

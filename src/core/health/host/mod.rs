@@ -5,7 +5,7 @@
 //! * [`setup`] checks any one host by itself, such as what it starts at boot.
 //! * [`peer`] checks the connection to a peer and back, and how the peer differs from this host.
 //!
-//! Each function reads the [`HostFacts`] that were gathered before, and appends [`Finding`]s. A
+//! Each function reads the [`HostFacts`] that were gathered before, and adds to [`Findings`]. A
 //! finding has a level (ok, warning or fault), a subject, a fixed word that names its check in
 //! `--json`, such as `"key"`, and a text with advice.
 
@@ -15,17 +15,16 @@ mod setup;
 pub(crate) use peer::check_peer;
 
 use crate::core::config::migrate_tab;
-use crate::core::health::{HostFacts, KeyState, Level};
-use crate::core::inventory::Inventory;
-use crate::core::report::advice::{Advice, Note};
+use crate::core::health::{CheckedHost, Findings, HostFacts, KeyState};
+use crate::core::report::advice::Advice;
 use crate::core::report::command::OwnCommand;
-use crate::core::report::finding::{Finding, Subject};
+use crate::core::report::finding::Subject;
 use crate::core::report::message::Message;
 use crate::core::stored::state_file;
 use crate::msg;
 
 /// Checks that the migration key exists, has no passphrase, and is only for root.
-pub(crate) fn check_key(facts: &HostFacts<'_>, findings: &mut Vec<Finding>) {
+pub(crate) fn check_key(facts: &HostFacts<'_>, findings: &mut Findings) {
     let path = &facts.key.path;
     let (what, advice) = match facts.key.state {
         KeyState::Missing => {
@@ -56,22 +55,18 @@ pub(crate) fn check_key(facts: &HostFacts<'_>, findings: &mut Vec<Finding>) {
         ),
         // With `ReadError` the key exists and has no passphrase. Only its permissions are unknown.
         KeyState::Mode(_) | KeyState::ReadError => {
-            findings.push(Finding::ok(Subject::File("key"), "key", msg!("{}", path)));
+            findings.ok(Subject::File("key"), "key", msg!("{}", path));
             return;
         }
     };
-    findings.push(Finding::fault(
-        Subject::File("key"),
-        "key",
-        Note::new(what, [advice]),
-    ));
+    findings.fault(Subject::File("key"), "key", what, [advice]);
 }
 
 /// Checks that the table has no faults, and that it exists if a domU here needs it.
-pub(crate) fn check_table(facts: &HostFacts<'_>, findings: &mut Vec<Finding>) {
+pub(crate) fn check_table(facts: &HostFacts<'_>, findings: &mut Findings) {
     for fault in &facts.table_faults {
         let what = msg!("{}:{}; entry ignored", migrate_tab::PATH, fault.message());
-        findings.push(Finding::fault(Subject::File("table"), "table", what));
+        findings.fault(Subject::File("table"), "table", what, []);
     }
     if !facts.has_table {
         let what = msg!("no {}, no domU has its home here", migrate_tab::PATH);
@@ -79,26 +74,19 @@ pub(crate) fn check_table(facts: &HostFacts<'_>, findings: &mut Vec<Finding>) {
         // partner: no host in a table entry, and no home that it is visiting from.
         if facts.domus.iter().any(|domu| domu.partners.is_empty()) {
             let init = OwnCommand::ProposeEntries.as_see();
-            findings.push(Finding::warning(
-                Subject::File("table"),
-                "table",
-                Note::new(what, [init]),
-            ));
+            findings.warn(Subject::File("table"), "table", what, [init]);
         } else {
-            findings.push(Finding::ok(Subject::File("table"), "table", what));
+            findings.ok(Subject::File("table"), "table", what);
         }
     } else if facts.table_faults.is_empty() {
-        findings.push(Finding::ok(
-            Subject::File("table"),
-            "table",
-            msg!("{}", migrate_tab::PATH),
-        ));
+        let what = msg!("{}", migrate_tab::PATH);
+        findings.ok(Subject::File("table"), "table", what);
     }
 }
 
 /// Warns if the duplicate of the state file is outdated. If it is damaged, [`setup::check`] reports
 /// that instead. "record" is the word for the state file in `--json`.
-pub(crate) fn check_state_file_duplicate(facts: &HostFacts<'_>, findings: &mut Vec<Finding>) {
+pub(crate) fn check_state_file_duplicate(facts: &HostFacts<'_>, findings: &mut Findings) {
     let mut damaged = facts
         .here
         .health
@@ -115,44 +103,28 @@ pub(crate) fn check_state_file_duplicate(facts: &HostFacts<'_>, findings: &mut V
         let advice = Advice::Do(msg!(
             "Free space in /var/lib; the next migration writes it."
         ));
-        findings.push(Finding::warning(
-            Subject::File("record"),
-            "record",
-            Note::new(what, [advice]),
-        ));
+        findings.warn(Subject::File("record"), "record", what, [advice]);
     }
 }
 
 /// Checks the setup of this host. If nothing is wrong, adds an "ok" with its versions.
-pub(crate) fn check_this_host(facts: &HostFacts<'_>, findings: &mut Vec<Finding>) {
-    let before = findings.len();
-    if let Some(health) = facts.here.health.as_deref() {
-        setup::check(facts, facts.here, health, findings);
+pub(crate) fn check_this_host(facts: &HostFacts<'_>, findings: &mut Findings) {
+    let before = findings.problem_count();
+    if let Some(here) = facts.checked_host(facts.here) {
+        setup::check(&here, findings);
+        if findings.problem_count() == before {
+            findings.ok(here.host, "host", versions(&here));
+        }
     }
-    if count_problems(&findings[before..]) == 0 {
-        findings.push(Finding::ok(&facts.here.host, "host", versions(facts.here)));
-    }
-}
-
-/// The number of warnings and faults.
-fn count_problems(findings: &[Finding]) -> usize {
-    let levels = findings.iter().map(Finding::level);
-    levels.filter(|level| *level != Level::Ok).count()
 }
 
 /// The text of the "ok" for a host.
-fn versions(inventory: &Inventory) -> Message {
-    let health = inventory.health.as_deref();
-    let xen = health.map_or("?", |health| &health.xen);
-    let drbd = health
-        .and_then(|health| health.drbd_module_version.as_deref())
-        .unwrap_or("?");
-    let (version, toolstack) = (&inventory.version, inventory.toolstack);
+fn versions(dom0: &CheckedHost<'_>) -> Message {
     msg!(
         "xen-migrate {}, {}, Xen {}, DRBD {}",
-        version,
-        toolstack,
-        xen,
-        drbd
+        dom0.inventory.version,
+        dom0.inventory.toolstack,
+        dom0.health.xen,
+        dom0.health.drbd_module_version.as_deref().unwrap_or("?")
     )
 }

@@ -1,17 +1,14 @@
 //! The checks of one peer: that it answers under its name and can connect back, and that its clock
 //! and its software match those of this host.
-//!
-//! `inventory` is the peer's answer, and `health` the further facts in it that `check` needs.
 
-use super::{count_problems, setup, versions};
+use super::{setup, versions};
 use crate::core::drbd::DrbdVersion;
 use crate::core::fleet::{HostAnswer, NoAnswer};
-use crate::core::health::{HostFacts, KeyState, UNREACHABLE};
+use crate::core::health::{CheckedHost, Findings, HostFacts, KeyState, UNREACHABLE};
 use crate::core::inventory::{Health, Inventory};
 use crate::core::login;
-use crate::core::report::advice::{Advice, Note};
+use crate::core::report::advice::Advice;
 use crate::core::report::command::OwnCommand;
-use crate::core::report::finding::{Finding, Severity};
 use crate::core::report::names::{HostName, join};
 use crate::core::report::xen::is_older_xen;
 use crate::msg;
@@ -21,70 +18,71 @@ use crate::msg;
 const MAX_CLOCK_SKEW: u64 = 5;
 
 /// Runs all checks of one peer. If nothing is wrong, adds an "ok" with its versions.
-pub(crate) fn check_peer(facts: &HostFacts<'_>, asked: &HostAnswer, findings: &mut Vec<Finding>) {
+pub(crate) fn check_peer(facts: &HostFacts<'_>, asked: &HostAnswer, findings: &mut Findings) {
     let host = &asked.host;
     let inventory = match &asked.answer {
         Ok(inventory) => inventory,
-        Err(no_answer) => {
-            findings.push(finding_for_no_answer(facts, host, no_answer));
-            return;
-        }
+        Err(no_answer) => return report_no_answer(facts, host, no_answer, findings),
     };
-    if inventory.host.same_host(&facts.here.host) {
-        let note = Note::new(msg!("this name leads to this host"), [look_up(host)]);
-        findings.push(Finding::fault(host, "name", note));
+    if inventory.host == facts.here.host {
+        let what = msg!("this name leads to this host");
+        findings.fault(host, "name", what, [look_up(host)]);
         return;
     }
-    let before = findings.len();
+    let before = findings.problem_count();
     check_name(host, &inventory.host, findings);
     // `check` asks every peer for its health, so one that sends none has not understood that.
-    let Some(health) = inventory.health.as_deref() else {
+    let Some(peer) = facts.checked_host(inventory) else {
         let what = msg!("has another version of xen-migrate");
-        let note = Note::new(what, [install_same_version("xen-migrate")]);
-        findings.push(Finding::fault(host, "versions", note));
+        let advice = install_same_version("xen-migrate");
+        findings.fault(host, "versions", what, [advice]);
         return;
     };
-    check_way_back(facts, host, inventory, health, findings);
+    check_way_back(host, &peer, findings);
     check_clock(facts, inventory, findings);
-    if let Some(health_here) = facts.here.health.as_deref() {
-        check_same_software(facts.here, health_here, inventory, health, findings);
+    if let Some(here) = facts.checked_host(facts.here) {
+        check_same_software(&here, &peer, findings);
     }
-    setup::check(facts, inventory, health, findings);
+    setup::check(&peer, findings);
 
     // A peer with another release of this program gets one warning from `check_same_software`. It
     // is "ok" all the same, if that warning is its only problem.
     let has_other_release = inventory.version != facts.here.version;
-    let tolerated_problems = usize::from(has_other_release);
-    if count_problems(&findings[before..]) == tolerated_problems {
-        findings.push(Finding::ok(host, "peer", versions(inventory)));
+    if findings.problem_count() == before + usize::from(has_other_release) {
+        findings.ok(host, "peer", versions(&peer));
     }
 }
 
-/// The finding for a peer that has not answered. Without a migration key that is only a warning:
+/// Reports a peer that has not answered. Without a migration key that is only a warning:
 /// it says nothing about the peer, and [`super::check_key`] reports the fault.
-fn finding_for_no_answer(facts: &HostFacts<'_>, host: &HostName, no_answer: &NoAnswer) -> Finding {
+fn report_no_answer(
+    facts: &HostFacts<'_>,
+    host: &HostName,
+    no_answer: &NoAnswer,
+    findings: &mut Findings,
+) {
     if matches!(facts.key.state, KeyState::Missing) {
         let setup = OwnCommand::for_missing_key(host.as_str(), facts.here.has_narrow_keys).as_fix();
-        let note = Note::new(msg!("not checked without the key"), [setup]);
-        return Finding::warning(host, UNREACHABLE, note);
+        let what = msg!("not checked without the key");
+        return findings.warn(host, UNREACHABLE, what, [setup]);
     }
     // `status --fleet` tells what to do if the host is dead.
     let see = no_answer
         .is_silence()
         .then(|| OwnCommand::StatusOfFleet.as_see());
     let advice = no_answer.advice_unless_silent().or(see);
-    Finding::fault(host, UNREACHABLE, Note::new(no_answer.describe(), advice))
+    findings.fault(host, UNREACHABLE, no_answer.describe(), advice);
 }
 
 /// Reports a peer that was asked as `host`, and whose `own_name` is another.
-fn check_name(host: &HostName, own_name: &HostName, findings: &mut Vec<Finding>) {
+fn check_name(host: &HostName, own_name: &HostName, findings: &mut Findings) {
     // A name cannot be compared with an address.
-    if host.is_address() || own_name.same_host(host) {
+    if host.is_address() || own_name == host {
         return;
     }
     let what = msg!("answers as {}", own_name);
     let advice = login::advice_for_network_alias(host, own_name).unwrap_or_else(|| look_up(host));
-    findings.push(Finding::fault(host, "name", Note::new(what, [advice])));
+    findings.fault(host, "name", what, [advice]);
 }
 
 /// The advice to see which address a name stands for.
@@ -93,22 +91,16 @@ fn look_up(host: &HostName) -> Advice {
 }
 
 /// Reports a peer that cannot log in to this host.
-fn check_way_back(
-    facts: &HostFacts<'_>,
-    host: &HostName,
-    there: &Inventory,
-    health: &Health,
-    findings: &mut Vec<Finding>,
-) {
-    let Some(why) = &health.reverse_ssh_error else {
+fn check_way_back(host: &HostName, peer: &CheckedHost<'_>, findings: &mut Findings) {
+    let Some(why) = &peer.health.reverse_ssh_error else {
         return;
     };
     let what = msg!(
         "cannot connect back, domUs sent there cannot return ({})",
         join(why.lines().map(str::trim), "; ")
     );
-    let us = &facts.here.host;
-    let advice = if health.reverse_ssh_got_no_answer {
+    let us = peer.us;
+    let advice = if peer.health.reverse_ssh_got_no_answer {
         Advice::Do(msg!(
             "Check the network from {} to {}, and the load of both hosts.",
             host,
@@ -116,15 +108,15 @@ fn check_way_back(
         ))
     } else {
         // The key of this host is a narrow one there, unless it may pass commands.
-        let setup = OwnCommand::for_missing_key(us.as_str(), !there.accepts_commands);
-        facts.fix_on(host, setup.to_string())
+        let setup = OwnCommand::for_missing_key(us.as_str(), !peer.inventory.accepts_commands);
+        setup.as_fix().on(host).as_seen_from(us)
     };
-    findings.push(Finding::fault(host, "way-back", Note::new(what, [advice])));
+    findings.fault(host, "way-back", what, [advice]);
 }
 
 /// Warns if a peer's clock differs. The peer read it at some moment between our request and its
 /// answer, so only the distance from that interval counts.
-fn check_clock(facts: &HostFacts<'_>, inventory: &Inventory, findings: &mut Vec<Finding>) {
+fn check_clock(facts: &HostFacts<'_>, inventory: &Inventory, findings: &mut Findings) {
     // All three times are in seconds since 1970, the first two by this host's clock.
     let (asked_at, answered_at) = facts.asked_between;
     let peer_time = inventory.now.0;
@@ -139,51 +131,37 @@ fn check_clock(facts: &HostFacts<'_>, inventory: &Inventory, findings: &mut Vec<
         msg!("clock is {} s behind", behind)
     };
     let advice = Advice::Do(msg!("Enable NTP on both hosts."));
-    let note = Note::new(what, [advice]);
-    findings.push(Finding::warning(&inventory.host, "clock", note));
+    findings.warn(&inventory.host, "clock", what, [advice]);
 }
 
 /// Reports a peer that has another toolstack, or another version of this program, Xen or DRBD.
-fn check_same_software(
-    here: &Inventory,
-    health_here: &Health,
-    inventory: &Inventory,
-    health: &Health,
-    findings: &mut Vec<Finding>,
-) {
-    let host = &inventory.host;
-    let mut add = |severity, what, advice| {
-        let note = Note::new(what, [advice]);
-        findings.push(Finding::new(host, "versions", severity, note));
-    };
-    if inventory.version != here.version {
-        let what = msg!("xen-migrate {}, here {}", inventory.version, here.version);
-        add(Severity::Warning, what, install_same_version("xen-migrate"));
+fn check_same_software(here: &CheckedHost<'_>, peer: &CheckedHost<'_>, findings: &mut Findings) {
+    let host = peer.host;
+    let (theirs, ours) = (&peer.inventory.version, &here.inventory.version);
+    if theirs != ours {
+        let what = msg!("xen-migrate {}, here {}", theirs, ours);
+        let advice = install_same_version("xen-migrate");
+        findings.warn(host, "versions", what, [advice]);
     }
-    if inventory.toolstack != here.toolstack {
-        let what = msg!(
-            "{} and {} cannot migrate to each other",
-            inventory.toolstack,
-            here.toolstack
-        );
+    let (theirs, ours) = (peer.inventory.toolstack, here.inventory.toolstack);
+    if theirs != ours {
+        let what = msg!("{} and {} cannot migrate to each other", theirs, ours);
         let advice = Advice::Do(msg!("Use the same toolstack on both hosts."));
-        add(Severity::Critical, what, advice);
+        findings.fault(host, "versions", what, [advice]);
     }
-    if is_older_xen(&health.xen, &health_here.xen) || is_older_xen(&health_here.xen, &health.xen) {
+    let (theirs, ours) = (&peer.health.xen, &here.health.xen);
+    if is_older_xen(theirs, ours) || is_older_xen(ours, theirs) {
         let what = msg!(
             "Xen {}, here {}: no migration to the older one",
-            health.xen,
-            health_here.xen
+            theirs,
+            ours
         );
-        add(Severity::Warning, what, install_same_version("Xen"));
+        findings.warn(host, "versions", what, [install_same_version("Xen")]);
     }
-    if health.major_version != health_here.major_version {
-        let what = msg!(
-            "DRBD {}, here {}",
-            drbd_version(health),
-            drbd_version(health_here)
-        );
-        add(Severity::Warning, what, install_same_version("DRBD"));
+    if peer.health.major_version != here.health.major_version {
+        let (theirs, ours) = (drbd_version(peer.health), drbd_version(here.health));
+        let what = msg!("DRBD {}, here {}", theirs, ours);
+        findings.warn(host, "versions", what, [install_same_version("DRBD")]);
     }
 }
 

@@ -1,99 +1,70 @@
 //! The checks of one host by itself, which are the same for this host and for each peer.
 
-use crate::core::health::{HostFacts, hotplug};
-use crate::core::inventory::{Health, HostProblem, Inventory};
+use crate::core::health::{CheckedHost, Findings, hotplug};
+use crate::core::inventory::{Health, HostProblem};
 use crate::core::login;
-use crate::core::report::advice::{Advice, Note};
+use crate::core::report::advice::Advice;
 use crate::core::report::command::OwnCommand;
-use crate::core::report::finding::Finding;
 use crate::core::report::message::Message;
 use crate::core::report::names::HostName;
 use crate::msg;
 
-/// Reports what is wrong with the host of `inventory`. `health` is the part of its inventory with
-/// the further facts that `check` needs.
-pub(super) fn check(
-    facts: &HostFacts<'_>,
-    inventory: &Inventory,
-    health: &Health,
-    findings: &mut Vec<Finding>,
-) {
-    let host = &inventory.host;
-    check_maintenance(facts, inventory, findings);
-    check_services(facts, host, health, findings);
-    check_etc_is_writable(facts, host, health, findings);
+/// Reports what is wrong with a host.
+pub(super) fn check(dom0: &CheckedHost<'_>, findings: &mut Findings) {
+    let (host, health) = (dom0.host, dom0.health);
+    // No domU is migrated to a host that is in maintenance.
+    if let Some(description) = &dom0.inventory.maintenance {
+        let end_it = dom0.advice(OwnCommand::EndMaintenance.as_fix_if(msg!("it is over")));
+        findings.warn(host, "maintenance", Message::plain(description), [end_it]);
+    }
+    check_services(dom0, findings);
+    check_etc_is_writable(dom0, findings);
     check_name_in_drbd_conf(host, health, findings);
     for damaged in &health.damaged_files {
-        findings.push(warning_of(facts, host, "damaged", &damaged.problem));
+        warn_of(dom0, "damaged", &damaged.problem, findings);
     }
     for problem in &health.carrier_problems {
-        findings.push(Finding::warning(host, "carrier", problem.clone()));
+        findings.warn(host, "carrier", problem.clone(), []);
     }
     for problem in &health.config_problems {
-        let advice = problem
-            .advice()
-            .map(|it| it.on(host).as_seen_from(&facts.here.host));
-        findings.push(Finding::warning(
-            host,
-            "config",
-            Note::new(problem.what.clone(), advice),
-        ));
+        let advice = problem.advice().map(|it| dom0.advice(it));
+        findings.warn(host, "config", problem.what.clone(), advice);
     }
     // The qemu of such a domU belongs to a login session, so a shutdown of the host kills it before
     // the domU can migrate.
     for domu in &health.in_login_session {
         let problem = HostProblem::of_login_session(domu);
-        findings.push(warning_of(facts, host, "login", &problem));
+        warn_of(dom0, "login", &problem, findings);
     }
     check_one_key_for_each_peer(host, health, findings);
     check_nested_groups(host, health, findings);
-    hotplug::check_xendomains(facts, inventory, health, findings);
-    hotplug::check_block_drbd(facts, inventory, health, findings);
+    hotplug::check_xendomains(dom0, findings);
+    hotplug::check_block_drbd(dom0, findings);
     // "seen" is the word in `--json` for what the host could not read.
-    for error in &inventory.read_errors {
-        findings.push(Finding::fault(host, "seen", Message::plain(error)));
-    }
-}
-
-/// Warns of a host that is in maintenance, because no domU is migrated to it.
-fn check_maintenance(facts: &HostFacts<'_>, inventory: &Inventory, findings: &mut Vec<Finding>) {
-    let host = &inventory.host;
-    if let Some(description) = &inventory.maintenance {
-        let command = OwnCommand::EndMaintenance.to_string();
-        let end_it = Advice::If(msg!("it is over"), command).on(host);
-        let advice = end_it.as_seen_from(&facts.here.host);
-        let note = Note::new(Message::plain(description), [advice]);
-        findings.push(Finding::warning(host, "maintenance", note));
+    for error in &dom0.inventory.read_errors {
+        findings.fault(host, "seen", Message::plain(error), []);
     }
 }
 
 /// Checks how DRBD is started and its module is set up, and that `xen-drbd-auto` has not crashed.
-fn check_services(
-    facts: &HostFacts<'_>,
-    host: &HostName,
-    health: &Health,
-    findings: &mut Vec<Finding>,
-) {
-    let fix = |command: &str| facts.fix_on(host, command.to_string());
-    let mut warn = |check: &'static str, what: Message, advice: Advice| {
-        findings.push(Finding::warning(host, check, Note::new(what, [advice])));
-    };
+fn check_services(dom0: &CheckedHost<'_>, findings: &mut Findings) {
+    let (host, health) = (dom0.host, dom0.health);
     if health.waits_at_boot {
         let what = msg!("at boot, DRBD waits without limit for its peer");
         let advice = Advice::Do(msg!(
             "Add wfc-timeout 60; to the startup section of drbd.conf."
         ));
-        warn("boot", what, advice);
+        findings.warn(host, "boot", what, [advice]);
     }
     if health.drbd_disabled {
         let what = msg!("DRBD is not started at boot, so no domU on it is");
-        warn("boot", what, fix("systemctl enable drbd"));
+        findings.warn(host, "boot", what, [dom0.fix("systemctl enable drbd")]);
     }
     if health.disable_sendpage == Some(false) {
         let what = msg!("a lost link can block disks (disable_sendpage)");
         let now = "echo 1 > /sys/module/drbd/parameters/disable_sendpage";
         let boot = "echo 'options drbd disable_sendpage=1' >> /etc/modprobe.d/drbd.conf";
-        warn("sendpage", what, fix(&format!("{boot}; {now}")));
+        findings.warn(host, "sendpage", what, [dom0.fix(format!("{boot}; {now}"))]);
     }
     if let Some(helper) = &health.foreign_helper {
         let what = msg!(
@@ -113,36 +84,32 @@ fn check_services(
             host,
             command
         ));
-        warn("helper", what, advice);
+        findings.warn(host, "helper", what, [advice]);
     }
     if health.daemon_died {
         let what = msg!("xen-drbd-auto has crashed, a domU is still waiting");
-        let advice = fix(&OwnCommand::Autostart("start").to_string());
-        warn("daemon", what, advice);
+        let advice = dom0.fix(OwnCommand::Autostart("start"));
+        findings.warn(host, "daemon", what, [advice]);
     }
 }
 
 /// Checks that the state file, which is in `/etc/xen`, can be written.
-fn check_etc_is_writable(
-    facts: &HostFacts<'_>,
-    host: &HostName,
-    health: &Health,
-    findings: &mut Vec<Finding>,
-) {
+fn check_etc_is_writable(dom0: &CheckedHost<'_>, findings: &mut Findings) {
+    let (host, health) = (dom0.host, dom0.health);
     if health.is_etc_xen_read_only {
         let what = msg!("/etc is read-only, so no migration can be recorded");
-        let advice = facts.fix_on(host, "mount -o remount,rw /".to_string());
-        findings.push(Finding::fault(host, "read-only", Note::new(what, [advice])));
+        let advice = dom0.fix("mount -o remount,rw /");
+        findings.fault(host, "read-only", what, [advice]);
     }
     if health.is_etc_xen_full {
         let what = msg!("/etc has no space left, so no migration can be recorded");
-        let advice = facts.see_on(host, "df -h /etc/xen".to_string());
-        findings.push(Finding::fault(host, "full", Note::new(what, [advice])));
+        let advice = dom0.advice(Advice::See("df -h /etc/xen".to_string()));
+        findings.fault(host, "full", what, [advice]);
     }
 }
 
 /// Reports a drbd.conf that names only other hosts, as it does after the host was renamed.
-fn check_name_in_drbd_conf(host: &HostName, health: &Health, findings: &mut Vec<Finding>) {
+fn check_name_in_drbd_conf(host: &HostName, health: &Health, findings: &mut Findings) {
     // The list is empty if drbd.conf has any resource for the host.
     let names = health.hosts_named_instead.join(", ");
     if !names.is_empty() {
@@ -151,12 +118,12 @@ fn check_name_in_drbd_conf(host: &HostName, health: &Health, findings: &mut Vec<
             "Replace its old name by {} everywhere in drbd.conf, on all hosts.",
             host
         ));
-        findings.push(Finding::fault(host, "renamed", Note::new(what, [advice])));
+        findings.fault(host, "renamed", what, [advice]);
     }
 }
 
 /// Warns of the peers that have several migration keys in the host's `authorized_keys`.
-fn check_one_key_for_each_peer(host: &HostName, health: &Health, findings: &mut Vec<Finding>) {
+fn check_one_key_for_each_peer(host: &HostName, health: &Health, findings: &mut Findings) {
     for peer in &health.peers_with_several_keys {
         let what = msg!("accepts more than one migration key of {}", peer);
         let advice = Advice::Do(msg!(
@@ -165,11 +132,11 @@ fn check_one_key_for_each_peer(host: &HostName, health: &Health, findings: &mut 
             login::AUTHORIZED_KEYS,
             host
         ));
-        findings.push(Finding::warning(host, "key", Note::new(what, [advice])));
+        findings.warn(host, "key", what, [advice]);
     }
 }
 
-fn check_nested_groups(host: &HostName, health: &Health, findings: &mut Vec<Finding>) {
+fn check_nested_groups(host: &HostName, health: &Health, findings: &mut Findings) {
     for nested in &health.nested_groups {
         let what = msg!(
             "its LVM sees the guest's volume group {} in DRBD {}, and blocks that disk if it activates the group",
@@ -181,20 +148,20 @@ fn check_nested_groups(host: &HostName, health: &Health, findings: &mut Vec<Find
             "Add {} to global_filter in /etc/lvm/lvm.conf, on all hosts of that disk.",
             pattern
         ));
-        findings.push(Finding::warning(host, "lvm", Note::new(what, [advice])));
+        findings.warn(host, "lvm", what, [advice]);
     }
 }
 
 /// A problem of `status` as a warning of `check`.
-fn warning_of(
-    facts: &HostFacts<'_>,
-    host: &HostName,
+fn warn_of(
+    dom0: &CheckedHost<'_>,
     check: &'static str,
     problem: &HostProblem,
-) -> Finding {
+    findings: &mut Findings,
+) {
     let advice = match problem.advice() {
-        Some(advice) => advice.on(host).as_seen_from(&facts.here.host),
+        Some(advice) => dom0.advice(advice),
         None => OwnCommand::StatusOfFleet.as_see(),
     };
-    Finding::warning(host, check, Note::new(problem.what.clone(), [advice]))
+    findings.warn(dom0.host, check, problem.what.clone(), [advice]);
 }
