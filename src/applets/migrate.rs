@@ -1,9 +1,8 @@
 //! `xen-migrate migrate` and `reverse`: for one domU, or for several as a batch.
 //!
-//! This file completes the arguments, and chooses between the code for one domU and `batch`. The
-//! services for evacuation and return run the same commands, with `--as-service`: `migrate
-//! --shutdown` when the host shuts down, and `reverse --evacuated` after its
-//! boot.
+//! This file completes the arguments, and hands them to `batch`. The services for evacuation and
+//! return run the same commands, with `--as-service`: `migrate --shutdown` when the host shuts
+//! down, and `reverse --evacuated` after its boot.
 //!
 //! In the arguments, `which` selects the domUs, and `how` has the options of each migration.
 
@@ -12,17 +11,14 @@ use crate::batch::{self, BatchRequest};
 use crate::cli::disk::DiskConsent;
 use crate::cli::migrate::{DomuArgument, MigrateArgs, ReverseArgs};
 use crate::core::config::settings::SettingsFile;
-use crate::core::report::exit::CommandResult;
-use crate::core::report::exit::{Exit, Failure};
+use crate::core::report::exit::{CommandResult, Exit, Failure};
 use crate::core::report::names::HostName;
 use crate::core::report::similar::most_similar;
 use crate::disk;
 use crate::host::context::Context;
 use crate::host::observe::{hostname, inspect};
 use crate::host::store::{remembered_fleet, settings, shutdown_mark, state_file};
-use crate::migration::placement;
-use crate::migration::{json, migrate as migrate_one};
-use crate::migration::{reverse as reverse_one, verbosity};
+use crate::migration::{json, placement, verbosity};
 use crate::msg;
 use std::time::Duration;
 
@@ -32,35 +28,30 @@ const GRACE_AFTER_DEADLINE: Duration = Duration::from_mins(6);
 /// Runs `xen-migrate migrate`.
 pub(crate) fn migrate(context: Context<'_>, args: &MigrateArgs) -> CommandResult {
     // This comes before `check_usage`, which would refuse `ALL` followed by a host.
-    let mut args = with_last_word_as_target(context, args);
-    args.how.wire = args.which.wire.into();
-    if args.which.as_service {
+    let args = with_last_word_as_target(context, args);
+    let mut request = BatchRequest {
+        to: args.to,
+        retry_time: args.wait,
+        is_shutdown: args.shutdown,
+        ..BatchRequest::new(args.which, args.how)
+    };
+    let which = &mut request.selection;
+    if which.as_service {
         // The service's unit passes a default deadline, which the operator's settings replace.
         // systemd is asked to wait that long.
         let settings = settings::read(context, SettingsFile::Evacuation);
-        args.which.deadline = settings.evacuation_deadline.or(args.which.deadline);
-        if let Some(deadline) = args.which.deadline {
+        which.deadline = settings.evacuation_deadline.or(which.deadline);
+        if let Some(deadline) = which.deadline {
             let micros = deadline.saturating_add(GRACE_AFTER_DEADLINE).as_micros();
             context
                 .system
                 .notify_service_manager(&format!("EXTEND_TIMEOUT_USEC={micros}"));
         }
     }
-    let args = &args;
-    args.which.check_usage()?;
+    which.check_usage()?;
     let at_shutdown = args.shutdown.then_some("the host shuts down");
-    let context = context.with_reason(args.how.reason.as_deref().or(at_shutdown));
-    let request = BatchRequest::Migrate(args);
-    let attempt = |context: Context<'_>, retries: &mut _| match args.which.single_domu() {
-        Some(domu) if !args.shutdown => {
-            batch::attempt_one(context, &request, domu, retries, |context| {
-                migrate_one::run(context, domu, args.to.as_ref())
-            })
-        }
-        _ => batch::run(context, &request, retries),
-    };
-    with_options(context, &request, &|context| {
-        batch::run_with_retries(context, &request, attempt)
+    with_options(context, &request, at_shutdown, &|context| {
+        batch::run_with_retries(context, &request)
     })
 }
 
@@ -87,11 +78,8 @@ pub(crate) fn make_home(context: Context<'_>, args: &MigrateArgs) -> CommandResu
         format!("--to={to}"),
     ];
     words.extend(how.arguments());
-    words.extend(
-        args.which
-            .deadline
-            .map(|time| format!("--deadline={}", humantime::format_duration(time))),
-    );
+    let deadline = args.which.deadline.map(humantime::format_duration);
+    words.extend(deadline.map(|time| format!("--deadline={time}")));
     let consent = DiskConsent {
         dry_run: how.dry_run,
         yes: args.yes,
@@ -156,43 +144,31 @@ fn is_meant_as_host(
     known_hosts.extend(in_fleet.iter().flatten());
     let is_mistyped_host = most_similar(word.as_str(), &known_hosts).is_some()
         && remembered.host_with(word.as_str()).is_none();
-    known_hosts.iter().any(|known| known.same_host(word))
-        || is_mistyped_host
-        || us.as_ref().is_some_and(is_drbd_peer_of)
+    known_hosts.contains(&word) || is_mistyped_host || us.as_ref().is_some_and(is_drbd_peer_of)
 }
 
 /// Runs `xen-migrate reverse`.
 pub(crate) fn reverse(context: Context<'_>, args: &ReverseArgs) -> CommandResult {
-    let mut args = args.clone();
-    args.how.wire = args.which.wire.into();
+    let mut request = BatchRequest {
+        is_reverse: true,
+        retry_time: args.wait,
+        is_reverse_evacuated: args.evacuated,
+        ..BatchRequest::new(args.which.clone(), args.how.clone())
+    };
     if args.which.as_service {
         // The service's unit passes a default `--wait`, which the operator's settings replace.
         let settings = settings::read(context, SettingsFile::Evacuation);
-        args.wait = settings.return_timeout.or(args.wait);
+        request.retry_time = settings.return_timeout.or(args.wait);
     }
-    let args = &args;
     let was_going_down = shutdown_mark::may_go_down(context.system);
     clear_going_down_marks(context, args);
     let after_boot = args.evacuated.then_some("the host has booted");
-    let context = context.with_reason(args.how.reason.as_deref().or(after_boot));
-    let request = BatchRequest::Reverse(args);
-    let attempt = |context: Context<'_>, retries: &mut _| match args.which.single_domu() {
-        Some(domu) if !args.evacuated => {
-            batch::attempt_one(context, &request, domu, retries, |context| {
-                reverse_one::run(context, domu)
-            })
-        }
-        _ => {
-            reverse_one::refuse_in_maintenance_or_shutdown(context)?;
-            batch::run(context, &request, retries)
-        }
-    };
-    with_options(context, &request, &|context| {
+    with_options(context, &request, after_boot, &|context| {
         // This is printed only here, where `--json` and the verbosity apply.
         if args.evacuated && was_going_down && !shutdown_mark::may_go_down(context.system) {
             context.out(msg!("This host stays up, and accepts domUs again."));
         }
-        batch::run_with_retries(context, &request, attempt)
+        batch::run_with_retries(context, &request)
     })
 }
 
@@ -217,12 +193,14 @@ fn clear_going_down_marks(context: Context<'_>, args: &ReverseArgs) {
 /// `--deadline`, `--json` and how much is printed.
 fn with_options(
     context: Context<'_>,
-    request: &BatchRequest<'_>,
+    request: &BatchRequest,
+    default_reason: Option<&str>,
     body: &dyn Fn(Context<'_>) -> CommandResult,
 ) -> CommandResult {
-    let which = request.selection();
+    let which = &request.selection;
     let context = Context {
-        migrate_flags: request.flags(),
+        migrate_flags: &request.flags,
+        reason: request.flags.reason.as_deref().or(default_reason),
         deadline: which.deadline.map(|time| context.system.clock() + time),
         ..context
     };

@@ -4,6 +4,7 @@
 use crate::core::batch::planner::Planner;
 use crate::core::batch::{BatchPlan, BlockedDomu};
 use crate::core::migration::precheck::Objection;
+use crate::core::report::event::{SkippedDomu, StayingDomain};
 use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, HostName};
 use std::collections::BTreeSet;
@@ -14,14 +15,14 @@ pub(super) struct Candidates {
     /// Has the domUs that may migrate, each with the hosts that it may migrate to.
     pub planner: Planner,
     /// The domUs that need no migration, and why.
-    pub nothing_to_do: Vec<(DomuName, String)>,
+    pub nothing_to_do: Vec<SkippedDomu>,
     /// The domUs that do not migrate, and do not keep the others from migrating: they were moved by
     /// hand, or Pacemaker runs them.
     pub skipped: Vec<BlockedDomu>,
     /// The domUs that have no host to migrate to.
     pub blocked_domus: Vec<BlockedDomu>,
-    /// Domains that run here and were not selected: the name of each, and why it stays.
-    pub unselected_domains: Vec<(String, String)>,
+    /// Domains that run here and were not selected.
+    pub unselected_domains: Vec<StayingDomain>,
     /// Further lines for `--verbose` and `--dry-run`.
     pub notes: Vec<String>,
     /// The migrations that may become possible by waiting.
@@ -38,6 +39,14 @@ pub(super) struct DelayedMigration {
 }
 
 impl Candidates {
+    pub(super) fn block(&mut self, domu: &DomuName, host: &HostName, why: Objection) {
+        self.blocked_domus.push(domu_blocked_by(domu, host, why));
+    }
+
+    pub(super) fn skip(&mut self, domu: &DomuName, host: &HostName, why: Objection) {
+        self.skipped.push(domu_blocked_by(domu, host, why));
+    }
+
     /// Plans the migrations, without the `excluded` pairs of a domU and its target.
     pub(super) fn plan_without(&self, excluded: &BTreeSet<(DomuName, HostName)>) -> BatchPlan {
         let mut plan = self.planner.plan_without(excluded);

@@ -1,7 +1,6 @@
 //! The deadline of a run for several domUs: finds the time limit, passes it to the planner with the
 //! speeds of earlier migrations, and warns if the plan will not end in time.
 
-use crate::batch::request::BatchRequest;
 use crate::batch::run::BatchRun;
 use crate::core::batch::BatchPlan;
 use crate::core::batch::deadline::{self, MigrationSpeeds};
@@ -18,8 +17,8 @@ impl BatchRun<'_> {
     /// limit.
     pub(super) fn deadline(&self) -> Option<Duration> {
         let request = self.request;
-        let from_option = request.selection().deadline;
-        let rehearses_shutdown = request.is_shutdown() && request.is_dry_run();
+        let from_option = request.selection.deadline;
+        let rehearses_shutdown = request.is_shutdown && request.is_dry_run();
         if from_option.is_some() || !rehearses_shutdown {
             return from_option;
         }
@@ -32,10 +31,10 @@ impl BatchRun<'_> {
     /// The speeds to expect, from earlier migrations and `--bwlimit`. There are none for a cold
     /// move, which copies no memory, or for `reverse`, where another host sends the memory.
     pub(super) fn speeds(&self) -> MigrationSpeeds {
-        if self.request.flags().cold || matches!(self.request, BatchRequest::Reverse(_)) {
+        if self.request.flags.cold || self.request.is_reverse {
             return MigrationSpeeds::default();
         }
-        history::speeds(self.context.system, self.request.flags().wire)
+        history::speeds(self.context.system, self.request.flags.wire)
     }
 
     /// What the planner must know of this run. It needs the speeds only if there is a time limit.
@@ -46,8 +45,8 @@ impl BatchRun<'_> {
         let until_deadline = self.context.deadline.map(|until| until.saturating_sub(now));
         let time_left = until_deadline.or_else(|| self.deadline());
         PlanRules {
-            ignored_checks: self.request.flags().ignore.clone(),
-            is_shutdown: self.request.is_shutdown(),
+            ignored_checks: self.request.flags.ignore.clone(),
+            is_shutdown: self.request.is_shutdown,
             time_left,
             speeds: match time_left {
                 Some(_) => self.speeds(),
@@ -65,7 +64,7 @@ impl BatchRun<'_> {
         let Some(overrun) = self.speeds().predict_overrun(&plan.moves, deadline) else {
             return;
         };
-        let selection = self.request.selection();
+        let selection = &self.request.selection;
         // The advice is to raise the service's limit, so it is left out for a limit that was typed.
         // The limit is the service's in two cases: this is the service itself (`--as-service`), or
         // a rehearsal that had no `--deadline` and so took it from the settings.

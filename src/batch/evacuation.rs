@@ -5,7 +5,7 @@
 //! long as a failed migration is worth another attempt, or one is *delayed*: held up by something
 //! that can end by itself.
 
-use crate::batch::candidates::{Candidates, DelayedMigration};
+use crate::batch::candidates::Candidates;
 use crate::batch::progress::BatchProgress;
 use crate::batch::retry::PrintOnce;
 use crate::batch::run::{BatchRun, INSPECTION_INTERVAL, inspection_failure, retry_inspection};
@@ -37,11 +37,6 @@ impl FailedAttempts {
                 *self.0.entry(migration).or_default() += 1;
             }
         }
-    }
-
-    /// Forgets the failures of a migration, because this delay explains them.
-    fn forget_explained_by(&mut self, delay: &DelayedMigration) {
-        self.0.remove(&(delay.domu.clone(), delay.host.clone()));
     }
 
     /// The migrations that have failed too often to be tried again.
@@ -176,7 +171,7 @@ fn plan_without(
 /// Warns of each delayed migration, and no longer holds its earlier failures against it.
 fn note_delays(context: Context<'_>, candidates: &Candidates, failed: &mut FailedAttempts) {
     for delay in &candidates.delays {
-        failed.forget_explained_by(delay);
+        failed.0.remove(&(delay.domu.clone(), delay.host.clone()));
         context.warn(msg!(
             "{}: retrying until the deadline: {}",
             delay.domu,

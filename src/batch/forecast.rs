@@ -86,7 +86,7 @@ fn inspect_both_hosts(
     let (system, domu) = (context.system, &visitor.domu);
     // The snapshot also shows the resources in `known`, even if that host's config lacks them.
     let inspect = |host: &HostName, known: &[ResourceName]| -> CommandResult<DomuSnapshot> {
-        if host.same_host(us) {
+        if host == us {
             let host_state = inspect_host(context)?;
             return Ok(host_state.snapshot(system, domu, known, SnapshotPurpose::General)?);
         }

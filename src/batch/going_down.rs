@@ -3,8 +3,7 @@
 //! `migrate ALL` *empties* a host, so that it can be switched off. A domU on another host may still
 //! need its DRBD, for example as the source of a resync or for the quorum. Such a domU is a
 //! *dependent*. This file finds the dependents, waits for them if there is a deadline, and prints
-//! them. For a batch that does not empty the host, it finds none. The host must also stay up if
-//! the cluster's watchdogs would reset others without its vote.
+//! them. The host must also stay up if the cluster's watchdogs would reset others without its vote.
 //!
 //! If another host cannot be asked, a dependency may be in doubt. Its [`Certainty`] decides what
 //! follows:
@@ -24,7 +23,6 @@ use crate::core::report::exit::CommandResult;
 use crate::core::report::names::join;
 use crate::host::context::Context;
 use crate::host::observe::cluster_status;
-use crate::host::observe::inspect::HostState;
 use crate::host::store::shutdown_mark;
 use crate::system::{SleepEnd, To};
 use crate::{fleet, msg};
@@ -42,17 +40,6 @@ pub(super) struct ReasonsToStayUp {
 }
 
 impl ReasonsToStayUp {
-    fn new(found: Vec<Dependent>, resets: Option<Resets>, here: &HostState) -> ReasonsToStayUp {
-        let (dependents, doubtful_dependents) =
-            found.into_iter().partition(Dependent::keeps_host_up);
-        ReasonsToStayUp {
-            dependents,
-            read_errors: here.drbd.read_errors.clone(),
-            doubtful_dependents,
-            resets,
-        }
-    }
-
     /// Whether waiting can end one of the reasons, as it does when a resync finishes. A dependent
     /// that is not `Certain` counts only because a host could not be asked or inspected, for
     /// example without a migration key. Waiting does not change that.
@@ -101,14 +88,14 @@ impl BatchRun<'_> {
             // only for a cold move, which starts the domU again.
             let replica = self.here.drbd.kernel_replica(&resource);
             let is_in_use = replica.is_some_and(|replica| replica.role == Role::Primary);
-            if (is_in_use || self.request.flags().cold)
+            if (is_in_use || self.request.flags.cold)
                 && let Some(planned_move) = plan.moves.iter().find(|one| one.domu == domu)
             {
                 planned.push((resource, planned_move.to.clone()));
             }
         }
         let found = fleet::dependents(self.context, &self.here, &planned)?;
-        Ok(ReasonsToStayUp::new(found, self.resets()?, &self.here))
+        self.reasons_with(found)
     }
 
     /// Marks this host as emptied, so that no other host counts on its disks or its vote.
@@ -116,9 +103,7 @@ impl BatchRun<'_> {
     /// This has to come before the search for dependents. If two hosts are emptied at the same
     /// time, at least one of them then sees the mark of the other.
     pub(super) fn mark_emptied(&self) {
-        if self.request.empties_host()
-            && let Err(why) = shutdown_mark::mark_emptied(self.context.system)
-        {
+        if let Err(why) = shutdown_mark::mark_emptied(self.context.system) {
             self.context.warn(msg!(
                 "Warning: other hosts cannot see that this one may go down: {}",
                 why
@@ -133,17 +118,13 @@ impl BatchRun<'_> {
         &self,
         has_no_domus: bool,
     ) -> CommandResult<ReasonsToStayUp> {
-        let context = self.context;
-        if !self.request.empties_host() {
-            return Ok(ReasonsToStayUp::default());
-        }
         let reasons = self.current_reasons_to_stay_up();
         let may_go_down = has_no_domus
             && reasons
                 .as_ref()
                 .is_ok_and(ReasonsToStayUp::allows_going_down);
         if !may_go_down {
-            shutdown_mark::clear_emptied(context.system);
+            shutdown_mark::clear_emptied(self.context.system);
         }
         reasons
     }
@@ -151,7 +132,18 @@ impl BatchRun<'_> {
     /// Finds the reasons from the last inspection of this host, and from what the others say now.
     fn current_reasons_to_stay_up(&self) -> CommandResult<ReasonsToStayUp> {
         let found = fleet::dependents(self.context, &self.here, &[]).map_err(inspection_failure)?;
-        Ok(ReasonsToStayUp::new(found, self.resets()?, &self.here))
+        self.reasons_with(found)
+    }
+
+    fn reasons_with(&self, found: Vec<Dependent>) -> CommandResult<ReasonsToStayUp> {
+        let (dependents, doubtful_dependents) =
+            found.into_iter().partition(Dependent::keeps_host_up);
+        Ok(ReasonsToStayUp {
+            dependents,
+            read_errors: self.here.drbd.read_errors.clone(),
+            doubtful_dependents,
+            resets: self.resets()?,
+        })
     }
 
     /// Without a cluster, no host is asked.
@@ -173,7 +165,7 @@ impl BatchRun<'_> {
     /// has lasted until the deadline of a shutdown.
     pub(super) fn wait_while_others_would_reset(&self) -> bool {
         let context = self.context;
-        if !self.request.is_shutdown()
+        if !self.request.is_shutdown
             || self.request.is_dry_run()
             || self.remaining_domains().is_empty()
         {
@@ -199,9 +191,6 @@ impl BatchRun<'_> {
     /// Waits until no domU elsewhere needs this host, or until the deadline, and returns what still
     /// needs it. This is for a shutdown: an exit code cannot prevent that, but waiting delays it.
     pub(super) fn wait_while_needed(&mut self) -> CommandResult<ReasonsToStayUp> {
-        if !self.request.empties_host() {
-            return Ok(ReasonsToStayUp::default());
-        }
         // Each pass of the loop has the same warnings, which are to be printed only once.
         let console = PrintOnce::new(self.context.console);
         let context = Context {
@@ -258,7 +247,7 @@ impl BatchRun<'_> {
         let replicas = self.here.drbd.replicas.iter();
         let resyncing = replicas.filter(|replica| is_resyncing(replica));
         let names = join(resyncing.map(|replica| &replica.resource), ", ");
-        if !names.is_empty() && self.request.empties_host() && !self.request.is_shutdown() {
+        if !names.is_empty() && self.request.empties_host() && !self.request.is_shutdown {
             self.context.warn(msg!(
                 "Warning: DRBD is still resyncing {}. Do not reboot before it has finished.",
                 names
@@ -268,7 +257,7 @@ impl BatchRun<'_> {
 
     /// Prints the warnings, and then why this host must stay up, if it must.
     pub(super) fn print_reasons_to_stay_up(&self, reasons: &ReasonsToStayUp) {
-        let (context, us) = (self.context, &self.here.host);
+        let (context, console, us) = (self.context, self.context.console, &self.here.host);
         for dependent in &reasons.doubtful_dependents {
             let note = dependent.note();
             let text = msg!("Warning: {} {}", dependent.name, note.what);
@@ -285,23 +274,17 @@ impl BatchRun<'_> {
         for dependent in &reasons.dependents {
             let note = dependent.note();
             let text = msg!("  {} {}", dependent.name, note.what);
-            context
-                .console
-                .print_with_advice(To::Err, &text, &note.advice, 4);
+            console.print_with_advice(To::Err, &text, &note.advice, 4);
         }
         if let Some(Resets { note, .. }) = &reasons.resets {
             let text = msg!("  {}", note.what);
-            context
-                .console
-                .print_with_advice(To::Err, &text, &note.advice, 4);
+            console.print_with_advice(To::Err, &text, &note.advice, 4);
         }
-        let has_resync_dependent = reasons
-            .dependents
-            .iter()
-            .any(|dependent| dependent.need == Dependency::Resync);
+        let mut dependents = reasons.dependents.iter();
+        let has_resync_dependent = dependents.any(|it| it.need == Dependency::Resync);
         // A resync ends by itself, so suggest `--wait`. That is pointless if it was given already,
         // and it cannot be combined with `--shutdown`.
-        let can_add_wait = self.request.retry_time().is_none() && !self.request.is_shutdown();
+        let can_add_wait = self.request.retry_time.is_none() && !self.request.is_shutdown;
         if has_resync_dependent && can_add_wait {
             context.err(msg!("To wait for that, add: --wait TIME"));
         }

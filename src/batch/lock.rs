@@ -5,7 +5,7 @@
 
 use crate::batch::request::BatchRequest;
 use crate::core::host_facts::lock_holder;
-use crate::core::report::exit::{Exit, Failure};
+use crate::core::report::exit::{Exit, Failure, failed};
 use crate::host::context::Context;
 use crate::host::store::shutdown_mark;
 use crate::msg;
@@ -25,28 +25,26 @@ const SHUTDOWN_LOCK_WAIT: Duration = Duration::from_secs(10);
 /// at a shutdown if the lock cannot be created. That is safe, because each domU has its own lock.
 pub(super) fn take<'a>(
     context: Context<'a>,
-    request: &BatchRequest<'_>,
+    request: &BatchRequest,
 ) -> Result<Option<Box<dyn LockGuard + 'a>>, Failure> {
     if request.is_dry_run() {
         return Ok(None);
     }
     // Other processes recognize an evacuation by this suffix (`evacuates_for_shutdown`).
-    let suffix = if request.is_shutdown() {
+    let suffix = if request.is_shutdown {
         format!(", {}", lock_holder::SHUTDOWN_PURPOSE_SUFFIX)
     } else {
         String::new()
     };
     let purpose = format!("xen-migrate {} of several domUs{suffix}", request.verb());
-    let is_run_by_service = request.is_shutdown() && request.selection().deadline.is_some();
+    let is_run_by_service = request.is_shutdown && request.selection.deadline.is_some();
     let brief_wait_end = context.system.clock() + SHUTDOWN_LOCK_WAIT;
     let mut has_announced_wait = false;
     loop {
         match context.system.lock(shutdown_mark::BATCH_LOCK, &purpose) {
             Ok(lock) => return Ok(Some(lock)),
-            Err(LockError::Io(_)) if request.is_shutdown() => return Ok(None),
-            Err(LockError::Io(why)) => {
-                return Err(Failure::new(Exit::Failed, msg!("Cannot lock: {}", why)));
-            }
+            Err(LockError::Io(_)) if request.is_shutdown => return Ok(None),
+            Err(LockError::Io(why)) => return Err(failed(msg!("Cannot lock: {}", why))),
             Err(LockError::Held(holder)) if !is_run_by_service => return Err(locked_by(&holder)),
             Err(LockError::Held(holder)) => {
                 if !holder.evacuates_for_shutdown() && context.system.clock() >= brief_wait_end {

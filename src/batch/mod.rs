@@ -11,8 +11,8 @@
 //!    `returning` for `reverse`. The plan itself is made in `core::batch`.
 //! 3. `workers` runs the plan, `progress` follows it, and `report` prints the plan and the summary.
 //!
-//! `retry` repeats a run for `--wait`, and `evacuation` for `--shutdown`. `rebalance` is the
-//! command that migrates every domU to its home.
+//! `retry` repeats a run for `--wait`, or the migration of a single domU, and `evacuation` repeats
+//! it for `--shutdown`. `rebalance` is the command that migrates every domU to its home.
 
 mod candidates;
 mod command;
@@ -37,6 +37,5 @@ mod setbacks;
 mod targets;
 mod workers;
 
-pub(crate) use command::run;
 pub(crate) use request::BatchRequest;
-pub(crate) use retry::{attempt_one, run_with_retries};
+pub(crate) use retry::run_with_retries;

@@ -3,17 +3,17 @@
 //! The result is the input of the planner: for each domU a [`TargetOption`] for each of its hosts,
 //! with the objections to that host. No domU is migrated here.
 
-use crate::batch::candidates::{Candidates, DelayedMigration, domu_blocked_by};
-use crate::batch::remaining;
+use crate::batch::candidates::{Candidates, DelayedMigration};
 use crate::batch::run::BatchRun;
 use crate::batch::targets;
-use crate::cli::migrate::MigrateArgs;
 use crate::core::batch::TargetOption;
 use crate::core::batch::planner::Planner;
 use crate::core::config::migrate_options::CheckedOptions;
+use crate::core::config::migrate_tab;
 use crate::core::migration::precheck::{self, Objection};
 use crate::core::report::advice::Advice;
 use crate::core::report::check::Check;
+use crate::core::report::event::{SkippedDomu, StayingDomain};
 use crate::core::report::names::{DomuName, HostName};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::stored::state_file::MigrationState;
@@ -36,15 +36,11 @@ struct LeavingDomu {
 
 impl BatchRun<'_> {
     /// Inspects these domUs here, and on all hosts that they may migrate to.
-    pub(crate) fn inspect_leaving(
-        &self,
-        domus: &[DomuName],
-        args: &MigrateArgs,
-    ) -> Result<Candidates, InspectError> {
+    pub(crate) fn inspect_leaving(&self, domus: &[DomuName]) -> Result<Candidates, InspectError> {
         let mut candidates = Candidates::default();
-        let leaving = self.find_leaving(domus, args, &mut candidates)?;
-        if args.which.is_all() {
-            self.add_domains_that_stay(args, &mut candidates);
+        let leaving = self.find_leaving(domus, &mut candidates)?;
+        if self.request.empties_host() {
+            self.add_domains_that_stay(&mut candidates);
         }
 
         let peers = self.ask_targets_for_snapshots(&leaving);
@@ -54,10 +50,10 @@ impl BatchRun<'_> {
 
         let mut planner = Planner::new(self.plan_rules());
         for domu in &leaving {
-            let target_options = self.check_targets_of(domu, &peers, &details, args, &mut planner);
+            let target_options = self.check_targets_of(domu, &peers, &details, &mut planner);
             // An evacuation retries a migration until its deadline, if the objections may pass. It
             // does not wait for a dead host.
-            if args.shutdown {
+            if self.request.is_shutdown {
                 let delays = delays(&domu.source, &target_options, &peers, &dead);
                 candidates.delays.extend(delays);
             }
@@ -72,44 +68,42 @@ impl BatchRun<'_> {
     fn find_leaving(
         &self,
         domus: &[DomuName],
-        args: &MigrateArgs,
         candidates: &mut Candidates,
     ) -> Result<Vec<LeavingDomu>, InspectError> {
         let (context, here, us) = (self.context, &self.here, &self.here.host);
         let mut leaving: Vec<LeavingDomu> = Vec::new();
-        let known_resources = &[];
         for domu in domus {
-            let source = here.snapshot(
-                context.system,
-                domu,
-                known_resources,
-                SnapshotPurpose::General,
-            )?;
-            if let Some(why) = nothing_to_do(&source, args.which.is_all()) {
-                candidates.nothing_to_do.push((domu.clone(), why));
+            let source = here.snapshot(context.system, domu, &[], SnapshotPurpose::General)?;
+            if let Some(why) = nothing_to_do(&source, self.request.empties_host()) {
+                let domu = domu.clone();
+                candidates.nothing_to_do.push(SkippedDomu { domu, why });
                 continue;
             }
-            match route::targets_and_options(context, here, domu, args.to.as_ref()) {
+            match route::targets_and_options(context, here, domu, self.request.to.as_ref()) {
                 Ok((hosts, xl_options)) => leaving.push(LeavingDomu {
                     source,
                     hosts,
                     xl_options,
                 }),
-                Err(objection) => candidates
-                    .blocked_domus
-                    .push(domu_blocked_by(domu, us, objection)),
+                Err(objection) => candidates.block(domu, us, objection),
             }
         }
         Ok(leaving)
     }
 
     /// Adds the domains that `ALL` leaves on this host, so that the operator is told of them.
-    fn add_domains_that_stay(&self, args: &MigrateArgs, candidates: &mut Candidates) {
-        let (context, here) = (self.context, &self.here);
-        candidates.unselected_domains =
-            remaining::unselected_domains(context.system, here, &args.which.except);
-        for domu in &args.which.except {
-            if here.has_domain(domu) {
+    fn add_domains_that_stay(&self, candidates: &mut Candidates) {
+        for domain in self.remaining_domains() {
+            if !domain.is_included_in_all {
+                let name = domain.name;
+                let why = format!("{name} has no entry in {} and stays.", migrate_tab::PATH);
+                candidates
+                    .unselected_domains
+                    .push(StayingDomain { name, why });
+            }
+        }
+        for domu in &self.request.selection.except {
+            if self.here.has_domain(domu) {
                 candidates.notes.push(format!("{domu} stays (--except)."));
             }
         }
@@ -150,12 +144,11 @@ impl BatchRun<'_> {
         domu: &LeavingDomu,
         peers: &Peers,
         details: &InquiryAnswers,
-        args: &MigrateArgs,
         planner: &mut Planner,
     ) -> Vec<TargetOption> {
         let mut target_options = Vec::new();
         for host in &domu.hosts {
-            let answer = if host.same_host(&self.here.host) {
+            let answer = if *host == self.here.host {
                 Err(precheck::target_is_this_host(host))
             } else {
                 targets::snapshot_or_objection(peers, host, &domu.source.domu)
@@ -176,13 +169,11 @@ impl BatchRun<'_> {
                     .with_options(&domu.xl_options);
             // For a typed `migrate ALL`, the checks refuse a target that has just been emptied
             // itself, and may reboot. At a shutdown such a target is still better than none.
-            if args.which.is_all() && !args.shutdown {
-                migration.is_typed_migrate_all = true;
-            }
+            migration.is_typed_migrate_all |=
+                self.request.empties_host() && !self.request.is_shutdown;
             let mut option = planner.check_target(&source, &there, &migration);
-            option
-                .objections
-                .extend(self.objection_after_crash(&there.host));
+            let after_crash = self.objection_after_crash(&there.host);
+            option.objections.extend(after_crash);
             target_options.push(option);
         }
         target_options

@@ -14,11 +14,10 @@ use crate::core::report::advice::Advice;
 use crate::core::report::check::Check;
 use crate::core::report::exit::{CommandResult, Exit};
 use crate::core::report::message::Message;
-use crate::core::report::names::{DomuName, HostName};
+use crate::core::report::names::DomuName;
 use crate::core::stored::state_file::{MigrationState, StateEntry};
 use crate::host::act::connections::stuck;
 use crate::host::context::Context;
-use crate::host::peers::Peers;
 use crate::host::store::shutdown_mark;
 use crate::migration::recover;
 use crate::msg;
@@ -106,14 +105,23 @@ impl BatchRun<'_> {
         let domus = self.domus_to_migrate();
         let mut entries: Vec<&StateEntry> = self.here.state_file.state_entries.iter().collect();
         entries.retain(|entry| domus.contains(&entry.domu));
-        // An entry that is finished here may be unfinished on the target. A dry run does not ask
-        // the targets, and goes by the state file here alone.
-        let still_expected = if self.request.is_dry_run() {
-            vec![]
-        } else {
-            still_expected_by_target(self.context, &self.here.host, &entries)
+        // The process that migrated a domU may have been killed before it could tell the target of
+        // the arrival. So an entry that is finished here may be unfinished there. A dry run does
+        // not ask the targets, and goes by the state file here alone.
+        let needs_asking = |entry: &StateEntry| {
+            entry.state == MigrationState::Away
+                && entry.resources_to_restore.is_empty()
+                && !self.request.is_dry_run()
         };
-        entries.retain(|entry| entry.is_unfinished() || still_expected.contains(&entry.domu));
+        let away = entries.iter().filter(|entry| needs_asking(entry));
+        let peers = self.ask_about(away.map(|entry| (&entry.host, &entry.domu)));
+        let is_still_expected = |entry: &StateEntry| {
+            let there = peers.snapshot(&entry.host, &entry.domu);
+            let on_target = there.and_then(|there| there.state_entry.as_ref());
+            on_target
+                .is_some_and(|it| it.state == MigrationState::Arriving && it.host == self.here.host)
+        };
+        entries.retain(|entry| entry.is_unfinished() || is_still_expected(entry));
         entries
     }
 
@@ -122,17 +130,14 @@ impl BatchRun<'_> {
     fn recover(&self, context: Context<'_>, entry: &StateEntry) -> RecoveryEnd {
         // A host that shuts down does not wait here. It migrates the other domUs first, and comes
         // back to this one later.
-        let longest_wait = if self.request.is_shutdown() {
+        let longest_wait = if self.request.is_shutdown {
             Duration::ZERO
         } else {
             LONGEST_MIGRATION
         };
         // The TIME of `--deadline` can only shorten the wait.
-        let wait = match self.request.selection().deadline {
-            Some(time) => time.min(longest_wait),
-            None => longest_wait,
-        };
-        let poll = context.poll(wait, Duration::from_secs(1));
+        let deadline = self.request.selection.deadline.unwrap_or(longest_wait);
+        let poll = context.poll(deadline.min(longest_wait), Duration::from_secs(1));
         let mut has_reported_wait = false;
         loop {
             let end = match describe_lock_holder(context, entry) {
@@ -168,35 +173,4 @@ fn describe_lock_holder(context: Context<'_>, entry: &StateEntry) -> Option<Mess
         Some(source) => msg!("migrating from {}: {}", source, holder),
         None => msg!("locked by {}", holder),
     })
-}
-
-/// The domUs that are away, and whose target still waits for them by its state file: the process
-/// that migrated them was killed before it could tell the target that they have arrived.
-fn still_expected_by_target(
-    context: Context<'_>,
-    us: &HostName,
-    entries: &[&StateEntry],
-) -> Vec<DomuName> {
-    // An entry with resources to restore is unfinished, and is recovered without this question.
-    let mut away = entries.to_vec();
-    away.retain(|entry| {
-        entry.state == MigrationState::Away && entry.resources_to_restore.is_empty()
-    });
-    // Each target is asked for a snapshot of its domU. Only the state entry in it matters, so the
-    // question names no resources.
-    let wanted = away.iter().map(|entry| {
-        let domu_and_resources = (entry.domu.clone(), vec![]);
-        (entry.host.clone(), domu_and_resources)
-    });
-    let mut peers = Peers::new(context.system, us);
-    peers.ask_each(context.system, wanted);
-    away.retain(|entry| {
-        let there = peers.snapshot(&entry.host, &entry.domu);
-        there
-            .and_then(|there| there.state_entry.as_ref())
-            .is_some_and(|on_target| {
-                on_target.state == MigrationState::Arriving && on_target.host.same_host(us)
-            })
-    });
-    away.iter().map(|entry| entry.domu.clone()).collect()
 }

@@ -1,7 +1,6 @@
 //! Finds the domains that are still on this host. `migrate ALL` reports them, because the operator
 //! may be about to reboot the host. A domU that is on its way here counts too.
 
-use crate::core::config::migrate_tab;
 use crate::core::report::names::DomuName;
 use crate::core::report::xen::Domain;
 use crate::core::snapshot::{DomainNameKind, domain_name_kind};
@@ -100,19 +99,4 @@ fn classify_domain(
         is_included_in_all: state_entries.iter().any(is_visiting_or_migrating)
             || known_domus.iter().any(|domu| domu.as_str() == domain.name),
     })
-}
-
-/// The domains that `migrate ALL` does not include: the name of each, and a sentence that says why
-/// it stays.
-pub(super) fn unselected_domains(
-    system: &dyn System,
-    host_state: &HostState,
-    except: &[DomuName],
-) -> Vec<(String, String)> {
-    let why = |name: &str| format!("{name} has no entry in {} and stays.", migrate_tab::PATH);
-    remaining_domains(system, host_state, except)
-        .into_iter()
-        .filter(|remaining| !remaining.is_included_in_all)
-        .map(|remaining| (remaining.name.clone(), why(&remaining.name)))
-        .collect()
 }

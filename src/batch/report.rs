@@ -12,20 +12,18 @@
 use crate::batch::candidates::Candidates;
 use crate::batch::progress::BatchProgress;
 use crate::batch::remaining::RemainingDomain;
-use crate::batch::request::BatchRequest;
 use crate::batch::result::BatchResult;
 use crate::batch::run::BatchRun;
 use crate::core::batch::{BatchPlan, BlockedDomu, emptied_target_warning};
 use crate::core::report::advice::Advice;
 use crate::core::report::command::OwnCommand;
-use crate::core::report::event::{Event, PlannedMove, SkippedDomu, StayingDomain};
+use crate::core::report::event::{Event, PlannedMove, SkippedDomu};
 use crate::core::report::exit::{Exit, Failure};
 use crate::core::report::message::Message;
 use crate::core::report::names::{HostName, join, unique};
-use crate::migration::checks;
 use crate::migration::checks::exit_of_refusal;
 use crate::migration::events::describe_refused;
-use crate::migration::{progress, session};
+use crate::migration::{checks, progress, session};
 use crate::msg;
 use crate::system::To;
 
@@ -67,7 +65,7 @@ impl BatchRun<'_> {
                 print(msg!("    {}", why));
             }
         }
-        for (domu, why) in &candidates.nothing_to_do {
+        for SkippedDomu { domu, why } in &candidates.nothing_to_do {
             context.console.say(detail, &format!("{domu} {why}."));
         }
         self.warn_of_unreachable_hosts(candidates, plan);
@@ -79,7 +77,7 @@ impl BatchRun<'_> {
         for host in unique(to_emptied.map(|planned| &planned.to)) {
             context.warn(emptied_target_warning(host));
         }
-        let staying = candidates.unselected_domains.iter().map(|(_, why)| why);
+        let staying = candidates.unselected_domains.iter().map(|it| &it.why);
         for line in staying.chain(&candidates.notes) {
             context.console.say(detail, line);
         }
@@ -105,12 +103,12 @@ impl BatchRun<'_> {
         let (context, us, count) = (self.context, &self.here.host, domu_count(plan.moves.len()));
         let manner = match (plan.moves.len(), jobs) {
             (0, _) => return,
-            _ if self.request.flags().cold => msg!(", cold: each is shut down and started again"),
+            _ if self.request.flags.cold => msg!(", cold: each is shut down and started again"),
             (1, _) => Message::default(),
             (_, 1) => msg!(", one at a time"),
             _ => msg!(", {} in parallel", jobs),
         };
-        if matches!(self.request, BatchRequest::Reverse(_)) {
+        if self.request.is_reverse {
             return context.out(msg!("Migrating {} to {}{}", count, us, manner));
         }
         context.out(msg!("Migrating {} from {}{}", count, us, manner));
@@ -159,11 +157,7 @@ impl BatchRun<'_> {
             return;
         }
         let total = result.exits.len() + result.not_begun.len();
-        let migrated = result
-            .exits
-            .iter()
-            .filter(|(_, e)| *e == Exit::Done)
-            .count();
+        let migrated = result.domus_where(|exit| exit == Exit::Done).len();
         let count = if migrated == total {
             domu_count(total)
         } else {
@@ -171,15 +165,15 @@ impl BatchRun<'_> {
         };
         let time =
             progress::format_duration(context.system.clock().saturating_sub(progress.started_at));
-        context.out(match self.request {
-            _ if total == 0 => msg!("Nothing to migrate."),
+        context.out(match total {
+            0 => msg!("Nothing to migrate."),
             // A domU can arrive although its migration fails, as when the cleanup is pending.
             _ if migrated == 0 && result.may_have_moved_any(still_here) => {
                 msg!("No migration ended without an error.")
             }
             _ if migrated == 0 => msg!("No domU was migrated."),
-            BatchRequest::Migrate(_) => msg!("{} migrated from {} in {}.", count, us, time),
-            BatchRequest::Reverse(_) => msg!("{} migrated to {} in {}.", count, us, time),
+            _ if self.request.is_reverse => msg!("{} migrated to {} in {}.", count, us, time),
+            _ => msg!("{} migrated from {} in {}.", count, us, time),
         });
         for (_, line) in &progress.failure_lines {
             context.console.say(To::Err, line);
@@ -227,7 +221,7 @@ impl BatchRun<'_> {
             .is_some_and(|until| context.system.clock() >= until);
         let mut late = result.failed_in_place(still_here);
         late.extend(&result.not_begun);
-        if is_over && !late.is_empty() && !self.request.is_shutdown() {
+        if is_over && !late.is_empty() && !self.request.is_shutdown {
             let text = msg!("Not migrated within the deadline: {}", join(late, ", "));
             let repeat = Advice::Do(msg!("Repeat the command with a longer --deadline."));
             context.print_with_advice(To::Err, &text, &[repeat]);
@@ -237,10 +231,9 @@ impl BatchRun<'_> {
     /// Warns of the domUs of `--except` that still run here. The exit code does not count these
     /// domUs, so a script may go on to reboot this host.
     fn warn_of_excepted(&self) {
-        let mut excepted = self.request.selection().except.clone();
+        let mut excepted = self.request.selection.except.clone();
         excepted.retain(|domu| self.here.has_domain(domu));
-        let is_all = self.request.selection().is_all();
-        if is_all && matches!(self.request, BatchRequest::Migrate(_)) && !excepted.is_empty() {
+        if self.request.empties_host() && !excepted.is_empty() {
             self.context.warn(msg!(
                 "WARNING: left on {} (--except), and would go down with it: {}",
                 self.here.host,
@@ -313,10 +306,7 @@ pub(super) fn plan_event(candidates: &Candidates, plan: &BatchPlan, jobs: usize)
         .iter()
         .map(|blocked| describe_refused(&blocked.domu, &blocked.objections));
     // A domU is skipped if it needs no migration, or is left alone without holding up the others.
-    let mut skipped = Vec::new();
-    for (domu, why) in candidates.nothing_to_do.iter().cloned() {
-        skipped.push(SkippedDomu { domu, why });
-    }
+    let mut skipped = candidates.nothing_to_do.clone();
     for left_alone in &candidates.skipped {
         for objection in left_alone.objections.iter().flat_map(|(_, list)| list) {
             skipped.push(SkippedDomu {
@@ -325,14 +315,12 @@ pub(super) fn plan_event(candidates: &Candidates, plan: &BatchPlan, jobs: usize)
             });
         }
     }
-    let stays = candidates.unselected_domains.iter().cloned();
+
     Event::Plan {
         moves: moves.collect(),
         refused: refused.collect(),
         skipped,
-        staying_domains: stays
-            .map(|(name, why)| StayingDomain { name, why })
-            .collect(),
+        staying_domains: candidates.unselected_domains.clone(),
         jobs,
     }
 }

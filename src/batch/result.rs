@@ -9,8 +9,7 @@ use crate::batch::setbacks::RetryHistory;
 use crate::core::batch::BlockedDomu;
 use crate::core::fleet::Dependent;
 use crate::core::report::event::{Event, RunSummary};
-use crate::core::report::exit::Exit;
-use crate::core::report::exit::combined_exit;
+use crate::core::report::exit::{Exit, combined_exit};
 use crate::core::report::names::{DomuName, HostName};
 use crate::migration::checks::exit_of_refusal;
 use std::collections::BTreeSet;
@@ -86,6 +85,11 @@ impl BatchResult {
     pub(crate) fn exit_of(&self, domu: &DomuName) -> Option<Exit> {
         let (_, exit) = self.exits.iter().find(|(name, _)| name == domu)?;
         Some(*exit)
+    }
+
+    pub(super) fn domus_where(&self, is_wanted: fn(Exit) -> bool) -> Vec<DomuName> {
+        let wanted = self.exits.iter().filter(|(_, exit)| is_wanted(*exit));
+        wanted.map(|(domu, _)| domu.clone()).collect()
     }
 
     /// Stores the newest reason why each of these domUs cannot migrate. A domU whose migration was
@@ -183,14 +187,10 @@ impl BatchResult {
         still_here: &[RemainingDomain],
         dependents: &[Dependent],
     ) -> Event {
-        let (moved, failed): (Vec<_>, Vec<_>) =
-            self.exits.iter().partition(|(_, exit)| *exit == Exit::Done);
-        let names =
-            |ends: Vec<&(DomuName, Exit)>| ends.iter().map(|(domu, _)| domu.clone()).collect();
         Event::Done(RunSummary {
             exit: exit.code(),
-            moved: names(moved),
-            failed: names(failed),
+            moved: self.domus_where(|exit| exit == Exit::Done),
+            failed: self.domus_where(|exit| exit != Exit::Done),
             not_begun: self.not_begun.clone(),
             still_here: still_here.iter().map(|here| here.name.clone()).collect(),
             dependents: dependents

@@ -4,6 +4,7 @@
 //! [`RetryHistory`] remembers the failures of each domU from one attempt to the next, and gives up
 //! a domU that has failed too often.
 
+use crate::batch::command;
 use crate::batch::request::BatchRequest;
 use crate::batch::result::BatchEnd;
 use crate::batch::setbacks::RetryHistory;
@@ -13,6 +14,7 @@ use crate::host::context::Context;
 use crate::host::remember::inspect_host;
 use crate::host::store::maintenance;
 use crate::messages::Language;
+use crate::migration::{migrate, reverse};
 use crate::msg;
 use crate::system::console::RedirectedConsole;
 use crate::system::{Console, SleepEnd, To};
@@ -54,16 +56,12 @@ impl Console for PrintOnce<'_> {
     }
 }
 
-/// Calls `attempt` until it succeeds, a retry is pointless, or the time of `--wait` has passed. No
+/// Makes attempts until one succeeds, a retry is pointless, or the time of `--wait` has passed. No
 /// lock is held during the pauses. A line that was printed once is not printed again.
-pub(crate) fn run_with_retries(
-    context: Context<'_>,
-    request: &BatchRequest<'_>,
-    attempt: impl Fn(Context<'_>, &mut RetryHistory) -> CommandResult<BatchEnd>,
-) -> CommandResult {
+pub(crate) fn run_with_retries(context: Context<'_>, request: &BatchRequest) -> CommandResult {
     let mut history = RetryHistory::default();
-    let Some(retry_time) = request.retry_time() else {
-        return attempt(context, &mut history).map(|end| end.exit);
+    let Some(retry_time) = request.retry_time else {
+        return attempt(context, request, &mut history).map(|end| end.exit);
     };
     let until = context.system.clock() + retry_time;
     let console = PrintOnce::new(context.console);
@@ -72,7 +70,7 @@ pub(crate) fn run_with_retries(
         ..context
     };
     loop {
-        let end = attempt(context, &mut history);
+        let end = attempt(context, request, &mut history);
         if end.as_ref().is_ok_and(|end| end.exit == Exit::Done) {
             // This attempt has skipped the domUs that had left already, even if they failed on the
             // way in an earlier one. The command succeeds only if they are in order now.
@@ -87,8 +85,7 @@ pub(crate) fn run_with_retries(
         }
         let time = humantime::format_duration(retry_time);
         context.warn(msg!("Retrying every minute for {} ...", time));
-        let is_reverse = matches!(request, BatchRequest::Reverse(_));
-        if is_reverse && maintenance::lasts_longer_than(context.system, time_left) {
+        if request.is_reverse && maintenance::lasts_longer_than(context.system, time_left) {
             context.warn(msg!("The maintenance of this host lasts longer than that."));
         }
         if context.sleep(RETRY_INTERVAL.min(time_left)) == SleepEnd::Interrupted {
@@ -110,17 +107,33 @@ fn result_of_all_attempts(last: CommandResult<BatchEnd>, history: &RetryHistory)
     }
 }
 
+fn attempt(
+    context: Context<'_>,
+    request: &BatchRequest,
+    history: &mut RetryHistory,
+) -> CommandResult<BatchEnd> {
+    if let Some(domu) = request.selection.single_domu()
+        && !request.is_shutdown
+        && !request.is_reverse_evacuated
+    {
+        return attempt_one(context, request, domu, history);
+    }
+    if request.is_reverse {
+        reverse::refuse_in_maintenance_or_shutdown(context)?;
+    }
+    command::run(context, request, history)
+}
+
 /// Makes one attempt for a single domU, which migrates in this process. With `--wait`, a failed
 /// migration is counted in `history`.
 ///
-/// `migrate` can fail in two ways. A migration that was begun prints its own outcome, and returns
+/// That can fail in two ways. A migration that was begun prints its own outcome, and returns
 /// `Ok(Exit::Failed)`. An error that ends the command early is an `Err`, and is not printed yet.
-pub(crate) fn attempt_one(
+fn attempt_one(
     context: Context<'_>,
-    request: &BatchRequest<'_>,
+    request: &BatchRequest,
     domu: &DomuName,
     history: &mut RetryHistory,
-    migrate: impl Fn(Context<'_>) -> CommandResult,
 ) -> CommandResult<BatchEnd> {
     // A cancelled migration shows only in how its lines are printed, so they are watched.
     let is_cancelled = Cell::new(false);
@@ -129,15 +142,21 @@ pub(crate) fn attempt_one(
         context.console.say(to, line);
     };
     let console = &RedirectedConsole::new(context.console, &say);
-    let result = migrate(Context { console, ..context });
+    let watched = Context { console, ..context };
+    let result = if request.is_reverse {
+        reverse::run(watched, domu)
+    } else {
+        migrate::run(watched, domu, request.to.as_ref())
+    };
     let exit = result
         .as_ref()
         .map_or_else(|failure| failure.exit, |exit| *exit);
-    if exit != Exit::Failed || request.retry_time().is_none() {
+    if exit != Exit::Failed || request.retry_time.is_none() {
         return result.map(BatchEnd::from_exit);
     }
-    // The attempt has failed, and `--wait` may repeat it.
-    let has_moved = is_known_to_have_moved(context, request, domu);
+    // The attempt has failed, and `--wait` may repeat it. The domU may have moved all the same.
+    let has_moved =
+        inspect_host(context).is_ok_and(|here| here.has_domain(domu) == request.is_reverse);
     match result {
         // An error that has left the domU in place means that no migration was begun, so it does
         // not count as a failed attempt.
@@ -150,21 +169,6 @@ pub(crate) fn attempt_one(
     let is_final = is_cancelled.get() || has_moved;
     history.count_failure(domu, is_final);
     Ok(BatchEnd::from_exit(exit))
-}
-
-/// Whether the domU has moved as the command wanted: to this host for `reverse`, or away from it
-/// for `migrate`. False if this host cannot be inspected.
-fn is_known_to_have_moved(
-    context: Context<'_>,
-    request: &BatchRequest<'_>,
-    domu: &DomuName,
-) -> bool {
-    let Ok(here) = inspect_host(context) else {
-        return false;
-    };
-    let is_here = here.has_domain(domu);
-    let is_reverse = matches!(request, BatchRequest::Reverse(_));
-    if is_reverse { is_here } else { !is_here }
 }
 
 /// Whether another attempt can end differently.

@@ -7,6 +7,7 @@ use crate::core::report::exit::{Failure, failed};
 use crate::core::report::names::{DomuName, HostName};
 use crate::host::context::Context;
 use crate::host::observe::inspect::{HostState, InspectError};
+use crate::host::peers::Peers;
 use crate::host::remember::inspect_host;
 use crate::host::store::shutdown_list::EvacuatedDomus;
 use crate::msg;
@@ -22,7 +23,7 @@ const INSPECTION_ATTEMPTS: u32 = 3;
 /// One run of `migrate` or `reverse` for several domUs.
 pub(super) struct BatchRun<'a> {
     pub context: Context<'a>,
-    pub request: &'a BatchRequest<'a>,
+    pub request: &'a BatchRequest,
     /// This host, as last seen.
     pub here: HostState,
     /// What `migrate --shutdown` has migrated, here or in an earlier run.
@@ -39,7 +40,7 @@ pub(super) struct BatchRun<'a> {
 impl<'a> BatchRun<'a> {
     pub(super) fn new(
         context: Context<'a>,
-        request: &'a BatchRequest<'a>,
+        request: &'a BatchRequest,
         here: HostState,
     ) -> BatchRun<'a> {
         BatchRun {
@@ -51,6 +52,18 @@ impl<'a> BatchRun<'a> {
             crashes: Vec::new(),
             given_up_domus: Vec::new(),
         }
+    }
+
+    /// Asks each host for a snapshot of a domU, without naming any of its resources.
+    pub(super) fn ask_about<'q>(
+        &self,
+        wanted: impl IntoIterator<Item = (&'q HostName, &'q DomuName)>,
+    ) -> Peers {
+        let question =
+            |(host, domu): (&HostName, &DomuName)| (host.clone(), (domu.clone(), vec![]));
+        let mut peers = Peers::new(self.context.system, &self.here.host);
+        peers.ask_each(self.context.system, wanted.into_iter().map(question));
+        peers
     }
 
     /// Updates `here` before migrations are begun, so its failure does not warn that domUs may have

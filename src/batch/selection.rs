@@ -5,7 +5,6 @@
 
 use crate::batch::candidates::Candidates;
 use crate::batch::remaining::{self, RemainingDomain};
-use crate::batch::request::BatchRequest;
 use crate::batch::run::BatchRun;
 use crate::core::report::exit::Failure;
 use crate::core::report::names::DomuName;
@@ -19,33 +18,27 @@ impl BatchRun<'_> {
     /// The selected domUs without those of `--except`.
     pub(super) fn domus_to_migrate(&self) -> Vec<DomuName> {
         let mut domus = self.named_or_all_domus();
-        domus.retain(|domu| !self.request.selection().except.contains(domu));
+        domus.retain(|domu| !self.request.selection.except.contains(domu));
         domus
     }
 
     /// The domUs that were named, or those that `ALL` stands for. `--except` is not applied yet.
     fn named_or_all_domus(&self) -> Vec<DomuName> {
         let meant_by_all = self.domus_meant_by_all();
-        self.request.selection().selected_domus(meant_by_all)
+        self.request.selection.selected_domus(meant_by_all)
     }
 
     /// The domUs that `ALL` stands for in this command. A domU can be listed more than once.
     fn domus_meant_by_all(&self) -> Vec<DomuName> {
-        match self.request {
-            BatchRequest::Migrate(_) => {
-                let table = &self.here.table;
-                let in_table = table.entries.iter().map(|entry| entry.domu.clone());
-                let with_faulty_entry = table.faulty_domus();
-                let visiting = self.domus_in_state_or_in_flight(MigrationState::Visiting);
-                let of_other_homes = self.here.domus_of_other_homes(self.context.system);
-                in_table
-                    .chain(with_faulty_entry)
-                    .chain(visiting)
-                    .chain(of_other_homes)
-                    .collect()
-            }
-            BatchRequest::Reverse(_) => self.domus_in_state_or_in_flight(MigrationState::Away),
+        if self.request.is_reverse {
+            return self.domus_in_state_or_in_flight(MigrationState::Away);
         }
+        let table = &self.here.table;
+        let mut domus = Vec::from_iter(table.entries.iter().map(|entry| entry.domu.clone()));
+        domus.extend(table.faulty_domus());
+        domus.extend(self.domus_in_state_or_in_flight(MigrationState::Visiting));
+        domus.extend(self.here.domus_of_other_homes(self.context.system));
+        domus
     }
 
     /// The domUs that have `state` in the state file, and those whose migration has not ended. So
@@ -61,7 +54,7 @@ impl BatchRun<'_> {
     /// Refuses names that this host does not know, among the arguments and in `--except`.
     pub(crate) fn check_names(&self) -> Result<(), Failure> {
         // With no domUs for `ALL` to stand for, only the named ones are selected.
-        let named = self.request.selection().selected_domus([]);
+        let named = self.request.selection.selected_domus([]);
         for domu in &named {
             if !self.here.knows_domu(self.context.system, domu) {
                 return Err(self.unknown_name_failure(domu, &named));
@@ -90,7 +83,7 @@ impl BatchRun<'_> {
         let selected = self.named_or_all_domus();
         fleet::check_except_option(
             self.context,
-            &self.request.selection().except,
+            &self.request.selection.except,
             KnownNames::Here(&self.here),
             |domu| selected.contains(domu) || self.is_also_covered_by_all(domu),
         )
@@ -98,44 +91,36 @@ impl BatchRun<'_> {
 
     /// Whether a command with `ALL` deals with this domU even if it is not among the selected ones.
     fn is_also_covered_by_all(&self, domu: &DomuName) -> bool {
-        if !self.request.selection().is_all() {
-            return false;
-        }
-        match self.request {
+        let is_here = self.here.has_domain(domu);
+        if !self.request.searches_table() {
             // `migrate ALL` reports each domU that stays on this host.
-            BatchRequest::Migrate(_) => self.here.has_domain(domu),
-            // `reverse ALL` searches the other hosts for each domU of the table that is not here,
-            // and sends those home that were taken over. With `--evacuated` it does neither.
-            BatchRequest::Reverse(args) if args.evacuated => false,
-            BatchRequest::Reverse(_) if self.here.has_domain(domu) => {
-                placement::has_takeover(self.context.system, domu)
-            }
-            BatchRequest::Reverse(_) => self.here.table.entry(domu).is_some(),
+            self.request.empties_host() && is_here
+        } else if is_here {
+            // It is sent home if it was taken over.
+            placement::has_takeover(self.context.system, domu)
+        } else {
+            self.here.table.entry(domu).is_some()
         }
     }
 
-    /// Inspects these domUs, here and on the other hosts. `reverse ALL` without `--evacuated` also
-    /// looks for domUs that are away although the state file does not say so.
+    /// Inspects these domUs, here and on the other hosts.
     pub(super) fn inspect(&self, domus: &[DomuName]) -> Result<Candidates, InspectError> {
-        match self.request {
-            BatchRequest::Migrate(args) => self.inspect_leaving(domus, args),
-            BatchRequest::Reverse(args) => {
-                let mut candidates = self.inspect_returning(domus)?;
-                if args.which.is_all() && !args.evacuated {
-                    self.add_not_in_state_file(&mut candidates)?;
-                }
-                Ok(candidates)
-            }
+        if !self.request.is_reverse {
+            return self.inspect_leaving(domus);
         }
+        let mut candidates = self.inspect_returning(domus)?;
+        if self.request.searches_table() {
+            self.add_not_in_state_file(&mut candidates)?;
+        }
+        Ok(candidates)
     }
 
     /// The domUs that are still here although `migrate ALL` should have emptied this host.
     pub(crate) fn remaining_domains(&self) -> Vec<RemainingDomain> {
-        match self.request {
-            BatchRequest::Migrate(args) if args.which.is_all() => {
-                remaining::remaining_domains(self.context.system, &self.here, &args.which.except)
-            }
-            _ => vec![],
+        if !self.request.empties_host() {
+            return Vec::new();
         }
+        let except = &self.request.selection.except;
+        remaining::remaining_domains(self.context.system, &self.here, except)
     }
 }

@@ -6,7 +6,7 @@
 use crate::core::batch::{TargetOption, obstacle};
 use crate::core::migration::precheck::{self, Objection};
 use crate::core::report::command::OwnCommand;
-use crate::core::report::names::{DomuName, HostName, has_host};
+use crate::core::report::names::{DomuName, HostName};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::stored::dead_host::DeadHost;
 use crate::host::peers::{PeerState, Peers};
@@ -59,7 +59,7 @@ pub(super) fn is_worth_waiting(
     }
     // The host has sent no snapshot, so the question is whether it may still send one.
     match peers.state(&option.host) {
-        PeerState::Silent(_) if has_host(dead, &option.host) => false,
+        PeerState::Silent(_) if dead.contains(&option.host) => false,
         PeerState::Silent(error) | PeerState::Failed(error) => {
             // A slow sshd shows that the host is up and only busy, which may pass as well.
             let is_busy = error.fault == PeerFault::Unreachable(ssh::SshFailure::SlowSshd);

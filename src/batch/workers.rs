@@ -5,8 +5,6 @@
 //! migration is known there by its index in `plan.moves`.
 
 use crate::batch::progress::BatchProgress;
-use crate::batch::request::BatchRequest;
-use crate::batch::result::BatchResult;
 use crate::batch::run::BatchRun;
 use crate::cli::migrate::MigrateFlags;
 use crate::core::batch::deadline::MigrationSpeeds;
@@ -15,7 +13,6 @@ use crate::core::batch::{BatchPlan, PlannedMigration};
 use crate::core::report::check::Check;
 use crate::core::report::event::Event;
 use crate::core::report::exit::Exit;
-use crate::host::context::Context;
 use crate::host::store::{domu_lock, history};
 use crate::msg;
 use crate::system::{LockSignal, To, WorkerEvent};
@@ -57,7 +54,13 @@ impl BatchRun<'_> {
         context.system.run_workers(&mut on_event);
         progress.clear_bars();
         self.crashes.clone_from(&progress.result.crashes);
-        note_migrations_not_begun(&mut progress.result, plan);
+        // All workers have ended by now, so a domU without an exit code got none.
+        for planned in &plan.moves {
+            if progress.result.exit_of(&planned.domu).is_none() {
+                progress.result.not_begun.push(planned.domu.clone());
+                progress.result.to_replan.push(planned.domu.clone());
+            }
+        }
     }
 
     /// Announces and runs a plan for the domUs that an earlier plan has not moved.
@@ -73,7 +76,7 @@ impl BatchRun<'_> {
     /// The options of each worker: those that were typed, and what this kind of run adds.
     fn worker_flags(&self, plan: &BatchPlan) -> MigrateFlags {
         let request = self.request;
-        let mut flags = request.flags().clone();
+        let mut flags = request.flags.clone();
         flags.reason = self.context.reason.map(String::from);
         // `--bwlimit` is for all migrations together. Those from one host share their limit by
         // themselves, so it is divided here only among the hosts that send at the same time.
@@ -82,14 +85,14 @@ impl BatchRun<'_> {
         flags.wire.bwlimit = flags.wire.bwlimit.map(|rate| rate.shared_by(at_once));
         // Another config on the target, or a bridge without an uplink, is better than being stopped
         // with this host. The planner has refused a target that lacks a bridge.
-        if request.is_shutdown() {
+        if request.is_shutdown {
             flags.ignore.splice(..0, [Check::Config, Check::Bridges]);
         }
         // At a shutdown the domU has to leave, even if its pause is longer than the limit.
-        flags.never_cancel = request.is_shutdown();
+        flags.never_cancel = request.is_shutdown;
         // With this option, the worker refuses a target that has just been emptied, and may reboot.
         // Unlike a shutdown, `migrate ALL` can afford that.
-        flags.emptying = request.empties_host() && !request.is_shutdown();
+        flags.emptying = request.empties_host() && !request.is_shutdown;
         flags
     }
 
@@ -110,7 +113,7 @@ impl BatchRun<'_> {
             let time_left = until.saturating_sub(context.system.clock()).as_secs();
             option("--deadline", format!("{}s", time_left.max(1)));
         }
-        if let BatchRequest::Migrate(_) = request {
+        if !request.is_reverse {
             option("--to", planned.to.to_string());
         }
         words.extend(flags.arguments());
@@ -161,15 +164,13 @@ impl Dispatcher<'_, '_, '_> {
 
     /// Takes a line that a worker has printed, on its standard output or its standard error.
     fn on_line(&mut self, worker: usize, stream: To, line: &str) {
-        let (context, plan) = (self.batch.context, self.plan);
-        let planned = &plan.moves[self.begun[worker]];
+        let planned = &self.plan.moves[self.begun[worker]];
         match Event::parse_line(line) {
             // The memory is copied, so the link is free for the next migration.
             Some(Event::HandedOver { .. }) => self.queues.mark_ended(self.begun[worker]),
             Some(Event::Crashed { domu, to }) => {
                 self.queues.drop_waiting_for(planned.target_index);
-                let others = self.begun.iter().map(|index| &plan.moves[*index]);
-                cancel_others(context, planned, others, &self.progress.result);
+                self.cancel_others(planned);
                 self.progress.result.crashes.push((to, domu));
             }
             Some(Event::Text {
@@ -180,6 +181,19 @@ impl Dispatcher<'_, '_, '_> {
             _ => {}
         }
         self.progress.on_worker_line(planned, stream, line);
+    }
+
+    /// Cancels the migrations that are under way to the host on which a domU has crashed. A worker
+    /// goes on by itself if it is too late for that.
+    fn cancel_others(&self, crashed: &PlannedMigration) {
+        let (system, result) = (self.batch.context.system, &self.progress.result);
+        for other in self.begun.iter().map(|index| &self.plan.moves[*index]) {
+            let is_under_way = other.domu != crashed.domu && result.exit_of(&other.domu).is_none();
+            if is_under_way && other.target_index == crashed.target_index {
+                let lock = domu_lock::lock_name(&other.domu);
+                let _ = system.signal_lock_holder(&lock, LockSignal::Stop);
+            }
+        }
     }
 
     /// Takes note that a worker has ended, and drops the migrations that should not follow it.
@@ -194,53 +208,19 @@ impl Dispatcher<'_, '_, '_> {
         self.progress.on_migration_ended(planned, exit, was_killed);
         // When `reverse` fetches a domU, the unreachable host is its source. The other domUs in
         // the queue may come from other hosts.
-        if exit == Exit::Unreachable && matches!(request, BatchRequest::Migrate(_)) {
+        if exit == Exit::Unreachable && !request.is_reverse {
             self.queues.drop_waiting_for(planned.target_index);
         }
         // After a failed cold move, begin no other. This guest may be down, or still be shutting
         // down, and the next may fare the same.
-        if request.flags().cold && matches!(exit, Exit::Failed | Exit::Undecided) {
+        if request.flags.cold && matches!(exit, Exit::Failed | Exit::Undecided) {
             self.queues.drop_all_waiting();
             self.progress.result.is_aborted = true;
         }
-        note_exit(&mut self.progress.result, planned, exit);
-    }
-}
-
-/// Notes how a migration has ended. If it was refused or its host was unreachable, the domU is
-/// planned again.
-fn note_exit(result: &mut BatchResult, planned: &PlannedMigration, exit: Exit) {
-    result.exits.push((planned.domu.clone(), exit));
-    if matches!(exit, Exit::Unreachable | Exit::Refused) {
-        result.to_replan.push(planned.domu.clone());
-    }
-}
-
-/// Notes the domUs of the plan that got no worker, and has them planned again. All workers have
-/// ended by now, so these are the ones without an exit code.
-fn note_migrations_not_begun(result: &mut BatchResult, plan: &BatchPlan) {
-    for planned in &plan.moves {
-        let has_ended = result.exits.iter().any(|(domu, _)| *domu == planned.domu);
-        if !has_ended {
-            result.not_begun.push(planned.domu.clone());
+        let result = &mut self.progress.result;
+        result.exits.push((planned.domu.clone(), exit));
+        if matches!(exit, Exit::Unreachable | Exit::Refused) {
             result.to_replan.push(planned.domu.clone());
-        }
-    }
-}
-
-/// Cancels the migrations that are under way to the host on which a domU has crashed. A worker goes
-/// on by itself if it is too late for that.
-fn cancel_others<'p>(
-    context: Context<'_>,
-    crashed: &PlannedMigration,
-    begun: impl Iterator<Item = &'p PlannedMigration>,
-    result: &BatchResult,
-) {
-    for other in begun {
-        let is_under_way = other.domu != crashed.domu && result.exit_of(&other.domu).is_none();
-        if is_under_way && other.target_index == crashed.target_index {
-            let lock = domu_lock::lock_name(&other.domu);
-            let _ = context.system.signal_lock_holder(&lock, LockSignal::Stop);
         }
     }
 }

@@ -14,13 +14,10 @@ use crate::msg;
 
 /// Reads the list of evacuated domUs. Only `reverse --evacuated` fails if it is unreadable, because
 /// it selects its domUs from the list. Any other run can migrate without it.
-pub(super) fn read(
-    context: Context<'_>,
-    request: &BatchRequest<'_>,
-) -> CommandResult<EvacuatedDomus> {
+pub(super) fn read(context: Context<'_>, request: &BatchRequest) -> CommandResult<EvacuatedDomus> {
     match EvacuatedDomus::read(context.system) {
         Ok(list) => Ok(list),
-        Err(failure) if request.is_reverse_evacuated() => Err(failure),
+        Err(failure) if request.is_reverse_evacuated => Err(failure),
         Err(_) => Ok(EvacuatedDomus::default()),
     }
 }
@@ -41,10 +38,10 @@ impl BatchRun<'_> {
         let domus = plan.moves.iter().map(|m| m.domu.clone());
         // Errors are ignored here, because the domUs can migrate without the list.
         // `finish_evacuated_list` writes it again, and warns if that fails.
-        if self.request.is_shutdown() {
+        if self.request.is_shutdown {
             let entries = &self.here.state_file.state_entries;
             let _ = self.evacuated.begin(system, entries, domus);
-        } else if self.request.is_reverse_evacuated() {
+        } else if self.request.is_reverse_evacuated {
             let _ = self.evacuated.begin_return(system, domus);
         }
     }
@@ -53,13 +50,13 @@ impl BatchRun<'_> {
     pub(super) fn finish_evacuated_list(&mut self) {
         let (context, file) = (self.context, &self.here.state_file);
         // A domU without a state entry is at home again, and leaves the list.
-        if self.request.is_reverse_evacuated()
+        if self.request.is_reverse_evacuated
             && let Err(failure) =
                 shutdown_list::retain(context.system, |domu| file.state_entry(domu).is_some())
         {
             context.warn(msg!("Warning: {}", failure.text()));
         }
-        if !self.request.is_shutdown() {
+        if !self.request.is_shutdown {
             return;
         }
         let written = self.evacuated.end(context.system, file);

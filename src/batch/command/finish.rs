@@ -14,7 +14,7 @@ use crate::batch::run::{BatchRun, inspection_failure, retry_inspection};
 use crate::core::batch::{BatchPlan, BlockedDomu};
 use crate::core::report::exit::{CommandResult, Exit, Failure};
 use crate::core::report::names::DomuName;
-use crate::host::observe::inspect::{HostState, InspectError};
+use crate::host::observe::inspect::HostState;
 use crate::host::remember::inspect_host;
 use crate::host::store::shutdown_mark;
 use crate::msg;
@@ -38,7 +38,7 @@ impl BatchRun<'_> {
         });
         // At a shutdown, `xendomains` stops the domains that were not selected.
         let is_complete = not_tried.is_empty()
-            && (candidates.unselected_domains.is_empty() || self.request.is_shutdown());
+            && (candidates.unselected_domains.is_empty() || self.request.is_shutdown);
         let exit = if is_complete && reasons_to_stay_up.allows_going_down() {
             Exit::Done
         } else {
@@ -60,9 +60,17 @@ impl BatchRun<'_> {
         self.finish_evacuated_list();
         let mut reasons_to_stay_up = ReasonsToStayUp::default();
         // An exit code cannot prevent a shutdown, so wait for the reasons to stay up to end.
-        if request.is_shutdown() {
-            reasons_to_stay_up = self.wait_while_needed()?;
-            self.forget_failures_of_domus_elsewhere(recovery, &mut progress);
+        if request.is_shutdown {
+            if request.empties_host() {
+                reasons_to_stay_up = self.wait_while_needed()?;
+            }
+            // A domU whose recovery failed at first may be elsewhere by now, because its migration
+            // to this host was rolled back. That is no failure of the evacuation.
+            for domu in &recovery.unrecovered_domus {
+                if self.is_elsewhere(domu) {
+                    progress.result.forget_failure(domu);
+                }
+            }
         }
 
         let result = &progress.result;
@@ -77,7 +85,7 @@ impl BatchRun<'_> {
         let has_moved_all = exit == Exit::Done;
         // A run that is no shutdown does not wait, and looks for the reasons only once. This call
         // also removes the mark "emptied" again, if a domU is left or there is a reason to stay up.
-        if !request.is_shutdown() {
+        if request.empties_host() && !request.is_shutdown {
             reasons_to_stay_up = self.find_reasons_to_stay_up(has_moved_all)?;
         }
         self.print_reasons_to_stay_up(&reasons_to_stay_up);
@@ -104,11 +112,16 @@ impl BatchRun<'_> {
     fn mark_emptied_and_inspect(&self, progress: &BatchProgress<'_>) -> Result<HostState, Failure> {
         let (context, request) = (self.context, self.request);
         // The mark is for `migrate ALL`. A host that shuts down has a mark of its own already.
-        let uses_mark = request.empties_host() && !request.is_shutdown();
+        let uses_mark = request.empties_host() && !request.is_shutdown;
         if uses_mark && progress.result.exit() == Exit::Done {
             self.mark_emptied();
         }
-        let inspected = self.last_inspection();
+        // The wait of a shutdown for the domUs that need this host depends on the result.
+        let inspected = if request.is_shutdown {
+            retry_inspection(context, || inspect_host(context))
+        } else {
+            inspect_host(context)
+        };
         if inspected.is_err() {
             if uses_mark {
                 shutdown_mark::clear_emptied(context.system);
@@ -118,32 +131,6 @@ impl BatchRun<'_> {
             }
         }
         inspected.map_err(inspection_failure)
-    }
-
-    /// Inspects this host after the migrations. At a shutdown it retries, because the wait for the
-    /// domUs that need this host depends on the result.
-    fn last_inspection(&self) -> Result<HostState, InspectError> {
-        let context = self.context;
-        let inspect = || inspect_host(context);
-        if self.request.is_shutdown() {
-            retry_inspection(context, inspect)
-        } else {
-            inspect()
-        }
-    }
-
-    /// A domU whose recovery failed at first may be elsewhere by now, because its migration to this
-    /// host was rolled back. That is no failure of the evacuation.
-    fn forget_failures_of_domus_elsewhere(
-        &self,
-        recovery: &Recovery,
-        progress: &mut BatchProgress<'_>,
-    ) {
-        for domu in &recovery.unrecovered_domus {
-            if self.is_elsewhere(domu) {
-                progress.result.forget_failure(domu);
-            }
-        }
     }
 
     /// Whether a domU is neither here nor on its way from or to this host.

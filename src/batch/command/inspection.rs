@@ -7,7 +7,6 @@
 use crate::batch::candidates::{Candidates, domu_blocked_by};
 use crate::batch::recover_first::Recovery;
 use crate::batch::run::BatchRun;
-use crate::core::batch::BlockedDomu;
 use crate::core::migration::precheck::Objection;
 use crate::core::report::check::Check;
 use crate::core::report::command::OwnCommand;
@@ -52,14 +51,10 @@ impl BatchRun<'_> {
         let mut domus = self.domus_to_migrate();
         domus.retain(|domu| !recovery.unrecovered_domus.contains(domu));
         // `reverse --evacuated` takes only the domUs that the shutdown has sent away.
-        if self.request.is_reverse_evacuated() {
+        if self.request.is_reverse_evacuated {
             let is_evacuated = |entry| self.evacuated.is_away_by_shutdown(entry);
-            domus.retain(|domu| {
-                self.here
-                    .state_file
-                    .state_entry(domu)
-                    .is_some_and(is_evacuated)
-            });
+            let state_file = &self.here.state_file;
+            domus.retain(|domu| state_file.state_entry(domu).is_some_and(is_evacuated));
         }
         let externally_managed = ExternallyManagedDomus::read(self.context.system);
         let (selected_but_managed, to_inspect): (Vec<DomuName>, Vec<DomuName>) = domus
@@ -67,11 +62,19 @@ impl BatchRun<'_> {
             .partition(|domu| externally_managed.contains(domu));
         let mut candidates = self.inspect(&to_inspect)?;
         self.skip_given_up(&mut candidates);
-        self.skip_managed(
-            &mut candidates.skipped,
-            &externally_managed,
-            &selected_but_managed,
-        );
+        // A selected domU that Pacemaker or libvirt manages is skipped if it runs here. That
+        // replaces any other reason for which it was skipped.
+        candidates
+            .skipped
+            .retain(|it| !externally_managed.contains(&it.domu));
+        for domu in &selected_but_managed {
+            if self.here.has_domain(domu)
+                && let Some((why, advice)) = externally_managed.short_refusal(domu)
+            {
+                let why = Objection::new(Check::Domu, why, advice);
+                candidates.skip(domu, &self.here.host, why);
+            }
+        }
         Ok((recovery, candidates))
     }
 
@@ -83,26 +86,6 @@ impl BatchRun<'_> {
             let see = OwnCommand::History(&wanted.domu).as_see();
             let why = Objection::new(Check::Domu, msg!("failed, and not tried again"), see);
             skipped.push(domu_blocked_by(&wanted.domu, &self.here.host, why));
-        }
-    }
-
-    /// Reports the selected domUs that Pacemaker or libvirt manages as skipped, if they run here.
-    /// That replaces any other reason for which such a domU was skipped.
-    fn skip_managed(
-        &self,
-        skipped: &mut Vec<BlockedDomu>,
-        externally_managed: &ExternallyManagedDomus,
-        selected_but_managed: &[DomuName],
-    ) {
-        skipped.retain(|blocked| !externally_managed.contains(&blocked.domu));
-        for domu in selected_but_managed
-            .iter()
-            .filter(|domu| self.here.has_domain(domu))
-        {
-            if let Some((why, advice)) = externally_managed.short_refusal(domu) {
-                let why = Objection::new(Check::Domu, why, advice);
-                skipped.push(domu_blocked_by(domu, &self.here.host, why));
-            }
         }
     }
 }

@@ -27,7 +27,6 @@ use crate::host::observe::inspect::HostState;
 use crate::host::remember::inspect_host;
 use crate::host::store::shutdown_mark;
 use crate::migration::{fail_if_cancelled, migrate as migrate_one};
-use std::collections::BTreeSet;
 
 /// How many plans a run makes at most. Each further one tries other hosts for the domUs that a host
 /// has refused.
@@ -37,21 +36,21 @@ const MAX_PLANS: usize = 3;
 /// attempts of `--wait`, and those of this run are added to it.
 pub(crate) fn run(
     context: Context<'_>,
-    request: &BatchRequest<'_>,
+    request: &BatchRequest,
     history: &mut RetryHistory,
 ) -> CommandResult<BatchEnd> {
     let _lock = lock::take(context, request)?;
     let mut run = BatchRun::new(context, request, first_inspection(context, request)?);
     run.given_up_domus = history.given_up_domus();
-    run.warn_of_faulty_table_lines();
+    migrate_one::print_other_faults(context, run.here.table.faulty_entries.len());
     run.check_names()?;
     // From here on a host that shuts down accepts no domUs. A command that was refused for an
     // unknown name has left no such mark.
-    if request.is_shutdown() && !request.is_dry_run() {
+    if request.is_shutdown && !request.is_dry_run() {
         shutdown_mark::mark_shutting_down(context.system, context.console);
     }
     run.evacuated = evacuated_list::read(context, request)?;
-    if request.is_reverse_evacuated() {
+    if request.is_reverse_evacuated {
         run.warn_of_domus_not_brought_back();
     }
 
@@ -72,7 +71,7 @@ pub(crate) fn run(
     run.begin_evacuated_list(&plan);
     // A shutdown first runs the migrations that can end before its deadline. `evacuate` then goes
     // on to make further plans for the domUs that are left.
-    if request.is_shutdown() {
+    if request.is_shutdown {
         candidates.postpone_too_slow(&mut plan, &run.tried_migrations);
     }
     let mut progress = BatchProgress::new(context, plan.moves.len(), not_tried);
@@ -82,7 +81,7 @@ pub(crate) fn run(
             .not_begun
             .extend(plan.moves.iter().map(|it| it.domu.clone()));
         Ok(())
-    } else if request.is_shutdown() {
+    } else if request.is_shutdown {
         run.evacuate(&plan, &mut progress)
     } else {
         run.migrate(&plan, &mut progress)
@@ -97,8 +96,8 @@ pub(crate) fn run(
 
 /// Inspects this host at the beginning. At a shutdown it retries. If it still fails, [`run`] ends
 /// before it has marked the host as shutting down, so that is done here.
-fn first_inspection(context: Context<'_>, request: &BatchRequest<'_>) -> CommandResult<HostState> {
-    if !request.is_shutdown() || request.is_dry_run() {
+fn first_inspection(context: Context<'_>, request: &BatchRequest) -> CommandResult<HostState> {
+    if !request.is_shutdown || request.is_dry_run() {
         return Ok(inspect_host(context)?);
     }
     let inspected = retry_inspection(context, || inspect_host(context).map_err(Failure::from));
@@ -106,13 +105,6 @@ fn first_inspection(context: Context<'_>, request: &BatchRequest<'_>) -> Command
 }
 
 impl BatchRun<'_> {
-    fn warn_of_faulty_table_lines(&self) {
-        // Count the lines, not the errors: one line can have several.
-        let faults = self.here.table.faults.iter();
-        let faulty_lines: BTreeSet<u32> = faults.map(|fault| fault.line).collect();
-        migrate_one::print_other_faults(self.context, faulty_lines.len());
-    }
-
     /// Prints the plan. Refuses it if some domUs cannot migrate and `--partial` is not given.
     fn print_or_refuse(
         &self,

@@ -21,8 +21,7 @@ mod visitors;
 use crate::batch::forecast::{self, Visitor};
 use crate::cli::xen_migrate::RebalanceArgs;
 use crate::core::fleet::{Domu, Fleet, is_resyncing};
-use crate::core::report::exit::combined_exit;
-use crate::core::report::exit::{CommandResult, Exit};
+use crate::core::report::exit::{CommandResult, Exit, combined_exit};
 use crate::core::report::names::{DomuName, HostName};
 use crate::fleet::{self, KnownNames};
 use crate::host::act::connections::stuck;
@@ -31,17 +30,13 @@ use crate::host::observe::conflicts::ExternallyManagedDomus;
 use crate::lifecycle::marks;
 use crate::migration::remote::run_on;
 use crate::migration::replicas::LONGEST_RESYNC;
-use crate::migration::reverse;
-use crate::migration::{recover, session, verbosity};
+use crate::migration::{recover, reverse, session, verbosity};
 use crate::msg;
 use crate::peer::RemoteHost;
 use crate::system::{Console, To};
 use recoveries::{RecoveryTask, domus_to_recover, domus_to_repair, running_recovery};
 use std::time::Duration;
-use visitors::{VisitorSelection, away_from_home, select_visitors};
-
-/// Without any name, [`fleet::ask_all`] asks about all domUs.
-const ALL_DOMUS: &[DomuName] = &[];
+use visitors::{away_from_home, select_visitors};
 
 /// How often the hosts are searched for what needs `recover`.
 const MAX_RECOVERY_ROUNDS: usize = 4;
@@ -73,7 +68,7 @@ fn ask_after_running_recoveries(
     let poll = context.poll(LONGEST_RESYNC, Duration::from_secs(2));
     let mut has_announced_wait = false;
     loop {
-        let fleet = fleet::ask_all(context, ALL_DOMUS)?;
+        let fleet = fleet::ask_all(context, &[])?;
         let holder = running_recovery(context.system, &fleet, args);
         let Some(holder) = holder.filter(|_| !args.dry_run) else {
             return Ok(fleet);
@@ -180,7 +175,7 @@ fn wait_for_resyncs(context: Context<'_>, args: &RebalanceArgs) -> CommandResult
     let poll = context.poll(LONGEST_RESYNC, Duration::from_secs(5));
     let mut has_announced_wait = false;
     loop {
-        let fleet = fleet::ask_all(context, ALL_DOMUS)?;
+        let fleet = fleet::ask_all(context, &[])?;
         let mut resyncing = fleet.domus();
         resyncing.retain(|domu| has_resync(domu, args));
         if resyncing.is_empty() || poll.is_over() {
@@ -220,21 +215,22 @@ fn repair_and_migrate(
     recovered: &[(DomuName, Exit)],
 ) -> CommandResult {
     let us = &fleet.here.host;
-    let mut exits = report_unanswered_hosts(context, fleet);
     let managed_domus = ExternallyManagedDomus::read(context.system);
-    let VisitorSelection {
-        visitors,
-        held_back,
-    } = select_visitors(context, fleet, args, &managed_domus, recovered);
+    let mut exits = Vec::new();
+    for (host, no_answer) in fleet.unanswered_hosts() {
+        let text = msg!("{}: {}", host, no_answer.describe());
+        context.print_with_advice(To::Err, &text, no_answer.advice.as_slice());
+        exits.push(Exit::Unreachable);
+    }
+    let (visitors, held_back) = select_visitors(context, fleet, args, &managed_domus, recovered);
     let visitors = order::making_room_first(fleet, visitors);
-    let is_any_held_back = !held_back.is_empty();
-    exits.extend(held_back);
+    exits.extend(&held_back);
     let repairs = domus_to_repair(fleet, args, &managed_domus);
     announce_recoveries(context, &repairs);
     print_mismatches(context, fleet, &repairs);
 
     if visitors.is_empty() && repairs.is_empty() {
-        if !is_any_held_back {
+        if held_back.is_empty() {
             context.out(msg!("Nothing to migrate."));
         }
         return Ok(combined_exit(&exits));
@@ -254,48 +250,19 @@ fn repair_and_migrate(
     }
 
     exits.extend(run_repairs(context, us, &repairs));
-    exits.extend(bring_all_home(context, us, &visitors));
+    exits.extend(bring_home(context, us, &visitors));
     // Marks between two standbys have a direction once the domU runs on one of them.
     let has_marks_left = |domu: &DomuName| {
         !fleet.domu(domu).mismatches().is_empty() && repairs.iter().all(|it| it.domu != *domu)
     };
-    let marked = Vec::from_iter(
-        visitors
-            .iter()
-            .map(|it| it.domu.clone())
-            .filter(has_marks_left),
-    );
+    let mut marked = Vec::from_iter(visitors.into_iter().map(|it| it.domu));
+    marked.retain(has_marks_left);
     if !marked.is_empty() && !context.should_stop() {
         let mut repairs = domus_to_repair(&fleet::ask_all(context, &marked)?, args, &managed_domus);
         repairs.retain(|task| marked.contains(&task.domu));
         exits.extend(run_repairs(context, us, &repairs));
     }
     Ok(combined_exit(&exits))
-}
-
-fn run_repairs(context: Context<'_>, us: &HostName, repairs: &[RecoveryTask]) -> Vec<Exit> {
-    let mut exits = Vec::new();
-    for RecoveryTask { domu, host } in repairs {
-        if context.should_stop() {
-            exits.push(Exit::Failed);
-            break;
-        }
-        let result = recover::on_host(context, us, domu, host);
-        exits.push(exit_for(context, domu, result));
-    }
-    exits
-}
-
-/// Prints the hosts that have not answered, and returns an exit code for each.
-fn report_unanswered_hosts(context: Context<'_>, fleet: &Fleet) -> Vec<Exit> {
-    let mut exits = Vec::new();
-    for (host, no_answer) in fleet.unanswered_hosts() {
-        let text = msg!("{}: {}", host, no_answer.describe());
-        let advice = no_answer.advice.as_slice();
-        context.print_with_advice(To::Err, &text, advice);
-        exits.push(Exit::Unreachable);
-    }
-    exits
 }
 
 /// Names the replicas of running domUs that disagree, and that are not among the `repairs`.
@@ -309,31 +276,41 @@ fn print_mismatches(context: Context<'_>, fleet: &Fleet, repairs: &[RecoveryTask
     }
 }
 
-/// Migrates one visitor after the other, and returns their exit codes. If the command is cancelled,
+fn run_repairs(context: Context<'_>, us: &HostName, repairs: &[RecoveryTask]) -> Vec<Exit> {
+    let tasks = repairs.iter().map(|task| (&task.domu, &task.host));
+    run_each(context, tasks, |domu, host| {
+        recover::on_host(context, us, domu, host)
+    })
+}
+
+/// Migrates each visitor to its home. A home that is another host runs `xen-migrate reverse`.
+fn bring_home(context: Context<'_>, us: &HostName, visitors: &[Visitor]) -> Vec<Exit> {
+    let tasks = visitors
+        .iter()
+        .map(|visitor| (&visitor.domu, &visitor.home));
+    run_each(context, tasks, |domu, home| {
+        if home == us {
+            return reverse::without_options(context, domu);
+        }
+        let peer = RemoteHost::new(context.system, us, home);
+        run_on(context, |console: &dyn Console| peer.reverse(console, domu))
+    })
+}
+
+/// Runs a command for one domU after the other, and returns their exit codes. If it is cancelled,
 /// those that are left count as one failure.
-fn bring_all_home(context: Context<'_>, us: &HostName, visitors: &[Visitor]) -> Vec<Exit> {
+fn run_each<'a>(
+    context: Context<'_>,
+    tasks: impl Iterator<Item = (&'a DomuName, &'a HostName)>,
+    command: impl Fn(&DomuName, &HostName) -> CommandResult,
+) -> Vec<Exit> {
     let mut exits = Vec::new();
-    for Visitor { domu, home, .. } in visitors {
+    for (domu, host) in tasks {
         if context.should_stop() {
             exits.push(Exit::Failed);
             break;
         }
-        exits.push(exit_for(context, domu, bring_home(context, us, domu, home)));
+        exits.push(exit_for(context, domu, command(domu, host)));
     }
     exits
-}
-
-/// Migrates a domU to its home. If that is another host, that host runs `xen-migrate reverse`.
-fn bring_home(
-    context: Context<'_>,
-    us: &HostName,
-    domu: &DomuName,
-    home: &HostName,
-) -> CommandResult {
-    if home.same_host(us) {
-        return reverse::without_options(context, domu);
-    }
-    let peer = RemoteHost::new(context.system, us, home);
-    let request = |console: &dyn Console| peer.reverse(console, domu);
-    run_on(context, request)
 }

@@ -15,11 +15,7 @@ pub(super) fn making_room_first(fleet: &Fleet, mut waiting: Vec<Visitor>) -> Vec
     let mut free = fleet.free_memory();
     let mut ordered = Vec::new();
     while !waiting.is_empty() {
-        let is_unblocked = |visitor: &Visitor| {
-            !waiting
-                .iter()
-                .any(|other| other.host.same_host(&visitor.home))
-        };
+        let is_unblocked = |visitor: &Visitor| waiting.iter().all(|it| it.host != visitor.home);
         let fits = |visitor: &Visitor| {
             free.get(&visitor.home)
                 .is_none_or(|mib| *mib >= memory_of(visitor))

@@ -7,7 +7,6 @@
 use crate::batch::rebalance::visitors::away_from_home;
 use crate::cli::xen_migrate::RebalanceArgs;
 use crate::core::fleet::{Domu, Fleet, Problem, Trait};
-use crate::core::replication::mismatch::ReplicaMismatch;
 use crate::core::report::names::{DomuName, HostName};
 use crate::core::stored::state_file::MigrationState;
 use crate::host::context::Context;
@@ -33,15 +32,7 @@ pub(super) fn domus_to_recover(
     let mut split_resources = Vec::new();
     for domu in fleet.domus() {
         let problems = domu.problems();
-        if is_left_alone(&domu, args, &managed_domus) {
-            continue;
-        }
-        // The operator may have disconnected a standby to keep it as a backup. `recover` would
-        // connect it, and so overwrite it.
-        if domu.disconnected_standby().is_some() {
-            continue;
-        }
-        if problems.iter().any(|it| it.problem.has(Trait::NeedsPerson)) {
+        if !may_recover(&domu, args, &managed_domus) {
             continue;
         }
         // The operator must first check that the domU does not run twice. If it were listed here,
@@ -87,7 +78,7 @@ fn hosts_to_recover_on<'a>(domu: &'a Domu<'_>, reporter: &'a HostName) -> Vec<&'
     for on in &domu.hosts {
         let has_other_migration = on
             .state_entry
-            .is_some_and(|entry| entry.is_unfinished() && !entry.host.same_host(reporter));
+            .is_some_and(|entry| entry.is_unfinished() && entry.host != *reporter);
         if on.host != reporter && has_other_migration {
             hosts.push(on.host);
         }
@@ -115,23 +106,14 @@ pub(super) fn domus_to_repair(
 ) -> Vec<RecoveryTask> {
     let mut repairs = Vec::new();
     for domu in fleet.domus() {
-        let Some(mismatch) = domu
-            .mismatches()
-            .into_iter()
-            .find(ReplicaMismatch::is_repairable)
-        else {
-            continue;
-        };
-        // `recover` would do more than repair in these cases, such as overwrite a backup.
-        let has_obstacle = domu
-            .problems()
-            .iter()
-            .any(|found| found.problem.has(Trait::NeedsPerson) || found.problem.needs_recover());
-        let has_backup = domu.disconnected_standby().is_some();
-        if !has_obstacle && !has_backup && !is_left_alone(&domu, args, managed_domus) {
+        if let Some(mismatch) = domu.mismatches().iter().find(|it| it.is_repairable())
+            && may_recover(&domu, args, managed_domus)
+            // `recover` would do more than repair then.
+            && !domu.problems().iter().any(|it| it.problem.needs_recover())
+        {
             repairs.push(RecoveryTask {
                 domu: domu.name.clone(),
-                host: domu.host_to_repair_on(&mismatch).clone(),
+                host: domu.host_to_repair_on(mismatch).clone(),
             });
         }
     }
@@ -155,11 +137,17 @@ pub(super) fn running_recovery(
     holders.into_iter().find(LockHolder::is_recovering)
 }
 
-/// Whether the domU is named in `--except`, or Pacemaker or libvirt may be managing it.
-fn is_left_alone(
+/// Whether `recover` may be run without a person. It may not if the domU is named in `--except`,
+/// or Pacemaker or libvirt may be managing it.
+fn may_recover(
     domu: &Domu<'_>,
     args: &RebalanceArgs,
     managed_domus: &ExternallyManagedDomus,
 ) -> bool {
-    args.except.contains(&domu.name) || managed_domus.contains(&domu.name)
+    let is_left_alone = args.except.contains(&domu.name) || managed_domus.contains(&domu.name);
+    // The operator may have disconnected a standby to keep it as a backup. `recover` would connect
+    // it, and so overwrite it.
+    let has_backup = domu.disconnected_standby().is_some();
+    let problems = domu.problems();
+    !is_left_alone && !has_backup && !problems.iter().any(|it| it.problem.has(Trait::NeedsPerson))
 }

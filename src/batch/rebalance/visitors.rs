@@ -20,15 +20,8 @@ use crate::migration::session;
 use crate::msg;
 use crate::system::To;
 
-/// What [`select_visitors`] has found.
-pub(super) struct VisitorSelection {
-    /// The domUs that will migrate to their home.
-    pub visitors: Vec<Visitor>,
-    /// An exit code for each reason for which a domU is held back.
-    pub held_back: Vec<Exit>,
-}
-
 /// Goes through all domUs, and prints which will migrate, and which are held back, down or hanging.
+/// Returns those that will migrate, and an exit code for each reason for which one is held back.
 /// `recovered` has the domUs for which `recover` has run, each with the exit code of that run.
 pub(super) fn select_visitors(
     context: Context<'_>,
@@ -36,7 +29,7 @@ pub(super) fn select_visitors(
     args: &RebalanceArgs,
     managed_domus: &ExternallyManagedDomus,
     recovered: &[(DomuName, Exit)],
-) -> VisitorSelection {
+) -> (Vec<Visitor>, Vec<Exit>) {
     let us = &fleet.here.host;
     let mut visitors: Vec<Visitor> = Vec::new();
     let mut held_back: Vec<Exit> = Vec::new();
@@ -64,10 +57,7 @@ pub(super) fn select_visitors(
             held_back.extend(report_if_down_or_hanging(context, &domu, us));
         }
     }
-    VisitorSelection {
-        visitors,
-        held_back,
-    }
+    (visitors, held_back)
 }
 
 /// The exit code with which the domU is held back, if the last run of `recover` for it has failed.
@@ -186,7 +176,7 @@ fn report_if_down_or_hanging(context: Context<'_>, domu: &Domu<'_>, us: &HostNam
             continue;
         }
         session::print_note(context, &domu.name, &found.note(us));
-        let is_away = domu.home().is_some_and(|home| !home.same_host(&found.host));
+        let is_away = domu.home().is_some_and(|home| *home != found.host);
         let has_ended_away = matches!(found.problem, Problem::StoppedAway(..))
             || (is_away && matches!(found.problem, Problem::Crashed(_)));
         if has_ended_away {
@@ -222,6 +212,6 @@ pub(super) fn away_from_home<'a>(domu: &'a Domu<'_>) -> Option<(&'a HostName, &'
         return None;
     };
     let home = domu.home()?;
-    let is_away = domain.state.is_executing() && !home.same_host(host);
+    let is_away = domain.state.is_executing() && home != host;
     (is_away && domu.answer_status(home) == AnswerStatus::Answered).then_some((host, home))
 }

@@ -15,7 +15,7 @@
 
 mod not_in_state_file;
 
-use crate::batch::candidates::{Candidates, domu_blocked_by};
+use crate::batch::candidates::Candidates;
 use crate::batch::run::BatchRun;
 use crate::batch::targets;
 use crate::core::batch::TargetOption;
@@ -26,14 +26,13 @@ use crate::core::migration::precheck::{self, Objection};
 use crate::core::report::advice::Advice;
 use crate::core::report::check::Check;
 use crate::core::report::command::OwnCommand;
+use crate::core::report::event::SkippedDomu;
 use crate::core::report::names::{DomuName, HostName};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::stored::state_file::{MigrationState, Moment, StateEntry};
 use crate::host::observe::details::Inquiries;
 use crate::host::observe::inspect::{InspectError, SnapshotPurpose};
-use crate::host::peers::Peers;
 use crate::msg;
-use crate::peer::DomuAndResources;
 
 /// The search for one domU.
 struct DomuSearch {
@@ -53,16 +52,12 @@ impl DomuSearch {
         let domu = &self.domu;
         if let Some((host, objection)) = self.first_failed_host {
             // It may still be on that host.
-            candidates
-                .blocked_domus
-                .push(domu_blocked_by(domu, &host, objection));
+            candidates.block(domu, &host, objection);
         } else {
             // All hosts of the trail have answered, and none has it: there is nothing to migrate.
             let what = msg!("no longer on {}", self.last_host);
             let objection = Objection::new(Check::Host, what, self.advice_if_gone);
-            candidates
-                .skipped
-                .push(domu_blocked_by(domu, us, objection));
+            candidates.skip(domu, us, objection);
         }
     }
 }
@@ -82,13 +77,10 @@ impl BatchRun<'_> {
             match entry.filter(|entry| entry.state == MigrationState::Away) {
                 // The usual case: it is away, and its trail begins at the host that it was sent to.
                 Some(entry) if snapshot.domains.is_empty() => {
+                    let sent_to = std::slice::from_ref(&entry.host);
                     searches.push(DomuSearch {
                         domu: domu.clone(),
-                        trail: Trail::new(
-                            &snapshot,
-                            std::slice::from_ref(&entry.host),
-                            TrailSources::StateFiles,
-                        ),
+                        trail: Trail::new(&snapshot, sent_to, TrailSources::StateFiles),
                         last_host: entry.host.clone(),
                         first_failed_host: None,
                         advice_if_gone: advice_if_gone(&snapshot, entry),
@@ -99,25 +91,19 @@ impl BatchRun<'_> {
                     let domains = snapshot.describe_domains();
                     let what = msg!("{}, but saved as away on {}", domains, entry.host);
                     let objection = Objection::new(Check::Domu, what, Advice::recover(domu));
-                    candidates
-                        .skipped
-                        .push(domu_blocked_by(domu, us, objection));
+                    candidates.skip(domu, us, objection);
                 }
                 // In the remaining cases the state file does not have it as away.
                 None if snapshot.running_domain().is_some() => {
                     // The report prints this after the domU's name, untranslated.
                     let why = format!("is already running on {us}");
-                    candidates.nothing_to_do.push((domu.clone(), why));
+                    let domu = domu.clone();
+                    candidates.nothing_to_do.push(SkippedDomu { domu, why });
                 }
                 None => {
-                    let objection = Objection::new(
-                        Check::Domu,
-                        msg!("not migrated from here"),
-                        where_advice(domu),
-                    );
-                    candidates
-                        .blocked_domus
-                        .push(domu_blocked_by(domu, us, objection));
+                    let what = msg!("not migrated from here");
+                    let objection = Objection::new(Check::Domu, what, where_advice(domu));
+                    candidates.block(domu, us, objection);
                 }
             }
         }
@@ -145,11 +131,8 @@ impl BatchRun<'_> {
                     None => search.give_up(us, candidates),
                 }
             }
-            let wanted = round
-                .iter()
-                .map(|(host, search)| snapshot_request(host, &search.domu));
-            let mut peers = Peers::new(self.context.system, us);
-            peers.ask_each(self.context.system, wanted);
+            let wanted = round.iter().map(|(host, search)| (host, &search.domu));
+            let peers = self.ask_about(wanted);
             for (host, mut search) in round {
                 match targets::snapshot_or_objection(&peers, &host, &search.domu) {
                     Ok(there) if !there.domains.is_empty() => {
@@ -193,7 +176,7 @@ impl BatchRun<'_> {
         }
         let connected_peer = None;
         let answers = inquiries.ask(system, us, connected_peer);
-        let (transfer, now) = (self.request.flags().transfer(), Moment::from(system.now()));
+        let (transfer, now) = (self.request.flags.transfer(), Moment::from(system.now()));
         let mut checked = Vec::new();
         for (mut source, mut here) in migrations {
             answers.add_to_snapshots(&mut source, &mut here);
@@ -213,11 +196,6 @@ impl BatchRun<'_> {
     }
 }
 
-/// An item for [`Peers::ask_each`] that names only the domU, and none of its resources.
-fn snapshot_request(host: &HostName, domu: &DomuName) -> (HostName, DomuAndResources) {
-    (host.clone(), (domu.clone(), Vec::new()))
-}
-
 fn where_advice(domu: &DomuName) -> Advice {
     OwnCommand::Where(domu).as_see()
 }
@@ -225,7 +203,7 @@ fn where_advice(domu: &DomuName) -> Advice {
 /// The advice for a domU that has left by `entry`, and is not where the state files say. If DRBD
 /// shows that it runs nowhere, there is nothing to fetch, and its home starts it.
 fn advice_if_gone(here: &DomuSnapshot, entry: &StateEntry) -> Advice {
-    if here.seems_stopped_everywhere() && entry.home_for(&here.host).same_host(&here.host) {
+    if here.seems_stopped_everywhere() && *entry.home_for(&here.host) == here.host {
         OwnCommand::Start(&here.domu).as_fix_if(msg!("it should run"))
     } else {
         reverse_advice(&here.domu)

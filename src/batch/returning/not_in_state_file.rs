@@ -4,19 +4,17 @@
 //! Those that a failover has taken over from this host are planned. The others are listed as
 //! skipped, and so are those of which it is unknown whether they run.
 
-use super::{reverse_advice, snapshot_request, where_advice};
-use crate::batch::candidates::{Candidates, domu_blocked_by};
+use super::{reverse_advice, where_advice};
+use crate::batch::candidates::Candidates;
 use crate::batch::run::BatchRun;
 use crate::core::fleet::DomuOnHost;
 use crate::core::migration::precheck::Objection;
-use crate::core::report::advice::Advice;
 use crate::core::report::check::Check;
 use crate::core::report::command::OwnCommand;
 use crate::core::report::names::{DomuName, HostName};
 use crate::core::snapshot::{DomuSnapshot, domain_name_kind};
 use crate::fleet;
 use crate::host::observe::inspect::{InspectError, SnapshotPurpose};
-use crate::host::peers::Peers;
 use crate::msg;
 
 /// Where a domU runs that is neither here nor in the state file.
@@ -34,7 +32,7 @@ impl BatchRun<'_> {
         candidates: &mut Candidates,
     ) -> Result<(), InspectError> {
         let (here, us) = (&self.here, &self.here.host);
-        let except = &self.request.selection().except;
+        let except = &self.request.selection.except;
         let mut elsewhere: Vec<&DomuName> = Vec::new();
         for entry in &here.table.entries {
             let domu = &entry.domu;
@@ -42,7 +40,7 @@ impl BatchRun<'_> {
             let is_here = domains.any(|domain| domain_name_kind(domu, &domain.name).is_some());
             // An entry that names this host as a target was copied from the domU's real home, so
             // the domU does not belong here.
-            let is_copied = entry.hosts.iter().any(|host| host.same_host(us));
+            let is_copied = entry.hosts.contains(us);
             let has_state_entry = here.state_file.state_entry(domu).is_some();
             if is_here || is_copied || has_state_entry || except.contains(domu) {
                 continue;
@@ -53,10 +51,9 @@ impl BatchRun<'_> {
                 RunsWhere::Elsewhere => elsewhere.push(domu),
                 RunsWhere::Nowhere => {}
                 RunsWhere::Unknown => {
-                    let objection = peer_unreachable_objection(domu);
-                    candidates
-                        .skipped
-                        .push(domu_blocked_by(domu, us, objection));
+                    let what = msg!("not here, and its peer is unreachable");
+                    let objection = Objection::new(Check::Domu, what, where_advice(domu));
+                    candidates.skip(domu, us, objection);
                 }
             }
         }
@@ -66,17 +63,12 @@ impl BatchRun<'_> {
         let advice = match &elsewhere[..] {
             [only] => reverse_advice(only),
             // One `rebalance` brings all of them home.
-            _ => Advice::If(
-                msg!("they should run at home"),
-                OwnCommand::Rebalance.to_string(),
-            ),
+            _ => OwnCommand::Rebalance.as_fix_if(msg!("they should run at home")),
         };
         for domu in elsewhere {
             let what = msg!("running elsewhere, but not migrated from here");
             let objection = Objection::new(Check::Domu, what, advice.clone());
-            candidates
-                .skipped
-                .push(domu_blocked_by(domu, us, objection));
+            candidates.skip(domu, us, objection);
         }
         Ok(())
     }
@@ -128,11 +120,7 @@ impl BatchRun<'_> {
         if wanted.is_empty() {
             return Ok(Vec::new());
         }
-        let requests = wanted
-            .iter()
-            .map(|&(host, domu)| snapshot_request(host, domu));
-        let mut peers = Peers::new(self.context.system, us);
-        peers.ask_each(self.context.system, requests);
+        let peers = self.ask_about(wanted.iter().copied());
         let (mut found, mut sources) = (Vec::new(), Vec::new());
         for (host, domu) in wanted {
             if let Some(there) = peers.snapshot(host, domu)
@@ -150,9 +138,4 @@ impl BatchRun<'_> {
         }
         Ok(found)
     }
-}
-
-fn peer_unreachable_objection(domu: &DomuName) -> Objection {
-    let what = msg!("not here, and its peer is unreachable");
-    Objection::new(Check::Domu, what, where_advice(domu))
 }

@@ -31,7 +31,7 @@ const MAX_SAMPLES: usize = 10;
 #[derive(Debug, Clone, Default)]
 pub(crate) struct MigrationSpeeds {
     /// The latest migrations to each host.
-    measured: Vec<EarlierMigration>,
+    measured: BTreeMap<HostName, Vec<EarlierMigration>>,
     /// The bandwidth limit, for all migrations together.
     bwlimit: Option<Rate>,
 }
@@ -39,7 +39,6 @@ pub(crate) struct MigrationSpeeds {
 /// How long one earlier migration took.
 #[derive(Debug, Clone)]
 struct EarlierMigration {
-    to: HostName,
     copy: MemoryCopy,
     /// What the migration took before and after the copy.
     other_seconds: u64,
@@ -58,7 +57,7 @@ impl MigrationSpeeds {
     /// Takes the speeds from the history, whose oldest record comes first.
     pub(crate) fn new(history: &[HistoryRecord], bwlimit: Option<Rate>) -> MigrationSpeeds {
         let mut speeds = MigrationSpeeds {
-            measured: Vec::new(),
+            measured: BTreeMap::new(),
             bwlimit,
         };
         let successful = history.iter().filter(|record| record.exit == 0);
@@ -72,9 +71,9 @@ impl MigrationSpeeds {
 
     /// Adds a migration that took `seconds` in all, unless its target has enough samples already.
     fn add(&mut self, to: &HostName, copy: MemoryCopy, seconds: u64) {
-        if self.samples(to).len() < MAX_SAMPLES {
-            self.measured.push(EarlierMigration {
-                to: to.clone(),
+        let samples = self.measured.entry(to.clone()).or_default();
+        if samples.len() < MAX_SAMPLES {
+            samples.push(EarlierMigration {
                 copy,
                 other_seconds: seconds.saturating_sub(copy.seconds),
             });
@@ -88,8 +87,7 @@ impl MigrationSpeeds {
             .scale_to_size(to, size_mib, |copy| copy.seconds)
             .unwrap_or(0);
         let copy_time = Duration::from_secs(copy_seconds).max(self.time_at_limit(to, size_mib));
-        let samples = self.samples(to);
-        let other_seconds = samples.iter().map(|sample| sample.other_seconds);
+        let other_seconds = self.samples(to).iter().map(|sample| sample.other_seconds);
         copy_time.saturating_add(Duration::from_secs(other_seconds.min().unwrap_or(0)))
     }
 
@@ -121,9 +119,8 @@ impl MigrationSpeeds {
         sum.saturating_mul(size_mib).checked_div(memory_mib)
     }
 
-    fn samples(&self, to: &HostName) -> Vec<&EarlierMigration> {
-        let all = self.measured.iter();
-        all.filter(|sample| sample.to.same_host(to)).collect()
+    fn samples(&self, to: &HostName) -> &[EarlierMigration] {
+        self.measured.get(to).map_or(&[], Vec::as_slice)
     }
 
     /// Simulates the migrations, the smallest first and one at a time to each target, and returns
@@ -218,6 +215,11 @@ mod tests {
         speeds.add(&to.parse().unwrap(), copy, seconds);
     }
 
+    fn seconds_to_beta(speeds: &MigrationSpeeds, size_mib: u64) -> u64 {
+        let beta = "beta".parse().unwrap();
+        speeds.estimated_duration(&beta, size_mib).as_secs()
+    }
+
     fn limited(rate: &str) -> MigrationSpeeds {
         MigrationSpeeds::new(&[], rate.parse().ok())
     }
@@ -269,12 +271,7 @@ mod tests {
         };
         let mut speeds = MigrationSpeeds::default();
         speeds.add(&"beta".parse().unwrap(), copy, 6);
-        assert_eq!(
-            speeds
-                .estimated_duration(&"beta".parse().unwrap(), 10_000)
-                .as_secs(),
-            105
-        );
+        assert_eq!(seconds_to_beta(&speeds, 10_000), 105);
     }
 
     #[test]
@@ -283,11 +280,6 @@ mod tests {
         for seconds in [10; MAX_SAMPLES].into_iter().chain([5000]) {
             measure(&mut speeds, "beta", 1000, seconds);
         }
-        assert_eq!(
-            speeds
-                .estimated_duration(&"beta".parse().unwrap(), 1000)
-                .as_secs(),
-            10
-        );
+        assert_eq!(seconds_to_beta(&speeds, 1000), 10);
     }
 }

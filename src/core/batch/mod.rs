@@ -211,16 +211,15 @@ impl BatchPlan {
 
     /// Each target that is used, how many domUs migrate there, and the memory that they need.
     pub(crate) fn load_per_target(&self) -> Vec<(&Target, usize, u64)> {
-        let targets = self.targets.iter().enumerate();
-        let loads = targets.map(|(index, target)| {
+        let mut loads = Vec::new();
+        for (index, target) in self.targets.iter().enumerate() {
             let moves = self.moves.iter().filter(|m| m.target_index == index);
-            (
-                target,
-                moves.clone().count(),
-                moves.map(|m| m.needed_mib).sum(),
-            )
-        });
-        loads.filter(|(_, count, _)| *count > 0).collect()
+            let sizes: Vec<u64> = moves.map(|m| m.needed_mib).collect();
+            if !sizes.is_empty() {
+                loads.push((target, sizes.len(), sizes.iter().sum()));
+            }
+        }
+        loads
     }
 }
 

@@ -128,11 +128,8 @@ impl Planner {
         source: &DomuSnapshot,
         target_options: Vec<TargetOption>,
     ) -> Result<(), BlockedDomu> {
-        if let Some(blocked) = self
-            .plan_for_one(source, &target_options)
-            .blocked_domus
-            .pop()
-        {
+        let mut alone = self.plan_for_one(source, &target_options);
+        if let Some(blocked) = alone.blocked_domus.pop() {
             return Err(blocked);
         }
         self.add(source, target_options);
@@ -182,13 +179,10 @@ impl Planner {
     /// The plan in which no domU goes to a host that `excluded` pairs it with.
     pub(crate) fn plan_without(&self, excluded: &BTreeSet<(DomuName, HostName)>) -> BatchPlan {
         let mut requests = self.requests.clone();
-        for PlacementRequest {
-            domu,
-            target_options,
-            ..
-        } in &mut requests
-        {
-            target_options.retain(|to| !excluded.contains(&(domu.clone(), to.host.clone())));
+        for request in &mut requests {
+            let is_excluded =
+                |host: &HostName| excluded.contains(&(request.domu.clone(), host.clone()));
+            request.target_options.retain(|to| !is_excluded(&to.host));
         }
         BatchPlan::make(&requests, &self.targets)
     }
@@ -216,11 +210,7 @@ impl Planner {
 
     /// The index of a host among the targets, to which it is added if it is new.
     fn index_of(&mut self, host: &HostName) -> usize {
-        if let Some(index) = self
-            .targets
-            .iter()
-            .position(|known| known.host.same_host(host))
-        {
+        if let Some(index) = self.targets.iter().position(|known| known.host == *host) {
             return index;
         }
         self.targets.push(Target {
