@@ -80,13 +80,10 @@ pub(crate) fn check_all_or_names(
     hint: &str,
 ) -> Result<(), Failure> {
     if has_all && word_count > 1 {
-        Err(Failure::new(
-            Exit::Usage,
-            msg!("Use either ALL or names{}", hint),
-        ))
-    } else {
-        Ok(())
+        let text = msg!("Use either ALL or names{}", hint);
+        return Err(Failure::new(Exit::Usage, text));
     }
+    Ok(())
 }
 
 /// Parses the name of one domU, and refuses `ALL`.

@@ -20,7 +20,7 @@ use crate::cli::snapshot::{ROLLBACK_HELP, RollbackArgs, SNAPSHOT_HELP, SnapshotA
 use crate::cli::status::{CHECK_HELP, CheckArgs, STATUS_HELP, StatusArgs, WHERE_HELP, WhereArgs};
 use crate::core::command_forwarding::GuestVerb;
 use crate::core::report::exit::Failure;
-use crate::core::report::names::{DomuName, HostName};
+use crate::core::report::names::{DomuName, HostName, is_made_of};
 use crate::msg;
 use clap::{Args, Parser, Subcommand};
 use std::time::Duration;
@@ -341,9 +341,7 @@ pub enum XenMigrateVerb {
     #[command(after_help = INIT_HELP)]
     Init(InitArgs),
     /// Create the migration keys, and install them on the hosts
-    #[command(
-        after_help = SETUP_HELP
-    )]
+    #[command(after_help = SETUP_HELP)]
     Setup(SetupArgs),
     /// List, add, grow, move, rebuild or remove the disks of domUs
     #[command(after_help = DISK_HELP)]
@@ -541,8 +539,7 @@ pub(crate) fn addresses(list: &str) -> Result<String, BadValue> {
 /// Parses the value of `--program`. The path is written into `command="…"` in authorized_keys
 /// without quotes, and a shell reads it, so it may have plain characters only.
 pub(crate) fn program(word: &str) -> Result<String, BadValue> {
-    let plain = |c: char| c.is_ascii_alphanumeric() || "/._+-".contains(c);
-    if word.starts_with('/') && word.chars().all(plain) {
+    if word.starts_with('/') && is_made_of(word, "/._+-") {
         Ok(word.to_string())
     } else {
         Err(BadValue(msg!(
@@ -582,42 +579,16 @@ mod tests {
 
     #[test]
     fn every_example_is_understood() {
-        let examples = [
-            EXAMPLES,
-            migrate::MIGRATE_EXAMPLES,
-            migrate::REVERSE_EXAMPLES,
-            STATUS_HELP,
-            WHERE_HELP,
-            CHECK_HELP,
-            FAILOVER_HELP,
-            RECOVER_HELP,
-            REBALANCE_HELP,
-            MAINTENANCE_HELP,
-            INIT_HELP,
-            STOP_HELP,
-            START_HELP,
-            RESTART_HELP,
-            CONSOLE_HELP,
-            HOSTS_HELP,
-            FORGET_HELP,
-            HISTORY_HELP,
-            POWER_HELP,
-        ]
-        .join("\n");
-        let lines: Vec<&str> = examples
-            .lines()
-            .filter_map(|l| l.strip_prefix("  "))
-            .filter(|l| l.starts_with("xen-migrate "))
-            .collect();
+        let command = XenMigrateCli::command();
+        let mut examples = String::new();
+        for verb in command.get_subcommands().chain([&command]) {
+            examples += &format!("{}\n", verb.get_after_help().cloned().unwrap_or_default());
+        }
+        let mut lines: Vec<&str> = examples.lines().collect();
+        lines.retain(|line| line.starts_with("  xen-migrate "));
         assert!(lines.len() > 10, "{lines:?}");
         for line in lines {
-            let command = line
-                .split("   ")
-                .next()
-                .unwrap_or_default()
-                .split("  ")
-                .next()
-                .unwrap_or_default();
+            let command = line.trim().split("  ").next().unwrap_or_default();
             // A text in quotes is one word.
             let words = command
                 .split('\'')
@@ -632,36 +603,18 @@ mod tests {
 
     #[test]
     fn names_are_checked_by_clap() {
-        for args in [
-            ["xen-migrate", "migrate", "a;b"],
-            ["xen-migrate", "migrate", "--jobs=0"],
-            ["xen-migrate", "ping", "-oProxyCommand=id"],
-            ["xen-migrate", "reverse", "1000"],
-        ] {
-            assert!(XenMigrateCli::try_parse_from(args).is_err(), "{args:?}");
-        }
-        assert!(
-            XenMigrateCli::try_parse_from(["xen-migrate", "migrate", "web", "--ignore", "drbd"])
-                .is_err()
-        );
-        for (program, well) in [
-            ("/usr/bin/xen-migrate", true),
-            ("xen-migrate", false),
-            ("/x\"y", false),
-            ("/x y", false),
-        ] {
-            assert_eq!(
-                XenMigrateCli::try_parse_from([
-                    "xen-migrate",
-                    "setup",
-                    "dom0-beta",
-                    "--program",
-                    program
-                ])
-                .is_ok(),
-                well,
-                "{program}"
-            );
+        let is_valid = |args: &[&str]| {
+            XenMigrateCli::try_parse_from([&["xen-migrate"], args].concat()).is_ok()
+        };
+        assert!(!is_valid(&["migrate", "a;b"]));
+        assert!(!is_valid(&["migrate", "--jobs=0"]));
+        assert!(!is_valid(&["ping", "-oProxyCommand=id"]));
+        assert!(!is_valid(&["reverse", "1000"]));
+        assert!(!is_valid(&["migrate", "web", "--ignore", "drbd"]));
+        let is_program = |path| is_valid(&["setup", "dom0-beta", "--program", path]);
+        assert!(is_program("/usr/bin/xen-migrate"));
+        for path in ["xen-migrate", "/x\"y", "/x y"] {
+            assert!(!is_program(path), "{path}");
         }
     }
 }

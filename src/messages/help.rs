@@ -188,25 +188,20 @@ mod tests {
     #[test]
     fn the_text_below_the_options_fits_on_80_columns() {
         fn too_long(command: &Command, found: &mut Vec<String>) {
-            for text in [command.get_after_help(), command.get_after_long_help()]
-                .into_iter()
-                .flatten()
-            {
-                // Commands may be longer.
-                let rows = text
-                    .to_string()
-                    .lines()
-                    .filter(|l| l.chars().count() > 80)
-                    .map(String::from)
-                    .collect::<Vec<_>>();
-                found.extend(
-                    rows.into_iter()
-                        .filter(|l| l.trim_start().contains("  ") || !l.contains("xen-migrate")),
-                );
+            let texts = [command.get_after_help(), command.get_after_long_help()];
+            for text in texts.into_iter().flatten() {
+                for line in text.to_string().lines() {
+                    // Commands may be longer.
+                    let is_command =
+                        line.contains("xen-migrate") && !line.trim_start().contains("  ");
+                    if line.chars().count() > 80 && !is_command {
+                        found.push(line.to_string());
+                    }
+                }
             }
-            command
-                .get_subcommands()
-                .for_each(|verb| too_long(verb, found));
+            for verb in command.get_subcommands() {
+                too_long(verb, found);
+            }
         }
         let mut found = Vec::new();
         let french = crate::messages::Language::french();
@@ -215,12 +210,8 @@ mod tests {
             crate::cli::xen_drbd_auto::XenDrbdAutoCli::command(),
         ] {
             too_long(&command, &mut found);
-            too_long(
-                &translated(command, &|text| {
-                    french.translation(text).map(str::to_string)
-                }),
-                &mut found,
-            );
+            let translate = |text: &str| french.translation(text).map(str::to_string);
+            too_long(&translated(command, &translate), &mut found);
         }
         assert!(found.is_empty(), "{}", found.join("\n"));
     }

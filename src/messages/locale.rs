@@ -30,11 +30,7 @@ impl Language {
             }
             None => language(&locale) == "fr",
         };
-        if french {
-            Language::french()
-        } else {
-            Language::english()
-        }
+        Language::english_or_french(french)
     }
 }
 
@@ -62,13 +58,8 @@ mod tests {
 
     fn french(environment: &str) -> bool {
         let var = |name: &str| {
-            let pairs = environment
-                .split(' ')
-                .filter_map(|pair| pair.split_once('='));
-            pairs
-                .filter(|(n, _)| *n == name)
-                .map(|(_, value)| value.to_string())
-                .next()
+            let mut pairs = environment.split(' ').filter_map(|it| it.split_once('='));
+            Some(pairs.find(|(key, _)| *key == name)?.1.to_string())
         };
         Language::from_environment(&var)
             .translation("VERB")

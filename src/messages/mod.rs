@@ -33,42 +33,19 @@ pub struct Language {
 }
 
 /// Whether a text gets the marks that tell [`layout`] where its lines must not be broken.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq)]
 enum Marking {
     Without,
     ForLayout,
 }
 
-impl Marking {
-    fn plain(self, text: &str) -> String {
-        match self {
-            Marking::Without => text.to_string(),
-            Marking::ForLayout => layout::kept_together(text),
-        }
-    }
-
-    fn command(self, text: &str) -> String {
-        match self {
-            Marking::Without => text.to_string(),
-            Marking::ForLayout => layout::as_command(text),
-        }
-    }
-}
-
 impl Language {
     pub const fn english() -> Language {
-        Language {
-            french: false,
-            remote_host: None,
-            catalog: OnceLock::new(),
-        }
+        Language::english_or_french(false)
     }
 
     pub fn french() -> Language {
-        Language {
-            french: true,
-            ..Language::default()
-        }
+        Language::english_or_french(true)
     }
 
     /// This language, for a person who reads on another host what `us` prints.
@@ -79,10 +56,11 @@ impl Language {
         }
     }
 
-    pub(crate) fn english_or_french(is_french: bool) -> Language {
+    pub(crate) const fn english_or_french(french: bool) -> Language {
         Language {
-            french: is_french,
-            ..Language::default()
+            french,
+            remote_host: None,
+            catalog: OnceLock::new(),
         }
     }
 
@@ -114,11 +92,13 @@ impl Language {
     }
 
     fn render(&self, message: &Message, marking: Marking) -> String {
+        let is_marked = marking == Marking::ForLayout;
         let mut text = String::new();
         for part in message.parts() {
             text += &match part {
-                MessagePart::Plain(plain) => marking.plain(plain),
-                MessagePart::Command(command) => marking.command(command),
+                MessagePart::Plain(plain) if is_marked => layout::kept_together(plain),
+                MessagePart::Command(command) if is_marked => layout::as_command(command),
+                MessagePart::Plain(text) | MessagePart::Command(text) => text.to_string(),
                 MessagePart::ByReader { here, elsewhere } => match self.remote_host {
                     Some(_) => self.render(elsewhere, marking),
                     None => self.render(here, marking),
@@ -160,13 +140,8 @@ impl Language {
             Some(french) => Cow::Owned(line.replace(line.trim(), french)),
             None => Cow::Borrowed(line),
         };
-        Cow::Owned(
-            sentence
-                .split('\n')
-                .map(translate_line)
-                .collect::<Vec<_>>()
-                .join("\n"),
-        )
+        let lines: Vec<_> = sentence.split('\n').map(translate_line).collect();
+        Cow::Owned(lines.join("\n"))
     }
 }
 

@@ -171,6 +171,11 @@ fn word_length(from: &[char]) -> usize {
 mod tests {
     use super::*;
 
+    fn rendered(line: u32, column: u32, text: &str) -> String {
+        let fault = Fault::new(line, column, "w", "");
+        fault.render("f", text).english()
+    }
+
     #[test]
     fn a_fault_shows_its_line_and_a_mark_under_the_word() {
         let fault = Fault::new(2, 8, "upper-case letter in `NAME`", "a lower-case key");
@@ -185,22 +190,12 @@ mod tests {
     #[test]
     fn a_string_is_marked_as_a_whole() {
         let text = "x = 'a b' 'c'\n";
-        assert!(
-            Fault::new(1, 5, "w", "")
-                .render("f", text)
-                .english()
-                .ends_with("f:1:5: w\nx = 'a b' 'c'\n    ^~~~~")
-        );
+        assert!(rendered(1, 5, text).ends_with("f:1:5: w\nx = 'a b' 'c'\n    ^~~~~"));
     }
 
     #[test]
     fn tabs_and_windows_line_ends_leave_the_mark_in_its_place() {
-        assert!(
-            Fault::new(1, 2, "w", "")
-                .render("f", "\tx y\r\n")
-                .english()
-                .ends_with("\n x y\n ^")
-        );
+        assert!(rendered(1, 2, "\tx y\r\n").ends_with("\n x y\n ^"));
     }
 
     #[test]
@@ -233,7 +228,7 @@ mod tests {
     #[test]
     fn a_very_long_line_is_cut_around_the_place() {
         let text = format!("{}HERE {}", "x ".repeat(50_000), "y".repeat(100_000));
-        let shown = Fault::new(1, 100_001, "w", "").render("f", text).english();
+        let shown = rendered(1, 100_001, &text);
         assert!(
             shown.len() < 400 && shown.contains("HERE") && shown.contains("^~~~"),
             "{shown}"

@@ -18,7 +18,7 @@ const IGNORE: &str = "--ignore";
 const MAX_PAUSE: &str = "--max-pause";
 
 /// Options that the toolstack understands.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct CheckedOptions {
     /// The words to pass on to the toolstack.
     pub words: Vec<String>,
@@ -29,8 +29,7 @@ pub(crate) struct CheckedOptions {
     /// `xl -C`: the file that is sent as the domU's config, and the index of its name among the
     /// words that were checked, our own options included.
     pub config: Option<(String, usize)>,
-    /// The domU keeps running while its memory is copied: always with `xl`, on request with `xm`.
-    pub live: bool,
+
     /// `--ignore`, which is not among `words`.
     pub ignored_checks: Vec<Check>,
     /// `--max-pause`, which is not among `words` either.
@@ -162,15 +161,7 @@ fn read(
     words: &[String],
     is_from_peer: bool,
 ) -> Result<CheckedOptions, BadOption> {
-    let mut checked = CheckedOptions {
-        words: Vec::new(),
-        ignored_checks: Vec::new(),
-        max_pause: None,
-        leave_paused: false,
-        has_custom_transport: false,
-        config: None,
-        live: toolstack == Toolstack::Xl,
-    };
+    let mut checked = CheckedOptions::default();
     let known_options = match toolstack {
         Toolstack::Xl => XL,
         Toolstack::Xm => XM,
@@ -220,7 +211,7 @@ fn read(
                 (Toolstack::Xl, "-p") => checked.leave_paused = true,
                 (Toolstack::Xl, "-s") => checked.has_custom_transport = true,
                 (Toolstack::Xl, "-C") => checked.config = value,
-                (_, "-l" | "--live") => checked.live = true,
+
                 _ => {}
             }
         }
@@ -359,7 +350,7 @@ mod tests {
     }
 
     #[test]
-    fn xl_knows_its_own_and_is_always_live() {
+    fn xl_knows_its_own() {
         for text in [
             "",
             "--live",
@@ -373,7 +364,7 @@ mod tests {
         ] {
             let checked = check(Xl, &words(text)).unwrap_or_else(|bad| panic!("{text}: {bad}"));
             assert!(
-                checked.live && !checked.leave_paused && !checked.has_custom_transport,
+                !checked.leave_paused && !checked.has_custom_transport,
                 "{text}"
             );
             assert_eq!(checked.words, words(text));
@@ -445,7 +436,7 @@ mod tests {
     }
 
     #[test]
-    fn xm_is_live_only_when_asked() {
+    fn xm_knows_its_own() {
         for text in [
             "",
             "-p 8002",
@@ -461,12 +452,12 @@ mod tests {
         ] {
             let checked = check(Xm, &words(text)).unwrap_or_else(|bad| panic!("{text}: {bad}"));
             assert!(
-                !checked.live && !checked.leave_paused && !checked.has_custom_transport,
+                !checked.leave_paused && !checked.has_custom_transport,
                 "{text}"
             );
         }
         for text in ["-l", "--live", "-ls", "-l -p 8002", "-lp8002"] {
-            assert!(check(Xm, &words(text)).unwrap().live, "{text}");
+            assert!(check(Xm, &words(text)).is_ok(), "{text}");
         }
         for (text, hint) in [
             ("-p", "a number"),

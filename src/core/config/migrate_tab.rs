@@ -72,7 +72,7 @@ impl Table {
     /// A "did you mean" for a host name that the table does not have, if it has a similar one.
     pub(crate) fn suggest_similar_host(&self, typed: &HostName) -> Option<Advice> {
         let hosts: Vec<&HostName> = self.entries.iter().flat_map(|e| &e.hosts).collect();
-        if hosts.iter().any(|host| host.same_host(typed)) {
+        if hosts.contains(&typed) {
             return None;
         }
         did_you_mean(typed.as_str(), &hosts)
@@ -91,15 +91,8 @@ impl Table {
 
     /// The number of lines with a fault that are not entries of this domU.
     pub(crate) fn count_other_faulty_lines(&self, domu: &DomuName) -> usize {
-        let own_lines: Vec<u32> = self.faulty_lines(domu).collect();
-        let mut lines: Vec<u32> = self
-            .faults
-            .iter()
-            .map(|f| f.line)
-            .filter(|line| !own_lines.contains(line))
-            .collect();
-        lines.dedup();
-        lines.len()
+        let faulty = self.faulty_entries.iter();
+        faulty.filter(|(name, _)| name != domu.as_str()).count()
     }
 
     /// The faults in the entries of this domU.
@@ -113,6 +106,15 @@ impl Table {
     /// The line of an entry of this domU that has a fault.
     pub(crate) fn faulty_line(&self, domu: &DomuName) -> Option<u32> {
         self.faulty_lines(domu).next()
+    }
+
+    /// Turns the entries on the lines of these faults into faulty ones.
+    fn refuse_entries(&mut self, faults: Vec<Fault>) {
+        let lines: BTreeSet<u32> = faults.iter().map(|fault| fault.line).collect();
+        for entry in self.entries.extract_if(.., |it| lines.contains(&it.line)) {
+            self.faulty_entries.push((entry.domu.into(), entry.line));
+        }
+        self.faults.extend(faults);
     }
 
     fn faulty_lines(&self, domu: &DomuName) -> impl Iterator<Item = u32> {
@@ -144,8 +146,8 @@ pub fn parse(text: &str) -> Table {
             }
         }
     }
-    refuse_duplicates(&mut table);
-    refuse_ambiguous_hosts(&mut table);
+    table.refuse_entries(duplicates(&table.entries));
+    table.refuse_entries(ambiguous_hosts(&table.entries));
     file_error::sort_by_position(&mut table.faults);
     table
 }
@@ -283,7 +285,7 @@ fn parse_host_list(
         // The next item begins after the comma.
         item_column += item.chars().count() as u32 + 1;
         match item.trim().parse::<HostName>() {
-            Ok(host) if hosts.iter().any(|(_, other)| other.same_host(&host)) => {
+            Ok(host) if hosts.iter().any(|(_, other)| *other == host) => {
                 let what = msg!("host {} is listed twice", host);
                 add_fault(at, what, msg!("each host once, the preferred first"));
             }
@@ -303,39 +305,30 @@ fn parse_host_list(
     hosts
 }
 
-/// Turns the entries of a domU that has several into faults: it is not known which one is meant.
-fn refuse_duplicates(table: &mut Table) {
-    let entries = std::mem::take(&mut table.entries);
+/// A fault for each entry of a domU that has several: it is not known which one is meant.
+fn duplicates(entries: &[TableEntry]) -> Vec<Fault> {
     let mut lines: BTreeMap<&DomuName, Vec<u32>> = BTreeMap::new();
-    for entry in &entries {
+    for entry in entries {
         lines.entry(&entry.domu).or_default().push(entry.line);
     }
-    for entry in &entries {
-        match lines[&entry.domu].iter().find(|line| **line != entry.line) {
-            None => table.entries.push(entry.clone()),
-            Some(other) => {
-                table
-                    .faulty_entries
-                    .push((entry.domu.to_string(), entry.line));
-                table.faults.push(Fault::new(
-                    entry.line,
-                    1,
-                    msg!("{} has another entry on line {}", entry.domu, other),
-                    msg!("one entry for each domU, with its hosts as host1,host2"),
-                ));
-            }
+    let mut faults = Vec::new();
+    for entry in entries {
+        if let Some(other) = lines[&entry.domu].iter().find(|line| **line != entry.line) {
+            let what = msg!("{} has another entry on line {}", entry.domu, other);
+            let expected = msg!("one entry for each domU, with its hosts as host1,host2");
+            faults.push(Fault::new(entry.line, 1, what, expected));
         }
     }
+    faults
 }
 
-/// Turns an entry into a fault if one of its short names fits two full names of the table.
-fn refuse_ambiguous_hosts(table: &mut Table) {
-    let entries = std::mem::take(&mut table.entries);
+/// A fault for each short name that fits two full names of the table.
+fn ambiguous_hosts(entries: &[TableEntry]) -> Vec<Fault> {
     let is_full = |host: &&HostName| host.label_and_domain().1.is_some();
     let hosts = entries.iter().flat_map(|entry| &entry.hosts);
     let full_names: BTreeSet<&HostName> = hosts.filter(is_full).collect();
-    for entry in &entries {
-        let mut faults = Vec::new();
+    let mut faults = Vec::new();
+    for entry in entries {
         for (host, column) in entry.hosts.iter().zip(&entry.host_columns) {
             let mut meanings = full_names.iter().filter(|full| **full == host);
             if let Some((one, other)) = meanings.next().zip(meanings.next()) {
@@ -344,14 +337,8 @@ fn refuse_ambiguous_hosts(table: &mut Table) {
                 faults.push(Fault::new(entry.line, *column, what, expected));
             }
         }
-        if faults.is_empty() {
-            table.entries.push(entry.clone());
-        } else {
-            let domu = entry.domu.to_string();
-            table.faulty_entries.push((domu, entry.line));
-            table.faults.extend(faults);
-        }
     }
+    faults
 }
 
 #[cfg(test)]

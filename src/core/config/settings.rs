@@ -377,14 +377,10 @@ mod tests {
             "\u{feff}deadline = 4m # the UPS lasts 10\nexport WAIT=“90m”",
         ] {
             let (settings, faults) = read(SettingsFile::Evacuation, text);
+            let times = [settings.evacuation_deadline, settings.return_timeout];
             assert_eq!(
-                settings.evacuation_deadline,
-                Some(Duration::from_secs(240)),
-                "{text}"
-            );
-            assert_eq!(
-                settings.return_timeout,
-                Some(Duration::from_secs(5400)),
+                times,
+                [240, 5400].map(Duration::from_secs).map(Some),
                 "{text}"
             );
             assert!(faults.is_empty(), "{faults:?}");
