@@ -74,13 +74,10 @@ fn names_for_migrate(system: &dyn System) -> CompletionNames {
         names.domus.push(state_entry.domu.to_string());
         names.hosts.push(state_entry.host.to_string());
     }
-    for file in system
-        .list(Path::new(CONFIG_COPIES_FOLDER))
-        .unwrap_or_default()
-    {
-        names
-            .domus
-            .extend(file.strip_suffix(".cfg").map(String::from));
+    let copies = system.list(Path::new(CONFIG_COPIES_FOLDER));
+    for file in copies.unwrap_or_default() {
+        let domu = file.strip_suffix(".cfg");
+        names.domus.extend(domu.map(String::from));
     }
     names
 }

@@ -81,8 +81,8 @@ impl<'a> EveryHost<'a> {
         let mut outputs = self.run_on_others(words);
         for host in &self.hosts {
             self.context.out(msg!("On {}:", host));
-            self.exits
-                .push(self.finish(self.context, host, words, &mut outputs));
+            let exit = self.finish(self.context, host, words, &mut outputs);
+            self.exits.push(exit);
         }
     }
 
@@ -99,20 +99,13 @@ impl<'a> EveryHost<'a> {
                 _ => context.console.say(To::Err, &format!("{host}: {text}")),
             };
             let console = &RedirectedConsole::new(context.console, &collect);
-            self.exits.push(self.finish(
-                Context { console, ..context },
-                host,
-                &words,
-                &mut outputs,
-            ));
+            let exit = self.finish(Context { console, ..context }, host, &words, &mut outputs);
+            self.exits.push(exit);
             match serde_json::from_str(&printed.take()) {
                 Ok(report) => reports.push(report),
                 Err(_) => {
-                    context.err(msg!(
-                        "{} is not included: {}",
-                        host,
-                        msg!("it has sent no report")
-                    ));
+                    let why = msg!("it has sent no report");
+                    context.err(msg!("{} is not included: {}", host, why));
                     self.exits.push(Exit::Unreachable);
                 }
             }
@@ -129,11 +122,8 @@ impl<'a> EveryHost<'a> {
             Exit::Unreachable => 2,
             _ => 3,
         };
-        self.exits
-            .iter()
-            .copied()
-            .max_by_key(rank)
-            .unwrap_or(Exit::Done)
+        let worst = self.exits.iter().copied().max_by_key(rank);
+        worst.unwrap_or(Exit::Done)
     }
 
     fn run_on_others(&self, words: &[String]) -> Outputs {

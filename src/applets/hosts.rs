@@ -3,7 +3,7 @@
 use crate::cli::hosts::HostsArgs;
 use crate::core::fleet::{Fleet, HostRoom};
 use crate::core::inventory::{Inventory, domu_of};
-use crate::core::report::exit::{CommandResult, Exit, failed};
+use crate::core::report::exit::{CommandResult, Exit};
 use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, HostName, join, unique};
 use crate::core::report::size::{MIB, Size};
@@ -63,8 +63,7 @@ pub(crate) fn run(context: Context<'_>, args: &HostsArgs) -> CommandResult {
     lines.sort_by_key(|line| line.host);
     if args.json {
         let all = json!({"version": 1, "hosts": lines});
-        let text = serde_json::to_string_pretty(&all).map_err(failed)?;
-        context.console.say(To::Machine, &text);
+        context.console.say(To::Machine, &format!("{all:#}"));
     } else {
         print(context, args, &lines);
     }

@@ -18,14 +18,12 @@ use crate::core::report::message::{Message, ToMessage};
 use crate::core::report::names::{DomuName, HostName, add_missing, join, unique};
 use crate::core::stored::lost_replicas::LostReplicas;
 use crate::disk::kept::kept_generations;
-use crate::fleet::own_inventory;
-use crate::fleet::{self, FleetRequest, WithoutKey};
+use crate::fleet::{self, FleetRequest, WithoutKey, own_inventory};
 use crate::host::act::add_lines::add_lines;
 use crate::host::context::Context;
 use crate::host::observe::inspect::{HostState, SnapshotPurpose};
 use crate::host::remember::inspect_host;
-use crate::host::store::domu_lists;
-use crate::host::store::record;
+use crate::host::store::{domu_lists, record};
 use crate::msg;
 use crate::peer::ssh;
 use crate::standby::restore::{self, Restoration};
@@ -226,7 +224,7 @@ fn hosts_for_new_entry(
                 .on(home)
         } else {
             let mut standbys = vec![host_state.host.clone()];
-            standbys.extend(hosts.into_iter().filter(|host| !host.same_host(home)));
+            standbys.extend(hosts.into_iter().filter(|host| host != home));
             let line = table_line(domu, &standbys, NEW_ENTRY_OPTIONS);
             Advice::Do(msg!(
                 "Add this to {} on {}: {}",
@@ -295,16 +293,14 @@ fn hosts_for_new_entry(
 
 /// Tells the operator what to run now that the table has new entries.
 fn print_next_steps(context: Context<'_>, us: &HostName) {
-    let step = |command: String| Advice::Do(Message::plain(command));
-    let mut steps = Vec::new();
+    let step = |command: OwnCommand<'_>| Advice::Do(Message::plain(command.to_string()));
     // With a key, this command sends the list of domUs to the standbys when it ends. Without one,
     // the operator has to send it with `check --sync` after `setup`.
-    if ssh::has_key(context.system, us) {
-        steps.push(step(OwnCommand::Check.to_string()));
+    let steps = if ssh::has_key(context.system, us) {
+        vec![step(OwnCommand::Check)]
     } else {
-        steps.push(step(OwnCommand::SetupAll.to_string()));
-        steps.push(step(OwnCommand::CheckSync.to_string()));
-    }
+        vec![step(OwnCommand::SetupAll), step(OwnCommand::CheckSync)]
+    };
     context.print_with_advice(To::Err, &msg!("Next:"), &steps);
 }
 

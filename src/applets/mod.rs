@@ -157,13 +157,8 @@ pub fn run(
     argv: &[String],
     environment: &Environment,
 ) -> i32 {
-    run_applet(
-        system,
-        console,
-        argv,
-        Applet::read(argv, console.language()),
-        environment,
-    )
+    let applet = Applet::read(argv, console.language());
+    run_applet(system, console, argv, applet, environment)
 }
 
 /// Runs an applet, or prints the help or the error of its command line. Returns the exit code.
@@ -208,7 +203,7 @@ fn run_applet(
     // The name is put in front of the text of a failure. `migrate2` is a verb of `xen-migrate`.
     let (name, result) = match &applet {
         Applet::XenMigrate(cli) => match pass_on::run(context, &cli.verb, own_arguments(argv)) {
-            Some(code) => return code,
+            Some(exit) => return exit.code(),
             None => ("xen-migrate", xen_migrate::run(context, &cli.verb)),
         },
         Applet::XenDrbdAuto(cli) => ("xen-drbd-auto", xen_drbd_auto::run(context, &cli.verb)),

@@ -14,8 +14,7 @@ use crate::cli::xen_migrate::{XenMigrateCli, XenMigrateVerb};
 use crate::core::command_forwarding::{CommandPlace, GuestVerb, LocalTraces};
 use crate::core::fleet::Fleet;
 use crate::core::placement::is_own_entry;
-use crate::core::report::exit::combined_exit;
-use crate::core::report::exit::{CommandResult, Exit, failed};
+use crate::core::report::exit::{CommandResult, Exit, combined_exit, failed};
 use crate::core::report::names::{DomuName, HostName, join, unique};
 use crate::core::stored::domu_list::ListedDomu;
 use crate::fleet;
@@ -43,9 +42,9 @@ struct NamedDomus {
 }
 
 /// Runs the command where it belongs, and returns its exit code. `None`: all of it belongs here.
-pub(super) fn run(context: Context<'_>, verb: &XenMigrateVerb, argv: &[String]) -> Option<i32> {
+pub(super) fn run(context: Context<'_>, verb: &XenMigrateVerb, argv: &[String]) -> Option<Exit> {
     if let Some(exit) = reverse_all_with_takeovers(context, verb, argv) {
-        return Some(exit.code());
+        return Some(exit);
     }
     let guest_verb = verb.guest_verb().filter(|_| context.requester.is_none())?;
     let named = named_domus(context, verb)?;
@@ -63,13 +62,10 @@ pub(super) fn run(context: Context<'_>, verb: &XenMigrateVerb, argv: &[String]) 
         if named.domus.len() == 1 || is_refused_here || guest_verb == GuestVerb::Status {
             return None;
         }
-        return Some(
-            end_here(context, verb, &|context| {
-                let host_state = inspect::host_state(context.system, context.toolstack)?;
-                Err(fleet::domu_not_found(context, &host_state, unknown))
-            })
-            .code(),
-        );
+        return Some(end_here(context, verb, &|context| {
+            let host_state = inspect::host_state(context.system, context.toolstack)?;
+            Err(fleet::domu_not_found(context, &host_state, unknown))
+        }));
     }
     let parts = split_by_place(&fleet, guest_verb, &named, &foreign);
     if parts.iter().all(|part| part.place == CommandPlace::Here) {
@@ -81,7 +77,7 @@ pub(super) fn run(context: Context<'_>, verb: &XenMigrateVerb, argv: &[String]) 
             return None;
         }
         context.err(msg!("--json takes the domUs of one host at a time."));
-        return Some(Exit::Usage.code());
+        return Some(Exit::Usage);
     }
 
     let mut command = verb_and_options(argv)?;
@@ -94,7 +90,7 @@ pub(super) fn run(context: Context<'_>, verb: &XenMigrateVerb, argv: &[String]) 
     if guest_verb == GuestVerb::Status {
         exits.retain(|exit| *exit != Exit::Done);
     }
-    Some(combined_exit(&exits).code())
+    Some(combined_exit(&exits))
 }
 
 /// `reverse ALL` on a host that runs domUs in place of homes which are back: each is reversed as if
@@ -206,7 +202,7 @@ pub(super) fn run_anywhere(context: Context<'_>, words: &[String]) -> CommandRes
     let argv = [&["xen-migrate".to_string()], words].concat();
     let cli = XenMigrateCli::try_parse_from(&argv).map_err(failed)?;
     match run(context, &cli.verb, &argv) {
-        Some(code) => Ok(Exit::from_code(code)),
+        Some(exit) => Ok(exit),
         None => run_here(context, words),
     }
 }
@@ -302,7 +298,7 @@ fn domus_of_other_hosts(
         return None;
     }
     // No host sends a domU to itself.
-    if named.to.as_ref().is_some_and(|to| to.same_host(&us)) {
+    if named.to.as_ref() == Some(&us) {
         return Some(domus);
     }
     let table = migrate_tab::read(system).ok()?;

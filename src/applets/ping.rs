@@ -4,7 +4,8 @@
 //! named. If the login fails, it looks for the cause. `setup` uses some of these steps too.
 
 use crate::core::login;
-use crate::core::report::advice::Advice;
+use crate::core::login::LoginObstacle;
+use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::{CommandResult, Exit, Failure};
 use crate::core::report::names::HostName;
@@ -36,7 +37,7 @@ pub(super) fn own_name_distinct_from(
     peer: &HostName,
 ) -> CommandResult<HostName> {
     let us = hostname::host(system)?;
-    if peer.same_host(&us) {
+    if *peer == us {
         let text = msg!("{} is this host. Name the peer.", peer);
         Err(Failure::new(Exit::Usage, text))
     } else {
@@ -73,12 +74,8 @@ fn diagnose_failure(
         let facts = failed_login::facts(&RemoteHost::new(system, us, host));
         if let Some(obstacle) = login::obstacle(&facts) {
             let failure = Failure::new(Exit::Unreachable, error.message());
-            let mut note = obstacle.note(host);
-            if obstacle.needs_authorized_keys_line() {
-                let show_line = OwnCommand::Setup(host.as_str()).to_string();
-                note.advice.push(Advice::See(show_line));
-            }
-            return failure.with_cause(note);
+            let show_line = OwnCommand::Setup(host.as_str()).as_see();
+            return failure.with_cause(note_of_obstacle(&obstacle, host, show_line));
         }
     }
     let wrong_port = failed_login::wrong_port(system, host, &error);
@@ -89,14 +86,25 @@ fn diagnose_failure(
     }
 }
 
+/// What keeps the key from working on `host`. `show_line` is advised if the operator needs the
+/// key's line to remove that.
+pub(super) fn note_of_obstacle(
+    obstacle: &LoginObstacle,
+    host: &HostName,
+    show_line: Advice,
+) -> Note {
+    let mut note = obstacle.note(host);
+    if obstacle.needs_authorized_keys_line() {
+        note.advice.push(show_line);
+    }
+    note
+}
+
 /// Fails if the answer to a ping of `host` has come from this host, or from one with another name.
 fn check_who_answered(us: &HostName, host: &HostName, pong: &Pong) -> CommandResult<()> {
-    // This host would answer with exactly the name `us`, so `==` is enough.
-    let is_this_host = pong.host == *us;
-    let has_expected_name =
-        host.is_address() || pong.host.same_host(host) || pong.fqdn == host.as_str();
+    let has_expected_name = host.is_address() || pong.host == *host || pong.fqdn == host.as_str();
     let check_address = Advice::Do(msg!("Check its address: getent hosts {}", host));
-    if is_this_host {
+    if pong.host == *us {
         let text = msg!("{} leads to this host", host);
         return Err(Failure::new(Exit::Refused, text).with_advice(check_address));
     }

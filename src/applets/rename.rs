@@ -5,7 +5,7 @@
 //! migration key, and a peer changes the name in `authorized_keys`. The table belongs to the
 //! operator, so for that there is only advice.
 
-use super::setup::way_back::authorized_keys_path;
+use super::setup::way_back::edit_authorized_keys;
 use crate::core::config::migrate_tab;
 use crate::core::config::plain_text::FileText;
 use crate::core::login::AUTHORIZED_KEYS;
@@ -30,7 +30,7 @@ pub(super) fn run(context: Context<'_>, rename: HostRename<'_>) -> CommandResult
     let system = context.system;
     let us = hostname::host(system)?;
     refuse_if_two_hosts(system, rename, &us)?;
-    let is_renamed_here = rename.new.same_host(&us);
+    let is_renamed_here = *rename.new == us;
     let mut is_changed = state_file::rename_host(system, rename)?;
     if is_changed {
         print_changed(context, STATE_FILE, rename);
@@ -38,8 +38,10 @@ pub(super) fn run(context: Context<'_>, rename: HostRename<'_>) -> CommandResult
     if is_renamed_here {
         is_changed |= move_key(context, rename.old, &us)?;
     } else {
-        let is_key_line_changed = rename_in_authorized_keys(system, rename).map_err(failed)?;
-        if is_key_line_changed {
+        let renamed = |file: &[u8]| {
+            FileText(rename.rename_in_authorized_keys(&FileText::of_bytes(file).0)).to_bytes()
+        };
+        if edit_authorized_keys(system, renamed).map_err(failed)? {
             print_changed(context, AUTHORIZED_KEYS, rename);
             is_changed = true;
         }
@@ -61,10 +63,8 @@ fn refuse_if_two_hosts(
 ) -> CommandResult<()> {
     let drbd = read_drbd_conf(system, us);
     if let Some(what) = drbd.read_errors.first() {
-        return Err(Failure::new(
-            Exit::Refused,
-            msg!("{}\nNo changes made.", what),
-        ));
+        let text = msg!("{}\nNo changes made.", what);
+        return Err(Failure::new(Exit::Refused, text));
     }
     let names = drbd.conf.hosts.iter();
     let configured: Vec<HostName> = names.filter_map(|name| name.parse().ok()).collect();
@@ -114,7 +114,7 @@ fn move_key(context: Context<'_>, old: &HostName, us: &HostName) -> CommandResul
 /// The path of a host's migration key. Its file may have the name with a domain, or without.
 fn key_path_of(system: &dyn System, host: &HostName) -> Option<String> {
     let mut names = names_of_keys(system).into_iter();
-    match names.find(|name| name.same_host(host)) {
+    match names.find(|name| name == host) {
         Some(name) => Some(ssh::key_path(&name)),
         None => ssh::has_key(system, host).then(|| ssh::key_path(host)),
     }
@@ -142,25 +142,12 @@ fn move_file(system: &dyn System, from: &str, to: &str) -> Result<(), Message> {
     delete(system, from)
 }
 
-/// Changes the peer's name in its line of authorized_keys. Returns whether a line has changed.
-fn rename_in_authorized_keys(system: &dyn System, rename: HostRename<'_>) -> Result<bool, Message> {
-    let path = authorized_keys_path(system);
-    let bytes = read(system, &path)?.unwrap_or_default();
-    let before = FileText::of_bytes(&bytes);
-    let after = FileText(rename.rename_in_authorized_keys(&before.0));
-    if after == before {
-        return Ok(false);
-    }
-    write(system, &path, &after.to_bytes())?;
-    Ok(true)
-}
-
 /// Advises to change the old name in the table, which only the operator edits.
 fn print_table_advice(context: Context<'_>, rename: HostRename<'_>) {
     let Ok(table) = store::migrate_tab::read(context.system) else {
         return;
     };
-    let has_old_name = |host: &HostName| host.same_host(rename.old) && !host.same_host(rename.new);
+    let has_old_name = |host: &HostName| host == rename.old && host != rename.new;
     for entry in &table.entries {
         if entry.hosts.iter().any(has_old_name) {
             let (path, line) = (migrate_tab::PATH, entry.line);

@@ -59,7 +59,10 @@ fn intent_of_xen_migrate(verb: &XenMigrateVerb) -> Option<(CommandIntent, Vec<Do
             CommandIntent::NeedsTableEntry,
             valid_domu_names(&args.domus),
         ),
-        XenMigrateVerb::Failover(args) => return intent_of_failover(args),
+        XenMigrateVerb::Failover(FailoverArgs {
+            which: DomuArgument::Domu(domu),
+            ..
+        }) => (CommandIntent::Failover, vec![domu.clone()]),
         _ => return None,
     })
 }
@@ -72,14 +75,6 @@ fn intent_of_xen_drbd_auto(verb: &XenDrbdAutoVerb) -> Option<(CommandIntent, Vec
         XenDrbdAutoVerb::Explain { domu } => {
             Some((CommandIntent::NeedsTableEntry, vec![domu.clone()]))
         }
-        _ => None,
-    }
-}
-
-/// `None` for `failover ALL`, which names no domU.
-fn intent_of_failover(args: &FailoverArgs) -> Option<(CommandIntent, Vec<DomuName>)> {
-    match &args.which {
-        DomuArgument::Domu(domu) => Some((CommandIntent::Failover, vec![domu.clone()])),
         _ => None,
     }
 }

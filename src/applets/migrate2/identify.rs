@@ -21,7 +21,7 @@ pub(super) fn identify_peer(
     from: Option<&HostName>,
 ) -> Result<Option<HostName>, Note> {
     match (&args.peer, from) {
-        (Some(old), Some(new)) if !old.same_host(new) => {
+        (Some(old), Some(new)) if old != new => {
             let what = msg!(
                 "this key belongs to {} (--peer in authorized_keys), not to {}",
                 old,

@@ -39,11 +39,10 @@ use crate::fleet;
 use crate::host::act::connections::joined_sides;
 use crate::host::act::outdate;
 use crate::host::context::Context;
-use crate::host::cut_links;
 use crate::host::observe::{details, hostname, inspect};
-use crate::host::old_copies;
 use crate::host::peers::{self, signs_of_life};
 use crate::host::store::{dead_hosts, migrate_tab, state_file};
+use crate::host::{cut_links, old_copies};
 use crate::lifecycle;
 use crate::migration::{receive, recover, reverse, send};
 use crate::msg;
@@ -315,8 +314,7 @@ fn send_to_peer(
     let table = migrate_tab::read(context.system)?;
     let state_file = state_file::read(context.system, &us)?;
     let state_entry = state_file.state_entry(domu);
-    if let Some(state_entry) =
-        state_entry.filter(|r| r.state.is_in_flight() && r.host.same_host(peer))
+    if let Some(state_entry) = state_entry.filter(|it| it.state.is_in_flight() && it.host == *peer)
     {
         return Err(msg!(
             "its migration was interrupted ({}); run: {}",
@@ -352,10 +350,10 @@ fn recover_with_peer(
     let us = hostname::host(context.system)?;
     let state_file = state_file::read(context.system, &us)?;
     match state_file.state_entry(domu) {
-        Some(entry) if entry.host.same_host(peer) => Ok(exit_code_answer(
-            context,
-            recover::recover_domu(context, domu),
-        )),
+        Some(entry) if entry.host == *peer => {
+            let ended = recover::recover_domu(context, domu);
+            Ok(exit_code_answer(context, ended))
+        }
         Some(entry) => Err(msg!(
             "{} is {} {} here, {} is not involved",
             domu,

@@ -19,9 +19,8 @@ use crate::host::context::Context;
 use crate::host::observe::hostname;
 use crate::messages::Language;
 use crate::msg;
-use crate::peer::make_printable;
 use crate::peer::passed_command::OutputLine;
-use crate::peer::version;
+use crate::peer::{make_printable, version};
 use crate::system::{Console, LockSignal, System, To, quoted, shortened};
 
 /// How many commands can be cancelled at a time. Each holds one of so many locks, because the file
@@ -100,7 +99,7 @@ fn read_survey(system: &dyn System) -> Result<Vec<Inventory>, Message> {
         // The answer was about the peer's key. In a cluster, each host also reports on all keys.
         let readiness = inventory.cluster.iter().map(|it| &it.readiness);
         let mut narrow_keys = readiness.flat_map(|it| &it.narrow_keys);
-        inventory.accepts_commands = !narrow_keys.any(|host| host.same_host(&us));
+        inventory.accepts_commands = !narrow_keys.any(|host| *host == us);
     }
     Ok(survey)
 }

@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 
 use super::admit::AdmittedHost;
+use super::cluster::steps::ClusterStep;
 use super::retired::Retirement;
 use super::steps::{self, SetupStep, StepReport};
 use super::{cluster, harden};
@@ -16,7 +17,7 @@ use crate::core::report::advice::Advice;
 use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::report::message::{Message, ToMessage};
-use crate::core::report::names::{HostName, has_host, join, unique};
+use crate::core::report::names::{HostName, join, unique};
 use crate::host::context::Context;
 use crate::host::observe::hostname;
 use crate::host::store::remembered_fleet;
@@ -25,6 +26,7 @@ use crate::msg;
 use crate::peer::root_login::RootLogin;
 use crate::peer::root_program::{first_steps, is_silence, program_here, read_report, step_call};
 use crate::system::To;
+use std::ops::Range;
 
 /// The most hosts that are followed.
 const MAX_HOSTS: usize = 100;
@@ -44,12 +46,12 @@ pub(super) struct FoundHost<'a> {
     /// The path of `xen-migrate` there.
     program: String,
     /// Its answer to the first step.
-    description: StepReport,
+    pub description: StepReport,
 }
 
 pub(super) struct FleetSetup<'a> {
     pub context: Context<'a>,
-    hosts: Vec<FoundHost<'a>>,
+    pub hosts: Vec<FoundHost<'a>>,
     /// The hosts that have given up replicas, and that no host names any more.
     pub former_hosts: Vec<HostName>,
     /// The other members that no host names, that do not answer, and whose domUs nobody misses.
@@ -60,11 +62,10 @@ pub(super) struct FleetSetup<'a> {
 }
 
 pub(super) fn run(context: Context<'_>, args: &SetupArgs) -> CommandResult {
-    let _lock = context
-        .system
-        .lock("setup", "xen-migrate setup ALL")
-        .map_err(failed)?;
-    let mut setup = FleetSetup::find(context, args.program.as_ref(), &args.add, &args.except)?;
+    let lock = context.system.lock("setup", "xen-migrate setup ALL");
+    let _lock = lock.map_err(failed)?;
+    let mut setup = FleetSetup::without_hosts(context);
+    setup.find_hosts(args.program.as_ref(), &args.add, &args.except)?;
     if setup.hosts.len() == 1 {
         if setup.has_problems || !setup.lost_members.is_empty() {
             let text = msg!("No other host could be set up. No changes made.");
@@ -91,10 +92,8 @@ pub(super) fn run(context: Context<'_>, args: &SetupArgs) -> CommandResult {
         "With these keys (migrate2 --fleet), root on each host may start, stop, migrate and fail over the domUs of all others."
     ));
     let mut retirement = Retirement::agree(&mut setup, args);
-    setup.has_problems |= setup
-        .lost_members
-        .iter()
-        .any(|it| !retirement.hosts.contains(it));
+    let mut lost = setup.lost_members.iter();
+    setup.has_problems |= lost.any(|it| !retirement.hosts.contains(it));
     if !args.install {
         harden::print_plan(&setup);
     }
@@ -143,19 +142,6 @@ pub(super) fn added_hosts(args: &SetupArgs) -> String {
 }
 
 impl<'a> FleetSetup<'a> {
-    /// `program`: where `xen-migrate` is on all hosts, if that was said. `also`: hosts that no
-    /// other need name. `except`: hosts that are not asked.
-    pub(super) fn find(
-        context: Context<'a>,
-        program: Option<&String>,
-        also: &[HostName],
-        except: &[HostName],
-    ) -> CommandResult<Self> {
-        let mut setup = FleetSetup::without_hosts(context);
-        setup.find_hosts(program, also, except)?;
-        Ok(setup)
-    }
-
     pub(super) fn without_hosts(context: Context<'a>) -> Self {
         FleetSetup {
             context,
@@ -165,10 +151,6 @@ impl<'a> FleetSetup<'a> {
             silent_hosts: Vec::new(),
             has_problems: false,
         }
-    }
-
-    pub(super) fn add_host(&mut self, found: FoundHost<'a>) {
-        self.hosts.push(found);
     }
 
     pub(super) fn host_names(&self) -> Vec<HostName> {
@@ -189,7 +171,9 @@ impl<'a> FleetSetup<'a> {
     }
 
     /// Asks this host for its peers and the members of its fleet, then those for theirs, and so on.
-    fn find_hosts(
+    /// `program`: where `xen-migrate` is on all hosts, if that was said. `also`: hosts that no
+    /// other need name. `except`: hosts that are not asked.
+    pub(super) fn find_hosts(
         &mut self,
         program: Option<&String>,
         also: &[HostName],
@@ -220,12 +204,13 @@ impl<'a> FleetSetup<'a> {
         {
             seen.push(name.clone());
             migration::fail_if_cancelled(self.context)?;
-            if self.add_name(&name, &name) || has_host(&tried, &name) || tried.len() >= MAX_HOSTS {
+            if self.add_name(&name, &name) || tried.contains(&name) || tried.len() >= MAX_HOSTS {
                 continue;
             }
             tried.push(name.clone());
             match self.describe(&name, program) {
-                Ok((found, report)) if !self.add_name(&found.host, &name) => {
+                Ok(found) if !self.add_name(&found.host, &name) => {
+                    let report = found.description.clone();
                     self.print_problems(&name, &report);
                     self.hosts.push(found);
                     names = unique([names, report.peers].concat());
@@ -238,17 +223,17 @@ impl<'a> FleetSetup<'a> {
         }
         let mut in_use = names.clone();
         for found in &self.hosts {
-            if found.login.is_none() || found.names.iter().any(|it| has_host(&names, it)) {
+            if found.login.is_none() || found.names.iter().any(|it| names.contains(it)) {
                 in_use.push(found.host.clone());
             }
         }
-        former.retain(|host| !has_host(&in_use, host));
-        self.hosts.retain(|found| !has_host(&former, &found.host));
+        former.retain(|host| !in_use.contains(host));
+        self.hosts.retain(|found| !former.contains(&found.host));
         for (host, why) in failures {
-            if has_host(&names, &host) {
+            if names.contains(&host) {
                 self.has_problems = true;
                 self.context.err(msg!("{}: {}", host, why));
-            } else if !has_host(&former, &host) && !has_host(&self.host_names(), &host) {
+            } else if !former.contains(&host) && !self.host_names().contains(&host) {
                 self.note_lost_member(host, why);
             }
         }
@@ -258,15 +243,11 @@ impl<'a> FleetSetup<'a> {
 
     /// A member that no host names may be retired, unless that would end the alarm for its domUs.
     fn note_lost_member(&mut self, host: HostName, why: Message) {
-        let (remembered, found) = (
-            remembered_fleet::read(self.context.system),
-            self.host_names(),
-        );
+        let remembered = remembered_fleet::read(self.context.system);
+        let found = self.host_names();
         let is_elsewhere = |domu| {
-            remembered
-                .hosts_with(domu)
-                .iter()
-                .any(|it| has_host(&found, it))
+            let hosts = remembered.hosts_with(domu);
+            hosts.iter().any(|it| found.contains(it))
         };
         self.context.err(msg!("{}: {}", host, why));
         if remembered.domus_wanted_on(&host).iter().all(is_elsewhere) {
@@ -278,11 +259,7 @@ impl<'a> FleetSetup<'a> {
 
     /// Notes a further name of a host. Returns false if that host has not been found yet.
     fn add_name(&mut self, host: &HostName, name: &HostName) -> bool {
-        let Some(found) = self
-            .hosts
-            .iter_mut()
-            .find(|found| has_host(&found.names, host))
-        else {
+        let Some(found) = self.hosts.iter_mut().find(|it| it.names.contains(host)) else {
             return false;
         };
         if !found.names.contains(name) {
@@ -296,39 +273,28 @@ impl<'a> FleetSetup<'a> {
         &mut self,
         name: &HostName,
         program: Option<&String>,
-    ) -> Result<(FoundHost<'a>, StepReport), Message> {
-        let Context {
-            system, console, ..
-        } = self.context;
-        let us = hostname::host(system)?;
-        let contact = first_steps(
-            system,
-            console,
-            &us,
-            std::slice::from_ref(name),
-            program,
-            &SetupStep::Describe,
-        )
-        .remove(0)?;
+    ) -> Result<FoundHost<'a>, Message> {
+        let (system, console) = (self.context.system, self.context.console);
+        let (us, names) = (hostname::host(system)?, std::slice::from_ref(name));
+        let contact =
+            first_steps(system, console, &us, names, program, &SetupStep::Describe).remove(0)?;
         if contact.output.as_ref().map_or(true, is_silence) {
             self.silent_hosts.push(name.clone());
         }
         let report: StepReport = read_report(contact.output)?;
-        let host = report
-            .host
-            .clone()
-            .ok_or_else(|| Message::join(report.problems.clone(), "; "))?;
-        if !name.is_address() && !host.same_host(name) {
+        let Some(host) = report.host.clone() else {
+            return Err(Message::join(report.problems, "; "));
+        };
+        if !name.is_address() && host != *name {
             return Err(msg!("it answers that it is {}", host));
         }
-        let found = FoundHost {
+        Ok(FoundHost {
             names: unique([host.clone(), name.clone()]),
             host,
             login: Some(contact.login),
             program: contact.program,
-            description: report.clone(),
-        };
-        Ok((found, report))
+            description: report,
+        })
     }
 
     /// Makes the settings safe, creates the keys, installs each on all other hosts, and tests them.
@@ -341,13 +307,11 @@ impl<'a> FleetSetup<'a> {
             hosts: admitted[&target.host].clone(),
         });
         let others = |tester: &FoundHost<'_>| {
-            Vec::from_iter(
-                admitted[&tester.host]
-                    .iter()
-                    .map(|other| other.host.clone()),
-            )
+            Vec::from_iter(admitted[&tester.host].iter().map(|it| it.host.clone()))
         };
-        let tests = self.collect_reports(|tester| SetupStep::Test(others(tester)));
+        let tests = self.collect_reports(0..self.hosts.len(), |tester| {
+            SetupStep::Test(others(tester))
+        });
         if tests.iter().all(|report| report.denied_by.is_empty()) {
             return self.print_reports(&tests);
         }
@@ -357,7 +321,7 @@ impl<'a> FleetSetup<'a> {
         self.on_each_host(|target| {
             let mut hosts = admitted[&target.host].clone();
             for other in &mut hosts {
-                other.was_denied = has_host(&tests[&other.host].denied_by, &target.host);
+                other.was_denied = tests[&other.host].denied_by.contains(&target.host);
             }
             hosts.retain(|other| other.was_denied);
             SetupStep::Admit {
@@ -406,11 +370,7 @@ impl<'a> FleetSetup<'a> {
     /// Creates the keys, and returns for each host the others that it has to admit. A host without
     /// a key is left out from here on.
     fn prepare(&mut self, key_type: &str) -> BTreeMap<HostName, Vec<AdmittedHost>> {
-        let all_names: Vec<HostName> = self
-            .hosts
-            .iter()
-            .flat_map(|found| found.names.clone())
-            .collect();
+        let all_names = Vec::from_iter(self.hosts.iter().flat_map(|it| it.names.clone()));
         let reports = self.on_each_host(|_| SetupStep::Prepare {
             key_type: key_type.to_string(),
             hosts: all_names.clone(),
@@ -456,32 +416,32 @@ impl<'a> FleetSetup<'a> {
         &mut self,
         step_for: impl Fn(&FoundHost<'_>) -> SetupStep,
     ) -> Vec<StepReport> {
-        let reports = self.collect_reports(step_for);
+        let reports = self.collect_reports(0..self.hosts.len(), step_for);
         self.print_reports(&reports);
         reports
     }
 
+    /// Has the hosts at these positions do their steps, and prints the notes.
     fn collect_reports(
         &mut self,
+        positions: Range<usize>,
         step_for: impl Fn(&FoundHost<'_>) -> SetupStep,
     ) -> Vec<StepReport> {
-        let context = self.context;
+        let (context, hosts) = (self.context, &self.hosts[positions]);
         if context.should_stop() {
             self.has_problems = true;
-            return vec![StepReport::default(); self.hosts.len()];
+            return vec![StepReport::default(); hosts.len()];
         }
         let mut calls = Vec::new();
-        for found in &self.hosts {
+        for found in hosts {
             let login = found.login.iter();
             calls.extend(login.map(|login| step_call(login, &found.program, &step_for(found))));
         }
-        let mut outputs = context
-            .system
-            .run_all(&calls, MAX_PARALLEL_HOSTS)
-            .into_iter();
+        let outputs = context.system.run_all(&calls, MAX_PARALLEL_HOSTS);
+        let mut outputs = outputs.into_iter();
 
         let mut reports = Vec::new();
-        for found in &self.hosts {
+        for found in hosts {
             reports.push(match found.login.as_ref().and_then(|_| outputs.next()) {
                 Some(output) => read_report(output).unwrap_or_else(|why| StepReport {
                     problems: vec![why],
@@ -490,7 +450,7 @@ impl<'a> FleetSetup<'a> {
                 None => steps::perform(context, &step_for(found)),
             });
         }
-        for (found, report) in self.hosts.iter().zip(&reports) {
+        for (found, report) in hosts.iter().zip(&reports) {
             for note in &report.notes {
                 context.out(msg!("{}: {}", found.host, note));
             }
@@ -500,17 +460,13 @@ impl<'a> FleetSetup<'a> {
 
     /// Like [`Self::on_each_host`], for one host alone.
     pub(super) fn on_host(&mut self, position: usize, step: impl Fn() -> SetupStep) -> StepReport {
-        let mut alone = FleetSetup {
-            hosts: vec![self.hosts.remove(position)],
-            former_hosts: Vec::new(),
-            lost_members: Vec::new(),
-            silent_hosts: Vec::new(),
-            ..*self
-        };
-        let report = alone.on_each_host(|_| step()).remove(0);
-        self.hosts.insert(position, alone.hosts.remove(0));
-        self.has_problems = alone.has_problems;
-        report
+        let mut reports = self.collect_reports(position..position + 1, |_| step());
+        self.print_problems(&self.host_names()[position], &reports[0]);
+        reports.remove(0)
+    }
+
+    pub(super) fn cluster_step(&mut self, step: ClusterStep) -> Vec<StepReport> {
+        self.on_each_host(|_| SetupStep::Cluster(step.clone()))
     }
 
     fn print_reports(&mut self, reports: &[StepReport]) {

@@ -6,7 +6,7 @@ use crate::core::config::plain_text::FileText;
 use crate::core::config::settings::shell_value;
 use crate::core::inventory::xendomains::SAVE_SETTING;
 use crate::core::report::message::Message;
-use crate::core::report::names::HostName;
+use crate::core::report::names::{HostName, join};
 use crate::host::act::services::{exists, keep_copy, read, run, write};
 use crate::host::observe::health::DISABLE_SENDPAGE_PARAMETER;
 use crate::host::observe::inventory::BLOCK_DRBD;
@@ -89,11 +89,9 @@ impl DefaultChange {
             DefaultChange::NoSaving(file) => {
                 msg!("set {} in {}", format!("{SAVE_SETTING}=\"\""), file)
             }
-            DefaultChange::CommonOptions(options) => msg!(
-                "set {} in {}",
-                crate::core::report::names::join(options, ", "),
-                drbd_files::COMMON_FILE
-            ),
+            DefaultChange::CommonOptions(options) => {
+                msg!("set {} in {}", join(options, ", "), drbd_files::COMMON_FILE)
+            }
         }
     }
 

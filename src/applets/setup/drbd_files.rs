@@ -106,10 +106,8 @@ pub(super) fn add_common_options(system: &dyn System, us: &HostName) -> Result<S
 pub(super) fn own_disks(system: &dyn System, us: &HostName, drbd: &DrbdState) -> Vec<OwnDisk> {
     let mut disks = Vec::new();
     for configured in &drbd.conf.resources {
-        let (name, text) = (
-            &configured.resource,
-            system.read_text_or_empty(&path_of(&configured.resource)),
-        );
+        let name = &configured.resource;
+        let text = system.read_text_or_empty(&path_of(name));
         if configured
             .volumes
             .first()

@@ -2,9 +2,8 @@
 //! itself, and the secret of a disk on all of its hosts together.
 
 use super::all_hosts::FleetSetup;
-use super::defaults;
-use super::drbd_files;
 use super::steps::{SetupStep, StepReport};
+use super::{defaults, drbd_files};
 use crate::applets::setup::drbd_files::OwnDisk;
 use crate::core::report::message::Message;
 use crate::core::report::names::{HostName, ResourceName, join, unique};
@@ -28,11 +27,8 @@ pub(super) fn print_plan(setup: &FleetSetup<'_>) {
 /// Only a host that has reported something to change is asked.
 pub(super) fn install(setup: &mut FleetSetup<'_>) {
     let without_secret = disks_without_secret(setup);
-    let secrets = Vec::from_iter(
-        without_secret
-            .iter()
-            .map(|_| drbd::new_secret(setup.context.system)),
-    );
+    let system = setup.context.system;
+    let secrets = Vec::from_iter(without_secret.iter().map(|_| drbd::new_secret(system)));
     let reports = Vec::from_iter(setup.descriptions().map(|(_, it)| it.clone()));
     let mut is_any_in_doubt = false;
     for (position, report) in reports.iter().enumerate() {
@@ -62,7 +58,7 @@ fn disks_without_secret(setup: &FleetSetup<'_>) -> Vec<OwnDisk> {
     for disk in setup.descriptions().flat_map(|(_, it)| &it.own_disks) {
         let takes_part = |name: &String| {
             setup.descriptions().any(|(host, report)| {
-                name.parse().is_ok_and(|it: HostName| it.same_host(host)) && has_disk(report, disk)
+                name.parse().is_ok_and(|it: HostName| it == *host) && has_disk(report, disk)
             })
         };
         if disk.has_secret {

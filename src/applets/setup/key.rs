@@ -50,9 +50,11 @@ pub(super) fn ensure_public_key(
     // If ssh-keygen cannot read the private half, the two are not compared: ssh will report the
     // reason.
     let derived = derive_public_key(system, &path).unwrap_or_default();
-    let mut derived_words = derived.split_whitespace();
-    if let (Some(derived_type), Some(derived_data)) = (derived_words.next(), derived_words.next())
-        && (derived_type, derived_data) != stored
+    let mut words = derived.split_whitespace();
+    if words
+        .next()
+        .zip(words.next())
+        .is_some_and(|it| it != stored)
     {
         let text = msg!(
             "{} is the public half of another key than {}",

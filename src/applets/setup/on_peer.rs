@@ -2,14 +2,13 @@
 //! second half, `way_back`, adds the peer's key here.
 
 use super::PeerSetup;
-use super::command_to_repeat;
+
 use crate::applets::send_stream::SSH_ERROR;
 use crate::core::login::key_lines::{KeyRights, rights_of};
 use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::{Exit, Failure, failed};
 use crate::core::report::message::Message;
 use crate::core::report::names::HostName;
-use crate::host::context::Context;
 use crate::msg;
 use crate::peer::root_login::RootLogin;
 use crate::system::{Input, To};
@@ -28,19 +27,14 @@ const LOGIN_TIME_LIMIT: Duration = Duration::from_mins(5);
 
 /// The rights for this host's key on the peer. Two hosts of a fleet keep theirs, unless the
 /// operator has taken `--fleet` from this host's earlier key there, or may have.
-pub(super) fn rights_for_new_line(
-    context: Context<'_>,
-    args: &PeerSetup,
-    root: &RootLogin<'_>,
-    us: &HostName,
-) -> KeyRights {
-    if args.rights == KeyRights::Migrations {
+pub(super) fn rights_for_new_line(setup: &PeerSetup<'_>, root: &RootLogin<'_>) -> KeyRights {
+    if setup.rights == KeyRights::Migrations {
         return KeyRights::Migrations;
     }
-    let peer = &args.host;
+    let (context, peer) = (setup.context, setup.peer);
     let why_narrow = match read_authorized_keys(root) {
         None => msg!("Its present keys could not be read."),
-        Some(file) if rights_of(&file, us) == Some(KeyRights::Migrations) => {
+        Some(file) if rights_of(&file, &setup.us) == Some(KeyRights::Migrations) => {
             msg!("This host's line there does not have it.")
         }
         Some(_) => {
@@ -65,23 +59,20 @@ fn read_authorized_keys(root: &RootLogin<'_>) -> Option<String> {
 }
 
 /// Adds `line` to root's authorized_keys on the peer, unless it is there already. The line holds
-/// this host's `public_key` with its options. Other lines are not changed. The login is root's own
+/// this host's public key with its options. Other lines are not changed. The login is root's own
 /// ssh, since the migration key does not work yet.
 ///
 /// ssh may have to ask for a password, a passphrase, or about a host key. So it stays in our
 /// process group: in one of its own it would be stopped by SIGTTOU (termios(3)). It also inherits
 /// our standard streams, which leaves only its exit code to tell the result.
 pub(super) fn install(
-    context: Context<'_>,
-    args: &PeerSetup,
+    setup: &PeerSetup<'_>,
     root: &RootLogin<'_>,
     line: &str,
-    public_key: &str,
 ) -> Result<(), Failure> {
-    let system = context.system;
-    let peer = &args.host;
+    let (context, peer) = (setup.context, setup.peer);
     // This command without `--install` prints the line, so that a person can add it.
-    let again = command_to_repeat(args);
+    let again = setup.command_to_repeat();
     // The script below has the line in single quotes.
     if line.contains('\'') {
         return Err(failed(msg!(
@@ -90,7 +81,7 @@ pub(super) fn install(
         )));
     }
     // A public key reads `TYPE BASE64 COMMENT`, and the comment does not identify it.
-    let type_and_base64: Vec<&str> = public_key.split(' ').take(2).collect();
+    let type_and_base64: Vec<&str> = setup.public_key.split(' ').take(2).collect();
     let key = type_and_base64.join(" ");
     // The four lines of the script:
     // 1. Create authorized_keys if it is missing.
@@ -106,14 +97,11 @@ pub(super) fn install(
     );
     let mut call = root.call(&script).with_time_limit(LOGIN_TIME_LIMIT);
     call.stdin = Input::Inherited;
-    let output = system
-        .run(&call)
-        .map_err(|e| Failure::new(Exit::Unreachable, e.to_string()))?;
+    let output = context.system.run(&call);
+    let output = output.map_err(|e| Failure::new(Exit::Unreachable, e.to_string()))?;
     match output.code() {
         Some(0) => context.out(msg!("Key installed on {}.", peer)),
-        Some(ALREADY_THERE) => {
-            context.out(msg!("Key already installed on {}.", peer));
-        }
+        Some(ALREADY_THERE) => context.out(msg!("Key already installed on {}.", peer)),
         Some(OTHER_OPTIONS) => {
             context.err(msg!(
                 "Warning: {} has this key already, with other options (the line above). No changes made.\n  \

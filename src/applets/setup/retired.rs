@@ -5,15 +5,13 @@
 use super::all_hosts::FleetSetup;
 use super::cluster::steps::ClusterStep;
 use super::steps::SetupStep;
-use super::way_back::authorized_keys_path;
+use super::way_back::edit_authorized_keys;
 use crate::cli::xen_migrate::SetupArgs;
 use crate::core::login::key_lines::without_keys_of;
 use crate::core::report::command::OwnCommand;
 use crate::core::report::message::Message;
-use crate::core::report::names::{HostName, has_host, unique};
-use crate::host::act::services::{read, write};
-use crate::host::store::domu_lists;
-use crate::host::store::record;
+use crate::core::report::names::{HostName, unique};
+use crate::host::store::{domu_lists, record};
 use crate::msg;
 use crate::system::System;
 
@@ -39,11 +37,11 @@ impl<'a> Retirement<'a> {
         for host in &[setup.former_hosts.clone(), setup.lost_members.clone()].concat() {
             let answer = setup.describe(host, args.program.as_ref()).ok();
             let fleet = setup.host_names();
-            let peers = answer.as_ref().map_or(&[][..], |(_, report)| &report.peers);
+            let peers = answer.as_ref().map_or(&[][..], |it| &it.description.peers);
             // It has replicas with further hosts.
             if peers
                 .iter()
-                .any(|peer| !has_host(&fleet, peer) && !has_host(&setup.former_hosts, peer))
+                .any(|peer| !fleet.contains(peer) && !setup.former_hosts.contains(peer))
             {
                 continue;
             }
@@ -71,8 +69,8 @@ impl<'a> Retirement<'a> {
             let question = msg!("Drop its keys, and take it out of the fleet? [y/N]");
             if args.install && (args.yes || context.console.confirm(&question) == Some(true)) {
                 retirement.hosts.push(host.clone());
-                if let Some((found, _)) = answer {
-                    retirement.reached.add_host(found);
+                if let Some(found) = answer {
+                    retirement.reached.hosts.push(found);
                 }
             } else {
                 context.out(msg!(
@@ -80,11 +78,15 @@ impl<'a> Retirement<'a> {
                     if args.install { "--yes" } else { "--install" }
                 ));
                 // A new host must know it too. The cluster's plan is for the hosts without it.
-                if let Some((found, report)) = answer
+                if let Some(found) = answer
                     && !args.cluster
-                    && report.members.iter().any(|it| has_host(&fleet, it))
+                    && found
+                        .description
+                        .members
+                        .iter()
+                        .any(|it| fleet.contains(it))
                 {
-                    setup.add_host(found);
+                    setup.hosts.push(found);
                 }
             }
         }
@@ -100,8 +102,7 @@ impl<'a> Retirement<'a> {
     pub(super) fn leave_cluster(&mut self) -> bool {
         for step in [ClusterStep::StopPacemaker, ClusterStep::Remove] {
             if !self.reached.has_problems {
-                self.reached
-                    .on_each_host(|_| SetupStep::Cluster(step.clone()));
+                self.reached.cluster_step(step);
             }
         }
         !self.reached.has_problems
@@ -122,32 +123,23 @@ impl<'a> Retirement<'a> {
 
 /// The hosts that this one has had replicas with, and has not dropped.
 pub(super) fn former_hosts(system: &dyn System) -> Vec<HostName> {
-    let records = record::known(system).former_replicas.clone().into_iter();
-    unique(
-        records
-            .filter(|it| !it.is_retired && it.now_on.is_empty())
-            .map(|it| it.host),
-    )
+    let mut records = record::known(system).former_replicas.clone();
+    records.retain(|it| !it.is_retired && it.now_on.is_empty());
+    unique(records.into_iter().map(|it| it.host))
 }
 
 /// This host's part. The records come last, so that a failure is asked about again.
 pub(super) fn drop_here(system: &dyn System, host: &HostName) -> Result<(), Message> {
-    let path = authorized_keys_path(system);
-    let before = read(system, &path)?.unwrap_or_default();
-    let after = without_keys_of(&before, host);
-    if after != before {
-        write(system, &path, &after)?;
+    if edit_authorized_keys(system, |file| without_keys_of(file, host))? {
         system.log(&format!("setup: {host} is retired, and its key is dropped"));
     }
     domu_lists::discard_received(system, host)?;
     record::update(system, |saved| {
-        for record in saved
-            .former_replicas
-            .iter_mut()
-            .filter(|it| it.host.same_host(host))
-        {
-            record.is_retired = true;
-            record.needs_outdating = false;
+        for former in &mut saved.former_replicas {
+            if former.host == *host {
+                former.is_retired = true;
+                former.needs_outdating = false;
+            }
         }
     })
 }

@@ -1,12 +1,16 @@
 //! What each host does for `setup ALL`. The host on which that is typed runs `setup ALL --step` on
 //! the others as root, with a [`SetupStep`] on standard input, and reads a [`StepReport`].
 
-use super::cluster;
 use super::cluster::steps::ClusterStep;
+use super::way_back::obstacle_of_own_sshd;
+use super::{cluster, defaults, drbd_files, harden, key, retired};
 use crate::applets::init;
-use crate::cli::common::BadValue;
+use crate::applets::ping::note_of_obstacle;
+use crate::cli::common::{BadValue, Verbosity};
 use crate::cli::xen_migrate;
 use crate::core::cluster::plan::MemberFacts;
+use crate::host::observe::{hostname, inspect, readiness};
+use crate::power;
 use std::collections::BTreeMap;
 use std::mem;
 use std::net::IpAddr;
@@ -14,22 +18,19 @@ use std::net::IpAddr;
 use serde::{Deserialize, Serialize};
 
 use super::admit::{AdmittedHost, admit};
-use super::{defaults, drbd_files, harden, key, retired};
-use crate::cli::common::Verbosity;
 use crate::core::cluster::qdevice::Guest;
 use crate::core::cluster::readiness::Readiness;
 use crate::core::inventory::InventoryScope;
-use crate::core::login::{self, LoginObstacle};
+use crate::core::login;
 use crate::core::report::advice::Note;
 use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::{CommandResult, Exit, failed};
 use crate::core::report::message::{Message, ToMessage};
-use crate::core::report::names::{HostName, ResourceName, has_host, unique};
+use crate::core::report::names::{HostName, ResourceName, unique};
 use crate::core::report::stored_note::StoredNote;
 use crate::fleet;
 use crate::fleet::{FleetRequest, WithoutKey};
 use crate::host::context::Context;
-use crate::host::observe::{hostname, inspect};
 use crate::host::store::{migrate_tab, remembered_fleet, state_file};
 use crate::migration::verbosity::VerbosityFilter;
 use crate::msg;
@@ -145,55 +146,49 @@ fn try_step(
     };
     let context = Context { console, ..context };
     match step {
-        SetupStep::Describe => describe(system, &us, report),
-        SetupStep::Harden { secrets } => {
-            harden::here(system, &us, secrets, report);
-            Ok(())
-        }
-        SetupStep::Prepare { key_type, hosts } => prepare(context, &us, key_type, hosts, report),
+        SetupStep::Describe => describe(system, &us, report)?,
+        SetupStep::Harden { secrets } => harden::here(system, &us, secrets, report),
+        SetupStep::Prepare { key_type, hosts } => prepare(context, &us, key_type, hosts, report)?,
         SetupStep::Admit { program, hosts } => {
             let program = xen_migrate::program(program).map_err(|BadValue(why)| why)?;
             for host in hosts {
-                report
-                    .problems
-                    .extend(admit(system, &us, &program, host).err());
+                let admitted = admit(system, &us, &program, host);
+                report.problems.extend(admitted.err());
             }
             if hosts.iter().any(|host| host.was_denied) {
-                report.problems.extend(obstacle_of_own_sshd(system, &us));
+                let show_lines = OwnCommand::PrintKeyLines.as_see();
+                let obstacle = obstacle_of_own_sshd(system, &us, show_lines);
+                report.problems.extend(obstacle.map(|it| it.to_message()));
             }
-            Ok(())
         }
         SetupStep::Test(hosts) | SetupStep::TestAgain(hosts) => {
             let explains_denials = matches!(step, SetupStep::TestAgain(_));
-            test(context, hosts, explains_denials, report)
+            test(context, hosts, explains_denials, report)?;
         }
-        SetupStep::Retire(hosts) => hosts
-            .iter()
-            .try_for_each(|host| retired::drop_here(system, host)),
+        SetupStep::Retire(hosts) => {
+            for host in hosts {
+                retired::drop_here(system, host)?;
+            }
+        }
         SetupStep::AskSwitches(hosts) => {
-            report.readiness = Some(cluster::switches::ask_here(system, &us, hosts)?);
-            Ok(())
+            power::checks::ask_all(system, hosts)?;
+            report.readiness = Some(readiness::read(system, &us, hosts));
         }
-        SetupStep::Cluster(step) => cluster::steps::perform(system, &us, step, report),
+        SetupStep::Cluster(step) => cluster::steps::perform(system, &us, step, report)?,
     }
+    Ok(())
 }
 
 fn describe(system: &dyn System, us: &HostName, report: &mut StepReport) -> Result<(), Message> {
     let drbd = inspect::read_drbd_conf(system, us);
-    report
-        .peers
-        .extend(drbd.peer_names().filter_map(|name| name.parse().ok()));
-    report
-        .problems
-        .extend(drbd.conf_read_error().map(Message::plain));
+    report.peers = Vec::from_iter(drbd.peer_names().filter_map(|name| name.parse().ok()));
+    report.problems = Vec::from_iter(drbd.conf_read_error().map(Message::plain));
     for entry in migrate_tab::read(system)?.entries {
         report.peers.extend(entry.hosts);
     }
     report.members = remembered_fleet::members(system);
-    report.pending_changes = defaults::pending(system, us)
-        .iter()
-        .map(|it| it.describe())
-        .collect();
+    let pending = defaults::pending(system, us);
+    report.pending_changes = pending.iter().map(|it| it.describe()).collect();
     report.own_disks = drbd_files::own_disks(system, us, &drbd);
     report.former_hosts = retired::former_hosts(system);
     report.peers = unique(mem::take(&mut report.peers));
@@ -221,20 +216,6 @@ fn prepare(
     Ok(())
 }
 
-/// Why this host's sshd does not read the lines in `authorized_keys`, or refuses root anyway.
-fn obstacle_of_own_sshd(system: &dyn System, us: &HostName) -> Option<Message> {
-    let obstacle = login::obstacle_in_settings(&failed_login::sshd_here(system)?)?;
-    Some(note_of_obstacle(&obstacle, us).to_message())
-}
-
-fn note_of_obstacle(obstacle: &LoginObstacle, host: &HostName) -> Note {
-    let mut note = obstacle.note(host);
-    if obstacle.needs_authorized_keys_line() {
-        note.advice.push(OwnCommand::PrintKeyLines.as_see());
-    }
-    note
-}
-
 /// Looks for the cause of a failed login, which takes further logins.
 fn cause_of_failed_login(system: &dyn System, us: &HostName, host: &HostName) -> Option<Note> {
     let remote = RemoteHost::new(system, us, host);
@@ -251,7 +232,7 @@ fn cause_of_failed_login(system: &dyn System, us: &HostName, host: &HostName) ->
     }
     let facts = failed_login::facts(&remote);
     Some(match login::obstacle(&facts) {
-        Some(obstacle) => note_of_obstacle(&obstacle, host),
+        Some(obstacle) => note_of_obstacle(&obstacle, host, OwnCommand::PrintKeyLines.as_see()),
         None => login::note_for_unexplained_denial(host, facts.source_address),
     })
 }
@@ -270,16 +251,15 @@ fn test(
     for host in hosts {
         if let Some(no_answer) = fleet.no_answer(host) {
             let mut problem = msg!("cannot log in to {}: {}", host, no_answer.in_one_line());
-            if (explains_denials || !has_host(&report.denied_by, host))
+            if (explains_denials || !report.denied_by.contains(host))
                 && let Some(cause) = cause_of_failed_login(context.system, &fleet.here.host, host)
             {
                 problem += msg!("\n  {}", cause.to_message());
             }
             report.problems.push(problem);
         } else if !fleet.accepts_commands(host) {
-            report
-                .problems
-                .push(msg!("{} accepts no commands from it", host));
+            let problem = msg!("{} accepts no commands from it", host);
+            report.problems.push(problem);
         }
     }
     report.notes = init::restore_if_blank(context, &mut fleet)?;

@@ -5,121 +5,84 @@
 //! `xen-migrate setup` on the peer, which prints a line for `authorized_keys`. That line is rebuilt
 //! from its harmless parts, added to the file here, and tested with `xen-migrate ping` on the peer.
 
-use super::PeerSetup;
-use super::{program_here, program_on_peer};
+use super::{PeerSetup, program_here};
+use crate::applets::ping::note_of_obstacle;
 use crate::cli::xen_migrate::addresses;
 use crate::core::login::key_lines::{FLEET_OPTION, KeyRights, key_line};
 use crate::core::login::{self, AUTHORIZED_KEYS};
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;
 use crate::core::report::message::Message;
-use crate::core::report::names::HostName;
+use crate::core::report::names::{HostName, is_made_of};
 use crate::host::act::add_lines::add_lines;
-use crate::host::context::Context;
+use crate::host::act::services::{read, write};
 use crate::msg;
 use crate::peer::failed_login;
 use crate::peer::root_login::RootLogin;
 use crate::system::{System, To};
-use std::io;
 use std::path::Path;
 
-/// Why the peer cannot log in here, or why it is not known whether it can.
-enum PeerKeyError {
-    /// Root could not run xen-migrate on the peer.
-    PeerCommandFailed,
-    /// `authorized_keys` could not be written here.
-    NotWritten(io::Error),
-    /// This line is in `authorized_keys`, but the peer still cannot log in.
-    Denied(String),
-}
-
 /// Installs the peer's key, or prints what is left to do.
-pub(super) fn install(
-    context: Context<'_>,
-    args: &PeerSetup,
-    root_login: &RootLogin<'_>,
-    us: &HostName,
-) {
-    let Err(why) = install_key_of_peer(context, args, root_login, us) else {
-        return;
-    };
-    let (text, advice) = describe_error(context.system, why, us, &args.host);
-    context.print_with_advice(To::Err, &text, &advice);
-}
-
-/// What to say if the peer's key could not be installed or does not work, and what to advise.
-fn describe_error(
-    system: &dyn System,
-    why: PeerKeyError,
-    us: &HostName,
-    peer: &HostName,
-) -> (Message, Vec<Advice>) {
-    let mut cannot_log_in = msg!("{} cannot log in here yet.", peer);
-    // On the peer, this command shows the line that is missing here.
-    let show_line = OwnCommand::Setup(us.as_str()).as_fix().on(peer);
-    match why {
-        PeerKeyError::PeerCommandFailed => (
-            msg!("Whether {} can log in here is not known.", peer),
-            vec![OwnCommand::Ping(us.as_str()).as_see().on(peer)],
-        ),
-        PeerKeyError::NotWritten(why) => {
-            cannot_log_in += msg!("\n  {}: {}", AUTHORIZED_KEYS, why);
-            (cannot_log_in, vec![show_line])
-        }
-        PeerKeyError::Denied(line) => match obstacle_here(system, us, line) {
-            Some(note) => {
-                cannot_log_in += msg!("\n  {}", note.what);
-                (cannot_log_in, note.advice)
-            }
-            None => (cannot_log_in, vec![show_line]),
-        },
+pub(super) fn install(setup: &PeerSetup<'_>, root_login: &RootLogin<'_>) {
+    if let Err(note) = install_key_of_peer(setup, root_login) {
+        setup
+            .context
+            .print_with_advice(To::Err, &note.what, &note.advice);
     }
-}
-
-/// What in the settings of this host's sshd keeps the peer's line from working.
-fn obstacle_here(system: &dyn System, us: &HostName, line: String) -> Option<Note> {
-    let obstacle = login::obstacle_in_settings(&failed_login::sshd_here(system)?)?;
-    let mut note = obstacle.note(us);
-    if obstacle.needs_authorized_keys_line() {
-        // The line is printed as it is, like a command, so that it can be pasted.
-        note.advice.push(Advice::Do(Message::command(line)));
-    }
-    Some(note)
 }
 
 /// Has the peer print its line for authorized_keys, and installs that here, unless its key works
 /// already.
-fn install_key_of_peer(
-    context: Context<'_>,
-    args: &PeerSetup,
-    root_login: &RootLogin<'_>,
-    us: &HostName,
-) -> Result<(), PeerKeyError> {
-    let (system, peer) = (context.system, &args.host);
+fn install_key_of_peer(setup: &PeerSetup<'_>, root_login: &RootLogin<'_>) -> Result<(), Note> {
+    let (system, us, peer) = (setup.context.system, &setup.us, setup.peer);
+    let unknown = || {
+        let what = msg!("Whether {} can log in here is not known.", peer);
+        Note::new(what, [OwnCommand::Ping(us.as_str()).as_see().on(peer)])
+    };
     // Runs `xen-migrate VERB THIS_HOST` on the peer.
     let run_on_peer = |verb: &str| {
-        let output =
-            root_login.run_without_prompt(&format!("{} {verb} {us}", program_on_peer(args)));
-        output.ok_or(PeerKeyError::PeerCommandFailed)
+        let command = format!("{} {verb} {us}", setup.program_on_peer());
+        root_login.run_without_prompt(&command).ok_or_else(unknown)
     };
     if run_on_peer("ping")?.is_success() {
         return Ok(());
     }
     send_host_key(system, root_login, us);
     let printed = run_on_peer("setup")?.stdout;
-    let line = printed
-        .lines()
-        .find_map(|line| rebuild_authorized_line(line, peer, args.rights));
-    let line = line.ok_or(PeerKeyError::PeerCommandFailed)?;
+    let mut lines = printed.lines();
+    let line = lines.find_map(|line| rebuild_authorized_line(line, peer, setup.rights));
+    let line = line.ok_or_else(unknown)?;
+
+    // On the peer, this command shows the line that is missing here.
+    let show_line = OwnCommand::Setup(us.as_str()).as_fix().on(peer);
+    let mut failure = Note::new(msg!("{} cannot log in here yet.", peer), [show_line]);
     let file = authorized_keys_path(system);
     let head_of_new_file = "";
-    add_lines(system, &file, head_of_new_file, std::slice::from_ref(&line))
-        .map_err(PeerKeyError::NotWritten)?;
-    if !run_on_peer("ping")?.is_success() {
-        return Err(PeerKeyError::Denied(line));
+    if let Err(why) = add_lines(system, &file, head_of_new_file, std::slice::from_ref(&line)) {
+        failure.what += msg!("\n  {}: {}", AUTHORIZED_KEYS, why);
+        return Err(failure);
     }
-    context.out(msg!("Key of {} installed here.", peer));
+    if !run_on_peer("ping")?.is_success() {
+        // The line is printed as it is, like a command, so that it can be pasted.
+        if let Some(obstacle) = obstacle_of_own_sshd(system, us, Advice::Do(Message::command(line)))
+        {
+            failure.what += msg!("\n  {}", obstacle.what);
+            failure.advice = obstacle.advice;
+        }
+        return Err(failure);
+    }
+    setup.context.out(msg!("Key of {} installed here.", peer));
     Ok(())
+}
+
+/// Why this host's sshd does not read the lines in `authorized_keys`, or refuses root anyway.
+pub(super) fn obstacle_of_own_sshd(
+    system: &dyn System,
+    us: &HostName,
+    show_line: Advice,
+) -> Option<Note> {
+    let obstacle = login::obstacle_in_settings(&failed_login::sshd_here(system)?)?;
+    Some(note_of_obstacle(&obstacle, us, show_line))
 }
 
 /// Adds the host key of this host's sshd to the peer's known_hosts. Without it, ssh there would ask
@@ -139,9 +102,7 @@ fn send_host_key(system: &dyn System, root_login: &RootLogin<'_>, us: &HostName)
 pub(super) fn plain_key(public: &str) -> Option<(&str, &str)> {
     let mut words = public.split_whitespace();
     let (kind, key) = (words.next()?, words.next()?);
-    let is_plain = |c: char| c.is_ascii_alphanumeric() || "+/=-".contains(c);
-    let mut letters = kind.chars().chain(key.chars());
-    letters.all(is_plain).then_some((kind, key))
+    (is_made_of(kind, "+/=-") && is_made_of(key, "+/=-")).then_some((kind, key))
 }
 
 /// Rebuilds the line that `setup` prints on the peer from its addresses, name and key, so that the
@@ -160,14 +121,27 @@ fn rebuild_authorized_line(line: &str, peer: &HostName, rights: KeyRights) -> Op
         .ok()?;
     let (kind, key) = plain_key(public)?;
     let public_key = format!("{kind} {key} xen-migrate@{name}");
-    name.same_host(peer)
-        .then(|| key_line(&from, &program_here(), &name, rights, &public_key))
+    (name == *peer).then(|| key_line(&from, &program_here(), &name, rights, &public_key))
 }
 
 /// The file may be a symbolic link, which sshd follows. Its target is written, to keep the link.
 pub(in crate::applets) fn authorized_keys_path(system: &dyn System) -> String {
     let target = system.resolve(Path::new(AUTHORIZED_KEYS));
     target.unwrap_or_else(|_| AUTHORIZED_KEYS.to_string())
+}
+
+/// Returns whether `edit` has changed the file.
+pub(in crate::applets) fn edit_authorized_keys(
+    system: &dyn System,
+    edit: impl FnOnce(&[u8]) -> Vec<u8>,
+) -> Result<bool, Message> {
+    let path = authorized_keys_path(system);
+    let before = read(system, &path)?.unwrap_or_default();
+    let after = edit(&before);
+    if after != before {
+        write(system, &path, &after)?;
+    }
+    Ok(after != before)
 }
 
 #[cfg(test)]

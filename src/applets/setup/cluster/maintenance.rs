@@ -4,12 +4,11 @@
 use super::refusal;
 use super::steps::ClusterStep;
 use crate::applets::setup::all_hosts::FleetSetup;
-use crate::applets::setup::steps::SetupStep;
 use crate::cli::xen_migrate::MaintenanceArgs;
 use crate::core::cluster::daemons::CorosyncView;
 use crate::core::cluster::plan::ClusterFacts;
 use crate::core::report::exit::{CommandResult, Exit, Failure, failed};
-use crate::core::report::names::{HostName, has_host, join};
+use crate::core::report::names::{HostName, join};
 use crate::host::context::Context;
 use crate::host::observe::{cluster_daemons, cluster_status};
 use crate::host::store::cluster_maintenance;
@@ -47,7 +46,8 @@ fn change(context: Context<'_>, args: &MaintenanceArgs) -> CommandResult<bool> {
         .lock("setup", "xen-migrate maintenance --cluster");
     let _lock = lock.map_err(failed)?;
     let members = cluster_status::members(context.system);
-    let mut setup = FleetSetup::find(context, None, &members, &[])?;
+    let mut setup = FleetSetup::without_hosts(context);
+    setup.find_hosts(None, &members, &[])?;
     let step = match (args.time, args.reason.clone()) {
         (Some(time), Some(reason)) => {
             let facts = facts_of_members(&mut setup);
@@ -68,7 +68,7 @@ fn change(context: Context<'_>, args: &MaintenanceArgs) -> CommandResult<bool> {
         ));
         setup.has_problems = false;
     }
-    setup.on_each_host(|_| SetupStep::Cluster(step.clone()));
+    setup.cluster_step(step);
     Ok(!setup.has_problems)
 }
 
@@ -78,8 +78,8 @@ fn absent_members(system: &dyn System, reached: &[HostName]) -> Vec<HostName> {
         return Vec::new();
     };
     let mut missed = config.names();
-    missed.retain(|host| !has_host(reached, host));
-    let hears_none = |view: CorosyncView| !missed.iter().any(|it| has_host(&view.voters, it));
+    missed.retain(|host| !reached.contains(host));
+    let hears_none = |view: CorosyncView| !missed.iter().any(|it| view.voters.contains(it));
     if missed.is_empty() || !cluster_daemons::corosync(system, &config).is_some_and(hears_none) {
         return Vec::new();
     }
@@ -88,7 +88,7 @@ fn absent_members(system: &dyn System, reached: &[HostName]) -> Vec<HostName> {
 
 /// Of those that answer. A UPS does not wait for a host that is being repaired.
 fn facts_of_members(setup: &mut FleetSetup<'_>) -> ClusterFacts {
-    let reports = setup.on_each_host(|_| SetupStep::Cluster(ClusterStep::InspectMembership));
+    let reports = setup.cluster_step(ClusterStep::InspectMembership);
     let mut members = Vec::new();
     for (host, report) in setup.host_names().into_iter().zip(reports) {
         if let Some(facts) = report.cluster.filter(|facts| facts.our_config().is_some()) {

@@ -8,13 +8,13 @@ pub(in crate::applets) mod maintenance;
 mod qdevice;
 mod qnetd;
 pub(super) mod steps;
-pub(super) mod switches;
+mod switches;
 mod trial;
 mod watchdog;
 
 use super::all_hosts::{FleetSetup, added_hosts};
 use super::retired::Retirement;
-use super::steps::{SetupStep, StepReport};
+use super::steps::StepReport;
 use crate::cli::xen_migrate::SetupArgs;
 use crate::core::cluster::config::{COROSYNC_CONF, ClusterConfig, FENCING_LEVELS, RESOURCE_IDS};
 use crate::core::cluster::plan::{ClusterFacts, ClusterWish};
@@ -22,12 +22,11 @@ use crate::core::cluster::qdevice::Qdevice;
 use crate::core::cluster::status::{ClusterNode, ClusterStatus, NodeState};
 use crate::core::cluster::watchdog::XEN_DRIVER;
 use crate::core::config::settings::SettingsFile;
-use crate::core::report::advice::Advice;
-use crate::core::report::advice::Note;
+use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::report::message::{Message, ToMessage};
-use crate::core::report::names::{HostName, has_host, join, unique};
+use crate::core::report::names::{HostName, join, unique};
 use crate::host::context::Context;
 use crate::host::observe::cluster_status;
 use crate::host::store::settings;
@@ -53,7 +52,7 @@ pub(super) fn set_up(
     let mut facts = inspect(setup)?;
     let leaving = retirement.reached_hosts();
     for (_, member) in &mut facts.0 {
-        member.online_nodes.retain(|it| !has_host(&leaving, it));
+        member.online_nodes.retain(|it| !leaving.contains(it));
     }
     let mut wish = ClusterWish {
         watchdog: args.watchdog,
@@ -94,7 +93,7 @@ pub(super) fn set_up(
         ));
         return Ok(Exit::Done);
     }
-    let again = Advice::If(msg!("that is resolved"), command.to_string());
+    let again = Advice::If(msg!("that is resolved"), command);
     let incomplete = Note::new(msg!("The set-up is not complete."), [again]);
     if !retirement.leave_cluster() {
         return Err(failed(incomplete.to_message()));
@@ -151,7 +150,7 @@ pub(super) fn remove(setup: &mut FleetSetup<'_>, args: &SetupArgs) -> CommandRes
 fn inspect(setup: &mut FleetSetup<'_>) -> CommandResult<ClusterFacts> {
     let hosts = setup.host_names();
     let was_any_missed = setup.has_problems;
-    let reports = setup.on_each_host(|_| SetupStep::Cluster(ClusterStep::Inspect(hosts.clone())));
+    let reports = setup.cluster_step(ClusterStep::Inspect(hosts.clone()));
     let facts: Option<Vec<_>> = reports.into_iter().map(|report| report.cluster).collect();
     match facts {
         Some(facts) if !was_any_missed => Ok(ClusterFacts(hosts.into_iter().zip(facts).collect())),
@@ -315,13 +314,11 @@ fn install(
     on_all_hosts(setup, ClusterStep::Start)?;
 
     let status = wait_until_joined(context, config)?;
-    for retired in status
-        .nodes
-        .iter()
-        .filter(|node| !config.has_member(&node.name))
-    {
-        let words = ["--force", "--remove", retired.name.as_str()];
-        cluster_status::run_tool(system, "crm_node", &words).map_err(failed)?;
+    for node in &status.nodes {
+        if !config.has_member(&node.name) {
+            let words = ["--force", "--remove", node.name.as_str()];
+            cluster_status::run_tool(system, "crm_node", &words).map_err(failed)?;
+        }
     }
     configure_pacemaker(context, config)?;
     wait_for_all(context, config, |node| node.is_watching).map_err(|hosts| {
@@ -338,7 +335,7 @@ fn examine_qnetd<'a>(setup: &mut FleetSetup<'a>, qdevice: &Qdevice) -> CommandRe
     let host = &qdevice.host;
     let qnetd = Qnetd::log_in(setup.context, host);
     let identity = qnetd.identity()?;
-    let reports = setup.on_each_host(|_| SetupStep::Cluster(ClusterStep::ListGuests));
+    let reports = setup.cluster_step(ClusterStep::ListGuests);
     if setup.has_problems {
         return Err(failed(msg!("This needs all hosts. No changes made.")));
     }
@@ -355,7 +352,7 @@ fn examine_qnetd<'a>(setup: &mut FleetSetup<'a>, qdevice: &Qdevice) -> CommandRe
         }
     }
     qnetd.check_that_it_runs()?;
-    setup.on_each_host(|_| SetupStep::Cluster(ClusterStep::ProbeQdevice(qdevice.address)));
+    setup.cluster_step(ClusterStep::ProbeQdevice(qdevice.address));
     if setup.has_problems {
         return Err(Failure::new(Exit::Unreachable, msg!("No changes made.")));
     }
@@ -374,10 +371,8 @@ fn make_certificates(
     let reports = on_all_hosts(setup, step)?;
     let mut certificates = BTreeMap::new();
     for (host, report) in setup.host_names().into_iter().zip(reports) {
-        certificates.insert(
-            host,
-            qnetd.sign(&config.name(), &report.certificate_request)?,
-        );
+        let certificate = qnetd.sign(&config.name(), &report.certificate_request)?;
+        certificates.insert(host, certificate);
     }
     on_all_hosts(setup, ClusterStep::ImportCertificate(certificates)).map(drop)
 }
@@ -390,12 +385,8 @@ fn forget_watchdog(setup: &mut FleetSetup<'_>, config: &ClusterConfig) -> Comman
     wait_until_joined(context, config)?;
     for (id, _) in FENCING_LEVELS {
         let level = format!("<fencing-level id=\"{id}\"/>");
-        cluster_status::run_tool(
-            context.system,
-            "cibadmin",
-            &["--delete", "--xml-text", &level],
-        )
-        .map_err(failed)?;
+        let words = ["--delete", "--xml-text", &level];
+        cluster_status::run_tool(context.system, "cibadmin", &words).map_err(failed)?;
     }
     configure_pacemaker(context, config)
 }
@@ -425,7 +416,7 @@ fn wait_until_joined(context: Context<'_>, config: &ClusterConfig) -> CommandRes
 
 /// Fails if the step fails anywhere, since the next one would not be safe then.
 fn on_all_hosts(setup: &mut FleetSetup<'_>, step: ClusterStep) -> CommandResult<Vec<StepReport>> {
-    let reports = setup.on_each_host(|_| SetupStep::Cluster(step.clone()));
+    let reports = setup.cluster_step(step);
     if setup.has_problems {
         return Err(failed(msg!(
             "The cluster may be stopped now. Until it runs, nothing fails over, and a domU can stall if its standby dies."

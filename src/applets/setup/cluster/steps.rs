@@ -147,12 +147,8 @@ fn inspect(system: &dyn System, us: &HostName, hosts: &[HostName]) -> Result<Mem
             facts.sources.insert(host.clone(), sources);
         }
     }
-    for (configured, in_force) in drbd
-        .conf
-        .resources
-        .iter()
-        .zip(cluster_status::fencing_in_force(system, &drbd, |_| false))
-    {
+    let fencing = cluster_status::fencing_in_force(system, &drbd, |_| false);
+    for (configured, in_force) in drbd.conf.resources.iter().zip(fencing) {
         let would_wait = [&in_force, &configured.options.fencing].contains(&&Fencing::Stonith);
         if would_wait && drbd.conf.with_our_handler.contains(&configured.resource) {
             facts.waiting_for_cluster.push(configured.resource.clone());

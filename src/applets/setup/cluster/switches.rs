@@ -9,21 +9,9 @@ use crate::core::cluster::readiness::{Layout, Readiness, swapped_lines};
 use crate::core::report::advice::Note;
 use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::{CommandResult, Exit, Failure};
-use crate::core::report::message::Message;
-use crate::core::report::names::{HostName, has_host};
 use crate::host::context::Context;
-use crate::host::observe::readiness;
-use crate::system::{System, To};
-use crate::{msg, power};
-
-pub(in crate::applets::setup) fn ask_here(
-    system: &dyn System,
-    us: &HostName,
-    members: &[HostName],
-) -> Result<Readiness, Message> {
-    power::checks::ask_all(system, members)?;
-    Ok(readiness::read(system, us, members))
-}
+use crate::msg;
+use crate::system::To;
 
 /// One host after the other, and only until one finds an obstacle. A wrong password that all hosts
 /// tried at once would lock the account.
@@ -44,7 +32,7 @@ pub(super) fn ask_everywhere(
         for fault in &readiness.switch_faults {
             let what = fault.describe(host.as_str());
             let has_other_way =
-                config.has_watchdog || has_host(&readiness.fenceable_hosts, &fault.host);
+                config.has_watchdog || readiness.fenceable_hosts.contains(&fault.host);
             if fault.is_of_other_machine || !has_other_way {
                 let see = OwnCommand::Power(&fault.host).as_see().on(host);
                 obstacles.push(Note::new(what, [see]));
