@@ -313,26 +313,15 @@ mod tests {
 
     #[test]
     fn a_peer_can_never_ask_for_more() {
-        assert_eq!(
-            Action::SendDomu(ReceiveChecks::default()).to_request_word(),
-            None
-        );
-        assert_eq!(
-            Action::Resume {
-                name_kind: DomainNameKind::MigratedAway,
-                id: 7
-            }
-            .to_request_word(),
-            None
-        );
-        assert_eq!(
-            Action::Destroy {
-                name_kind: DomainNameKind::Plain,
-                id: 7
-            }
-            .to_request_word(),
-            None
-        );
+        let destroy = |name_kind| Action::Destroy { name_kind, id: 7 };
+        let resume = |name_kind| Action::Resume { name_kind, id: 7 };
+        for action in [
+            Action::SendDomu(ReceiveChecks::default()),
+            resume(DomainNameKind::MigratedAway),
+            destroy(DomainNameKind::Plain),
+        ] {
+            assert_eq!(action.to_request_word(), None);
+        }
         for word in [
             "",
             "send",

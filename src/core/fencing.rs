@@ -480,29 +480,18 @@ mod tests {
         use ClusterView::{NoCluster, Quorum, Unknown};
         use PeerInCluster::{Down, Online, Unclear};
         let outdated = Some(DataState::Outdated);
+        let (good, primary) = (Some(DataState::Good), Some(DataState::Primary));
         for (peer, cluster, expected) in [
             (outdated, Quorum(Online), (FenceExit::PeerOutdated, 0)),
             (outdated, Unknown, (FenceExit::PeerOutdated, 0)),
             (None, Quorum(Down), (FenceExit::PeerFenced, 1)),
             (None, Quorum(Online), (FenceExit::PeerUnreachable, 30)),
-            (
-                Some(DataState::Good),
-                Quorum(Online),
-                (FenceExit::PeerUnreachable, 30),
-            ),
+            (good, Quorum(Online), (FenceExit::PeerUnreachable, 30)),
             (None, Quorum(Unclear), (FenceExit::PeerUnreachable, 310)),
             (None, Unknown, (FenceExit::Unknown, 300)),
             (None, NoCluster, (FenceExit::PeerUnreachable, 0)),
-            (
-                Some(DataState::Primary),
-                NoCluster,
-                (FenceExit::Unknown, 300),
-            ),
-            (
-                Some(DataState::Primary),
-                Quorum(Online),
-                (FenceExit::Unknown, 300),
-            ),
+            (primary, NoCluster, (FenceExit::Unknown, 300)),
+            (primary, Quorum(Online), (FenceExit::Unknown, 300)),
         ] {
             assert_eq!(answer(peer, cluster), expected, "{peer:?} {cluster:?}");
         }
@@ -521,58 +510,18 @@ mod tests {
         };
         use Connection::{Connected, Connecting};
         use Role::{Primary, Secondary};
-        for (role, disk, connection, peer_disk, expected) in [
-            (
-                Primary,
-                Disk::UpToDate,
-                Connecting,
-                Disk::Unknown,
-                DataState::Primary,
-            ),
-            (
-                Secondary,
-                Disk::UpToDate,
-                Connecting,
-                Disk::Unknown,
-                DataState::Good,
-            ),
-            (
-                Secondary,
-                Disk::Consistent,
-                Connecting,
-                Disk::Unknown,
-                DataState::Good,
-            ),
-            (
-                Secondary,
-                Disk::UpToDate,
-                Connecting,
-                Disk::Outdated,
-                DataState::Newer,
-            ),
-            (
-                Secondary,
-                Disk::UpToDate,
-                Connected,
-                Disk::Inconsistent,
-                DataState::Good,
-            ),
-            (
-                Secondary,
-                Disk::Outdated,
-                Connecting,
-                Disk::Unknown,
-                DataState::Outdated,
-            ),
-            (
-                Secondary,
-                Disk::Diskless,
-                Connecting,
-                Disk::Unknown,
-                DataState::Inconsistent,
-            ),
+        let primary = state(Primary, Disk::UpToDate, Connecting, Disk::Unknown);
+        assert_eq!(primary, DataState::Primary);
+        let source = state(Secondary, Disk::UpToDate, Connected, Disk::Inconsistent);
+        assert_eq!(source, DataState::Good);
+        for (disk, peer_disk, expected) in [
+            (Disk::UpToDate, Disk::Unknown, DataState::Good),
+            (Disk::Consistent, Disk::Unknown, DataState::Good),
+            (Disk::UpToDate, Disk::Outdated, DataState::Newer),
+            (Disk::Outdated, Disk::Unknown, DataState::Outdated),
+            (Disk::Diskless, Disk::Unknown, DataState::Inconsistent),
         ] {
-            let found = state(role, disk.clone(), connection, peer_disk);
+            let found = state(Secondary, disk.clone(), Connecting, peer_disk);
             assert_eq!(found, expected, "{disk}");
         }
     }

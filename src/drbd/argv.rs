@@ -154,7 +154,11 @@ mod tests {
         "r0".parse().unwrap()
     }
 
-    fn options(two_primaries: bool, fencing: Fencing) -> Options {
+    const OPEN: Options = options(true, Fencing::DontCare);
+    const PROTECTED: Options = options(false, Fencing::ResourceOnly);
+    const FENCED_PAIR: Options = options(true, Fencing::ResourceOnly);
+
+    const fn options(two_primaries: bool, fencing: Fencing) -> Options {
         Options {
             two_primaries,
             fencing,
@@ -171,65 +175,44 @@ mod tests {
 
     #[test]
     fn in_9_both_options_are_in_every_call() {
-        let (open, protected) = (
-            options(true, Fencing::DontCare),
-            options(false, Fencing::ResourceOnly),
-        );
         let both = ["drbdadm net-options --fencing=resource-only --allow-two-primaries=no r0"];
-        assert_eq!(set(DrbdVersion::V9, &protected, &open), both);
+        assert_eq!(set(DrbdVersion::V9, &PROTECTED, &OPEN), both);
         assert_eq!(
-            set(
-                DrbdVersion::V9,
-                &protected,
-                &options(true, Fencing::ResourceOnly)
-            ),
+            set(DrbdVersion::V9, &PROTECTED, &FENCED_PAIR),
             both,
             "also when one is right already"
         );
-        assert!(set(DrbdVersion::V9, &protected, &protected).is_empty());
+        assert!(set(DrbdVersion::V9, &PROTECTED, &PROTECTED).is_empty());
     }
 
     #[test]
     fn in_84_only_what_differs_is_set_and_what_protects_comes_first() {
-        let (open, protected) = (
-            options(true, Fencing::DontCare),
-            options(false, Fencing::ResourceOnly),
-        );
         assert_eq!(
-            set(DrbdVersion::V84, &protected, &open),
+            set(DrbdVersion::V84, &PROTECTED, &OPEN),
             [
                 "drbdadm disk-options --fencing=resource-only r0",
                 "drbdadm net-options --allow-two-primaries=no r0"
             ]
         );
         assert_eq!(
-            set(
-                DrbdVersion::V84,
-                &options(true, Fencing::ResourceOnly),
-                &protected
-            ),
+            set(DrbdVersion::V84, &FENCED_PAIR, &PROTECTED),
             ["drbdadm net-options --allow-two-primaries=yes r0"]
         );
         assert_eq!(
-            set(
-                DrbdVersion::V84,
-                &options(false, Fencing::DontCare),
-                &options(true, Fencing::ResourceOnly)
-            ),
+            set(DrbdVersion::V84, &Options::default(), &FENCED_PAIR),
             [
                 "drbdadm net-options --allow-two-primaries=no r0",
                 "drbdadm disk-options --fencing=dont-care r0"
             ]
         );
-        assert!(set(DrbdVersion::V84, &open, &open).is_empty());
+        assert!(set(DrbdVersion::V84, &OPEN, &OPEN).is_empty());
     }
 
     #[test]
     fn in_83_the_lines_of_the_file_are_named_unless_they_are_there() {
-        let protected = options(false, Fencing::ResourceOnly);
-        assert!(set(DrbdVersion::V83, &protected, &protected).is_empty());
+        assert!(set(DrbdVersion::V83, &PROTECTED, &PROTECTED).is_empty());
         let refusal =
-            set_options(DrbdVersion::V83, &r0(), &protected, &Options::default()).unwrap_err();
+            set_options(DrbdVersion::V83, &r0(), &PROTECTED, &Options::default()).unwrap_err();
         let text = refusal.to_string();
         assert!(
             text.contains("fencing resource-only;") && text.contains("without allow-two-primaries"),

@@ -101,118 +101,48 @@ mod tests {
     use super::*;
     use crate::drbd::argv;
     use crate::drbd::testing::recorded;
-    use crate::system::ExitStatus;
+    use crate::system::fake::exited;
 
     fn ended(exit: i32, stderr: &str) -> Result<(), DrbdCommandError> {
         let call = argv::change(&["primary", "r0"], argv::ROLE_CHANGE_TIMEOUT);
-        let output = Output {
-            status: ExitStatus::Exit(exit),
-            stdout: String::new(),
-            stderr: stderr.to_string(),
-        };
-        check_output(&call, &output)
+        check_output(&call, &exited(exit, "", stderr))
     }
 
     #[test]
     fn every_recorded_failure_has_its_reason() {
-        for (exit, name, why) in [
-            (
-                11,
-                "drbdadm-8.4-primary-peer-is-primary.stderr.txt",
-                DrbdFailureKind::Transient,
-            ),
-            (
-                11,
-                "drbdadm-9.2-primary-peer-is-primary.stderr.txt",
-                DrbdFailureKind::Transient,
-            ),
-            (
-                10,
-                "drbdadm-9.2-net-options-both-primary.stderr.txt",
-                DrbdFailureKind::Transient,
-            ),
-            (
-                17,
-                "drbdadm-8.4-primary-inconsistent.stderr.txt",
-                DrbdFailureKind::DataMayBeOld,
-            ),
-            (
-                17,
-                "drbdadm-9.2-primary-inconsistent.stderr.txt",
-                DrbdFailureKind::DataMayBeOld,
-            ),
-            (
-                11,
-                "drbdadm-9.2-primary-peer-not-outdated.stderr.txt",
-                DrbdFailureKind::DataMayBeOld,
-            ),
-            (
-                11,
-                "drbdadm-8.4-secondary-held-open.stderr.txt",
-                DrbdFailureKind::HeldOpen,
-            ),
-            (
-                10,
-                "drbdadm-8.4-connect-connecting-already.stderr.txt",
-                DrbdFailureKind::AddressInUse,
-            ),
-            (
-                10,
-                "drbdadm-8.4-primary-not-up.stderr.txt",
-                DrbdFailureKind::Other,
-            ),
-            (
-                10,
-                "drbdadm-8.4-connect-not-up.stderr.txt",
-                DrbdFailureKind::Other,
-            ),
-            (
-                10,
-                "drbdadm-9.2-secondary-not-up.stderr.txt",
-                DrbdFailureKind::Other,
-            ),
-            (
-                10,
-                "drbdadm-9.2-role-not-up.stderr.txt",
-                DrbdFailureKind::Other,
-            ),
-            (
-                10,
-                "drbdadm-8.4-disconnect-not-connected.stderr.txt",
-                DrbdFailureKind::Other,
-            ),
-            (
-                1,
-                "drbdadm-8.4-primary-not-in-the-file.stderr.txt",
-                DrbdFailureKind::Other,
-            ),
-            (
-                20,
-                "drbdadm-8.3-primary-no-module.stderr.txt",
-                DrbdFailureKind::Other,
-            ),
-            (
-                20,
-                "drbdadm-8.4-primary-no-module.stderr.txt",
-                DrbdFailureKind::Other,
-            ),
-            (
-                20,
-                "drbdadm-9.22-primary-no-module.stderr.txt",
-                DrbdFailureKind::Other,
-            ),
-            // No success.
-            (
-                0,
-                "drbdadm-9.22-secondary-no-module-exit-0.stderr.txt",
-                DrbdFailureKind::Other,
-            ),
+        let kind = |exit, name| ended(exit, &recorded(name)).unwrap_err().kind;
+        for (exit, name) in [
+            (11, "drbdadm-8.4-primary-peer-is-primary.stderr.txt"),
+            (11, "drbdadm-9.2-primary-peer-is-primary.stderr.txt"),
+            (10, "drbdadm-9.2-net-options-both-primary.stderr.txt"),
         ] {
-            assert_eq!(
-                ended(exit, &recorded(name)).unwrap_err().kind,
-                why,
-                "{name}"
-            );
+            assert_eq!(kind(exit, name), DrbdFailureKind::Transient, "{name}");
+        }
+        for (exit, name) in [
+            (17, "drbdadm-8.4-primary-inconsistent.stderr.txt"),
+            (17, "drbdadm-9.2-primary-inconsistent.stderr.txt"),
+            (11, "drbdadm-9.2-primary-peer-not-outdated.stderr.txt"),
+        ] {
+            assert_eq!(kind(exit, name), DrbdFailureKind::DataMayBeOld, "{name}");
+        }
+        let name = "drbdadm-8.4-secondary-held-open.stderr.txt";
+        assert_eq!(kind(11, name), DrbdFailureKind::HeldOpen);
+        let name = "drbdadm-8.4-connect-connecting-already.stderr.txt";
+        assert_eq!(kind(10, name), DrbdFailureKind::AddressInUse);
+        for (exit, name) in [
+            (10, "drbdadm-8.4-primary-not-up.stderr.txt"),
+            (10, "drbdadm-8.4-connect-not-up.stderr.txt"),
+            (10, "drbdadm-9.2-secondary-not-up.stderr.txt"),
+            (10, "drbdadm-9.2-role-not-up.stderr.txt"),
+            (10, "drbdadm-8.4-disconnect-not-connected.stderr.txt"),
+            (1, "drbdadm-8.4-primary-not-in-the-file.stderr.txt"),
+            (20, "drbdadm-8.3-primary-no-module.stderr.txt"),
+            (20, "drbdadm-8.4-primary-no-module.stderr.txt"),
+            (20, "drbdadm-9.22-primary-no-module.stderr.txt"),
+            // No success.
+            (0, "drbdadm-9.22-secondary-no-module-exit-0.stderr.txt"),
+        ] {
+            assert_eq!(kind(exit, name), DrbdFailureKind::Other, "{name}");
         }
         assert_eq!(
             ended(17, "").unwrap_err().kind,

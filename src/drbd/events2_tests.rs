@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::core::drbd::{Connection, Disk, Replication};
-use crate::drbd::testing::{recorded, replica};
+use crate::drbd::testing::{all_recorded, recorded, replica};
 
 fn snapshot(name: &str) -> Events2State {
     let state = Events2State::parse(&recorded(name));
@@ -10,13 +10,20 @@ fn snapshot(name: &str) -> Events2State {
     state
 }
 
+/// The resource of a recording, which must be complete.
+fn replica_in(recording: &str, name: &str) -> Replica {
+    replica(&snapshot(recording), name)
+}
+
+/// The role here, and that of the first peer.
+fn roles(replica: &Replica) -> (Role, Role) {
+    (replica.role.clone(), replica.peers[0].role.clone())
+}
+
 #[test]
 fn no_resource_up_is_a_complete_picture() {
-    assert!(
-        snapshot("drbdsetup-8.4-events2-none-up.txt")
-            .replicas()
-            .is_empty()
-    );
+    let state = snapshot("drbdsetup-8.4-events2-none-up.txt");
+    assert!(state.replicas().is_empty());
 }
 
 #[test]
@@ -43,7 +50,7 @@ fn an_84_connection_that_stands_alone_has_no_name() {
 
 #[test]
 fn an_84_sync_source_is_connected_and_says_the_copying_elsewhere() {
-    let r0 = replica(&snapshot("drbdsetup-8.4-events2-syncsource.txt"), "r0");
+    let r0 = replica_in("drbdsetup-8.4-events2-syncsource.txt", "r0");
     assert!(r0.is_connected() && r0.is_up_to_date() && !r0.peers_are_up_to_date());
     assert_eq!(r0.peers[0].volumes[0].replication, Replication::SyncSource);
     assert_eq!(r0.peers[0].volumes[0].disk, Disk::Inconsistent);
@@ -51,10 +58,7 @@ fn an_84_sync_source_is_connected_and_says_the_copying_elsewhere() {
 
 #[test]
 fn a_peer_that_went_in_mid_sync_still_has_its_last_disk_state() {
-    let r0 = replica(
-        &snapshot("drbdsetup-8.4-events2-peer-down-in-mid-sync.txt"),
-        "r0",
-    );
+    let r0 = replica_in("drbdsetup-8.4-events2-peer-down-in-mid-sync.txt", "r0");
     assert!(!r0.is_connected());
     assert_eq!(r0.peers[0].volumes[0].disk, Disk::Inconsistent);
     assert_eq!(r0.peers[0].role, Role::Unknown);
@@ -62,20 +66,14 @@ fn a_peer_that_went_in_mid_sync_still_has_its_last_disk_state() {
 
 #[test]
 fn the_role_of_a_connection_line_is_the_peers() {
-    let r0 = replica(&snapshot("drbdsetup-8.4-events2-peer-primary.txt"), "r0");
-    assert_eq!(
-        (&r0.role, &r0.peers[0].role),
-        (&Role::Secondary, &Role::Primary)
-    );
+    let r0 = replica_in("drbdsetup-8.4-events2-peer-primary.txt", "r0");
+    assert_eq!(roles(&r0), (Role::Secondary, Role::Primary));
     assert!(r0.peer_is_primary());
 }
 
 #[test]
 fn a_peer_without_power_looks_like_any_lost_peer() {
-    let r0 = replica(
-        &snapshot("drbdsetup-8.4-events2-peer-powered-off.txt"),
-        "r0",
-    );
+    let r0 = replica_in("drbdsetup-8.4-events2-peer-powered-off.txt", "r0");
     assert!(
         r0.is_up_to_date(),
         "the disk does not show that the peer wrote on"
@@ -88,10 +86,7 @@ fn a_peer_without_power_looks_like_any_lost_peer() {
 
 #[test]
 fn connected_and_never_synchronised() {
-    let r0 = replica(
-        &snapshot("drbdsetup-9.2-events2-never-synchronised.txt"),
-        "r0",
-    );
+    let r0 = replica_in("drbdsetup-9.2-events2-never-synchronised.txt", "r0");
     assert!(r0.is_connected() && !r0.is_up_to_date());
     assert_eq!(r0.may_promote, Some(false));
     assert_eq!(r0.peers[0].name, "dom0-b");
@@ -99,35 +94,26 @@ fn connected_and_never_synchronised() {
 
 #[test]
 fn both_primary() {
-    let r0 = replica(&snapshot("drbdsetup-9.2-events2-both-primary.txt"), "r0");
-    assert_eq!(
-        (&r0.role, &r0.peers[0].role),
-        (&Role::Primary, &Role::Primary)
-    );
+    let r0 = replica_in("drbdsetup-9.2-events2-both-primary.txt", "r0");
+    assert_eq!(roles(&r0), (Role::Primary, Role::Primary));
 }
 
 #[test]
 fn a_9_sync_target_is_connected_and_inconsistent() {
-    let r0 = replica(&snapshot("drbdsetup-9.2-events2-synctarget.txt"), "r0");
+    let r0 = replica_in("drbdsetup-9.2-events2-synctarget.txt", "r0");
     assert!(r0.is_connected() && !r0.is_up_to_date());
     assert_eq!(r0.peers[0].volumes[0].replication, Replication::SyncTarget);
 }
 
 #[test]
 fn a_link_cut_just_now_is_still_shown_as_connected() {
-    let r0 = replica(
-        &snapshot("drbdsetup-9.2-events2-link-cut-just-now.txt"),
-        "r0",
-    );
+    let r0 = replica_in("drbdsetup-9.2-events2-link-cut-just-now.txt", "r0");
     assert!(r0.is_connected() && r0.peer_is_primary());
 }
 
 #[test]
 fn may_promote_says_yes_while_the_link_is_cut() {
-    let r0 = replica(
-        &snapshot("drbdsetup-9.2-events2-link-cut-15-s-ago.txt"),
-        "r0",
-    );
+    let r0 = replica_in("drbdsetup-9.2-events2-link-cut-15-s-ago.txt", "r0");
     assert!(!r0.is_connected());
     assert_eq!(r0.may_promote, Some(true));
     assert_eq!(
@@ -139,7 +125,7 @@ fn may_promote_says_yes_while_the_link_is_cut() {
 
 #[test]
 fn may_promote_says_yes_while_standing_alone() {
-    let r0 = replica(&snapshot("drbdsetup-9.2-events2-standalone.txt"), "r0");
+    let r0 = replica_in("drbdsetup-9.2-events2-standalone.txt", "r0");
     assert_eq!(
         (r0.may_promote, &r0.peers[0].connection),
         (Some(true), &Connection::StandAlone)
@@ -199,11 +185,8 @@ fn a_split_brain_ends_standing_alone_and_the_role_is_known_all_along() {
 #[test]
 fn destroy_takes_a_resource_out_of_the_picture() {
     let text = recorded("drbdsetup-9.34-events2-down.txt");
-    assert!(
-        snapshot("drbdsetup-9.34-events2-down.txt")
-            .replicas()
-            .is_empty()
-    );
+    let state = snapshot("drbdsetup-9.34-events2-down.txt");
+    assert!(state.replicas().is_empty());
     let lines: Vec<&str> = text.lines().collect();
     let state = Events2State::parse(&lines[..lines.len() - 3].join("\n"));
     let web = replica(&state, "web");
@@ -212,7 +195,7 @@ fn destroy_takes_a_resource_out_of_the_picture() {
 
 #[test]
 fn quorum_is_lost_while_primary() {
-    let web = replica(&snapshot("drbdsetup-9.34-events2-quorum-lost.txt"), "web");
+    let web = replica_in("drbdsetup-9.34-events2-quorum-lost.txt", "web");
     assert_eq!(
         (&web.role, web.volumes[0].quorum),
         (&Role::Primary, Some(false))
@@ -222,25 +205,17 @@ fn quorum_is_lost_while_primary() {
 #[test]
 fn in_a_migration_a_line_without_a_role_leaves_the_role() {
     let mut state = Events2State::default();
-    let mut roles = vec![];
+    let mut seen = vec![];
     for line in recorded("drbdsetup-9.34-events2-migration-window.txt").lines() {
         state.apply(line);
         if let Some(web) = state.replicas().first() {
-            let pair = (
-                web.role.to_string(),
-                web.peers
-                    .first()
-                    .map(|p| p.role.to_string())
-                    .unwrap_or_default(),
-            );
-            if roles.last() != Some(&pair) {
-                roles.push(pair);
-            }
+            let of_peer = web.peers.first().map(|peer| peer.role.to_string());
+            seen.push(format!("{}/{}", web.role, of_peer.unwrap_or_default()));
         }
     }
-    let roles: Vec<String> = roles.iter().map(|(a, b)| format!("{a}/{b}")).collect();
+    seen.dedup();
     assert_eq!(
-        roles,
+        seen,
         [
             "Secondary/",
             "Secondary/Unknown",
@@ -254,14 +229,8 @@ fn in_a_migration_a_line_without_a_role_leaves_the_role() {
 
 #[test]
 fn with_full_every_line_says_everything_and_ends_the_same() {
-    let web = replica(
-        &snapshot("drbdsetup-9.34-events2-full-peer-lost.txt"),
-        "web",
-    );
-    assert_eq!(
-        (&web.role, &web.peers[0].role),
-        (&Role::Primary, &Role::Unknown)
-    );
+    let web = replica_in("drbdsetup-9.34-events2-full-peer-lost.txt", "web");
+    assert_eq!(roles(&web), (Role::Primary, Role::Unknown));
     assert_eq!(web.peers[0].connection, Connection::Connecting);
     assert_eq!(web.peers[0].volumes[0].replication, Replication::Off);
 }
@@ -276,14 +245,8 @@ fn unknown_objects_keys_and_words_are_no_permission() {
     assert!(state.is_complete());
     let web = replica(&state, "web");
     assert_eq!(web.role, Role::Other("Tertiary".to_string()));
-    assert_eq!(
-        (
-            web.may_promote,
-            web.volumes[0].quorum,
-            &web.unrecognized_line
-        ),
-        (None, None, &None)
-    );
+    assert_eq!((web.may_promote, web.volumes[0].quorum), (None, None));
+    assert_eq!(web.unrecognized_line, None);
     assert!(!web.is_up_to_date() && !web.is_connected() && !web.peers_are_up_to_date());
 }
 
@@ -301,12 +264,9 @@ fn a_kind_of_line_that_is_not_known_is_remembered_with_its_resource() {
         assert!(state.is_complete());
         let strange = |name: &str| replica(&state, name).unrecognized_line;
         assert_eq!(strange("r0").as_deref(), Some(line));
-        assert!(
-            state
-                .replicas()
-                .iter()
-                .all(|r| r.resource == *"r0" || r.unrecognized_line.is_none())
-        );
+        for other in state.replicas().iter().filter(|r| r.resource != *"r0") {
+            assert_eq!(other.unrecognized_line, None);
+        }
         state.apply("create resource name:r0 role:Secondary");
         assert_eq!(replica(&state, "r0").unrecognized_line, None);
     }
@@ -331,17 +291,10 @@ fn a_kind_of_line_that_is_not_known_is_remembered_with_its_resource() {
 
 #[test]
 fn every_kind_of_line_that_was_ever_recorded_is_known() {
-    for (name, text) in crate::drbd::testing::all_recorded()
-        .into_iter()
-        .filter(|(name, _)| name.contains("events2"))
-    {
-        assert!(
-            Events2State::parse(&text)
-                .replicas()
-                .iter()
-                .all(|r| r.unrecognized_line.is_none()),
-            "{name}"
-        );
+    for (name, text) in all_recorded().iter().filter(|it| it.0.contains("events2")) {
+        for replica in Events2State::parse(text).replicas() {
+            assert_eq!(replica.unrecognized_line, None, "{name}");
+        }
     }
 }
 
@@ -420,11 +373,7 @@ fn a_late_destroy_brings_nothing_back_and_a_rename_takes_all_along() {
     let mut state = Events2State::parse("exists resource name:old role:Secondary\nexists -\n");
     state.apply("destroy device name:gone volume:0");
     state.apply("rename resource name:old new_name:new");
-    let names: Vec<String> = state
-        .replicas()
-        .iter()
-        .map(|r| r.resource.to_string())
-        .collect();
+    let names = Vec::from_iter(state.replicas().iter().map(|r| r.resource.to_string()));
     assert_eq!(names, ["new"]);
 }
 

@@ -8,7 +8,8 @@
 use crate::core::property::{check, damage, damaged};
 use crate::drbd::testing::all_recorded;
 use crate::drbd::{Events2State, command_error, dump_xml, proc_drbd, show};
-use crate::system::{Call, ExitStatus, Output};
+use crate::system::Call;
+use crate::system::fake::exited;
 use proptest::prelude::*;
 use proptest::sample::select;
 use std::path::Path;
@@ -34,13 +35,8 @@ fn read_by_all(text: &str) {
 /// Reads the text as the output of a `drbdadm` that has succeeded, and of ones that have failed.
 fn read_as_a_command(text: &str) {
     for exit in [0, 10, 20] {
-        let output = Output {
-            status: ExitStatus::Exit(exit),
-            stdout: text.to_string(),
-            stderr: text.to_string(),
-        };
-        if let Err(error) = command_error::check_output(&Call::new("drbdadm", ["primary"]), &output)
-        {
+        let call = Call::new("drbdadm", ["primary"]);
+        if let Err(error) = command_error::check_output(&call, &exited(exit, text, text)) {
             let _ = error.to_string();
         }
     }

@@ -262,7 +262,7 @@ fn connection(word: &str) -> (Connection, Replication) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::core::drbd::Options;
+    use crate::core::drbd::testing;
     use crate::drbd::testing::recorded;
 
     fn shown(name: &str) -> Vec<Minor> {
@@ -270,25 +270,23 @@ mod tests {
     }
 
     fn configured(name: &str, minors: &[u32]) -> ResourceConfig {
-        let volumes = minors
-            .iter()
-            .zip(0..)
-            .map(|(minor, number)| ConfiguredVolume {
-                number,
-                minor: *minor,
-                device: format!("/dev/drbd{minor}"),
-                disk: "/dev/vg/lv".to_string(),
-                implicit: false,
-            });
-        ResourceConfig {
-            resource: name.parse().unwrap(),
-            volumes: volumes.collect(),
-            options: Options::default(),
-            peers: vec![],
-            auto_promote: true,
-            quorum: false,
-            missing_address: None,
-        }
+        let mut config = testing::configured(name, &[]);
+        let volume = |(&minor, number)| ConfiguredVolume {
+            minor,
+            ..testing::volume(number)
+        };
+        config.volumes = minors.iter().zip(0..).map(volume).collect();
+        config
+    }
+
+    /// The replica of a resource with these minors.
+    fn replica_in(text: &str, numbers: &[u32]) -> Replica {
+        replica(&minors(text).unwrap(), &configured("r0", numbers)).unwrap()
+    }
+
+    /// The role here, and that of the peer.
+    fn roles(replica: &Replica) -> (Role, Role) {
+        (replica.role.clone(), replica.peers[0].role.clone())
     }
 
     #[test]
@@ -336,12 +334,9 @@ mod tests {
 
     #[test]
     fn drbd_9_that_goes_by_the_name_of_84_shows_what_84_shows() {
-        let replicas = replicas(
-            &shown("proc-drbd-8.4.11-core-9.txt"),
-            &[configured("web", &[1])],
-        );
-        assert!(replicas[0].is_connected() && replicas[0].peers_are_up_to_date());
-        assert_eq!(replicas[0].role, Role::Primary);
+        let web = replica_in(&recorded("proc-drbd-8.4.11-core-9.txt"), &[1]);
+        assert!(web.is_connected() && web.peers_are_up_to_date());
+        assert_eq!(web.role, Role::Primary);
     }
 
     #[test]
@@ -373,8 +368,7 @@ mod tests {
         ] {
             let line =
                 format!("0: cs:Connected ro:Primary/Secondary ds:UpToDate/UpToDate C {flags}");
-            let replicas = replicas(&minors(&line).unwrap(), &[configured("r0", &[0])]);
-            assert_eq!(replicas[0].suspended, expected, "{flags}");
+            assert_eq!(replica_in(&line, &[0]).suspended, expected, "{flags}");
         }
     }
 
@@ -419,27 +413,15 @@ mod tests {
 
     #[test]
     fn a_sync_source_counts_as_connected() {
-        let replicas = replicas(
-            &shown("proc-drbd-8.4.11-syncsource.txt"),
-            &[configured("r0", &[0])],
-        );
-        assert!(replicas[0].is_connected() && !replicas[0].peers_are_up_to_date());
-        assert_eq!(
-            replicas[0].peers[0].volumes[0].replication,
-            Replication::SyncSource
-        );
+        let r0 = replica_in(&recorded("proc-drbd-8.4.11-syncsource.txt"), &[0]);
+        assert!(r0.is_connected() && !r0.peers_are_up_to_date());
+        assert_eq!(r0.peers[0].volumes[0].replication, Replication::SyncSource);
     }
 
     #[test]
     fn the_second_role_is_the_peers() {
-        let replicas = replicas(
-            &shown("proc-drbd-8.4.11-peer-primary.txt"),
-            &[configured("r0", &[0])],
-        );
-        assert_eq!(
-            (&replicas[0].role, &replicas[0].peers[0].role),
-            (&Role::Secondary, &Role::Primary)
-        );
+        let r0 = replica_in(&recorded("proc-drbd-8.4.11-peer-primary.txt"), &[0]);
+        assert_eq!(roles(&r0), (Role::Secondary, Role::Primary));
     }
 
     #[test]
@@ -454,51 +436,34 @@ mod tests {
             ],
         );
         assert_eq!(replicas.len(), 2, "what is not up is not there");
-        assert_eq!(
-            (
-                replicas[1].volumes.len(),
-                replicas[1].peers[0].volumes.len()
-            ),
-            (2, 2)
-        );
-        assert_eq!(
-            (&replicas[1].role, &replicas[1].peers[0].role),
-            (&Role::Secondary, &Role::Primary)
-        );
-        assert!(replicas[1].is_up_to_date() && replicas[1].peers_are_up_to_date());
+        let db = &replicas[1];
+        assert_eq!((db.volumes.len(), db.peers[0].volumes.len()), (2, 2));
+        assert_eq!(roles(db), (Role::Secondary, Role::Primary));
+        assert!(db.is_up_to_date() && db.peers_are_up_to_date());
     }
 
     #[test]
     fn a_primary_on_any_volume_is_a_primary_on_either_side() {
         let text = " 0: cs:Connected ro:Secondary/Primary ds:UpToDate/UpToDate C r-----\n \
                     1: cs:Connected ro:Primary/Secondary ds:UpToDate/UpToDate C r-----\n";
-        let both = replicas(&minors(text).unwrap(), &[configured("db", &[0, 1])]);
-        assert_eq!(
-            (&both[0].role, &both[0].peers[0].role),
-            (&Role::Primary, &Role::Primary)
-        );
+        let both = replica_in(text, &[0, 1]);
+        assert_eq!(roles(&both), (Role::Primary, Role::Primary));
         let text = text
             .replace("Secondary/Primary", "Secondary/Unknown")
             .replace("Primary/Secondary", "Secondary/Secondary");
-        let unknown = replicas(&minors(&text).unwrap(), &[configured("db", &[0, 1])]);
-        assert_eq!(
-            (&unknown[0].role, &unknown[0].peers[0].role),
-            (&Role::Secondary, &Role::Unknown)
-        );
+        let unknown = replica_in(&text, &[0, 1]);
+        assert_eq!(roles(&unknown), (Role::Secondary, Role::Unknown));
     }
 
     #[test]
     fn a_volume_that_is_missing_or_disconnected_shows() {
         let text = " 0: cs:Connected ro:Secondary/Secondary ds:UpToDate/UpToDate C r-----\n \
                     1: cs:WFConnection ro:Secondary/Secondary ds:UpToDate/DUnknown C r-----\n";
-        let minors = minors(text).unwrap();
-        assert_eq!(
-            replicas(&minors, &[configured("db", &[0, 1])])[0].peers[0].connection,
-            Connection::Connecting
-        );
-        let half = replicas(&minors, &[configured("db", &[0, 5])]);
-        assert!(!half[0].is_up_to_date() && !half[0].peers_are_up_to_date());
-        assert_eq!(half[0].volumes[1].disk, Disk::Diskless);
+        let whole = replica_in(text, &[0, 1]);
+        assert_eq!(whole.peers[0].connection, Connection::Connecting);
+        let half = replica_in(text, &[0, 5]);
+        assert!(!half.is_up_to_date() && !half.peers_are_up_to_date());
+        assert_eq!(half.volumes[1].disk, Disk::Diskless);
     }
 
     #[test]

@@ -4,10 +4,10 @@ use super::*;
 use crate::core::drbd::{Connection, Fencing, Role, UNNAMED_PEER, testing as fixtures};
 use crate::core::replication::connect::{ConnectIntent, LinkEnd, may_connect};
 use crate::drbd::testing::recorded;
-use crate::system::fake::FakeSystem;
+use crate::system::fake::{FakeSystem, exited};
+use std::time::Duration;
 
 const EVENTS2: &str = "drbdsetup events2 --now --statistics";
-const DUMP: &str = "drbdadm dump-xml --dry-run";
 
 fn r0() -> ResourceName {
     "r0".parse().unwrap()
@@ -27,20 +27,19 @@ fn open() -> Options {
     }
 }
 
-/// What drbd.conf says, from the recorded dump of `system`.
-fn configuration(system: &FakeSystem, host: &str) -> Result<ParsedDrbdConf, DrbdError> {
-    super::configuration(system.run(&argv::dump_xml()), host)
+/// What alpha reads from this answer of `drbdadm dump-xml`.
+fn dumped(exit: i32, stdout: &str, stderr: &str) -> Result<ParsedDrbdConf, DrbdError> {
+    configuration(Ok(exited(exit, stdout, stderr)), "alpha")
 }
 
-fn in_conf(name: &str, minor: u32) -> ResourceConfig {
-    let dump = format!(
-        "<config><resource name=\"{name}\"><host name=\"a\"><volume vnr=\"0\">\
-         <device minor=\"{minor}\"/></volume></host></resource></config>"
-    );
-    dump_xml::parse_dump(&dump, "a")
-        .unwrap()
-        .resources
-        .remove(0)
+/// A system on which the command succeeds with this recording.
+fn printing(command: &str, recording: &str) -> FakeSystem {
+    FakeSystem::new().answers(command, 0, &recorded(recording), "")
+}
+
+/// r0 with the minor 0.
+fn in_conf() -> ResourceConfig {
+    fixtures::configured("r0", &[])
 }
 
 #[test]
@@ -55,19 +54,9 @@ fn the_generation_is_that_of_the_loaded_module() {
 #[test]
 fn without_the_file_drbdadm_is_asked() {
     let version = "drbdadm --version";
-    let system = FakeSystem::new().answers(
-        version,
-        0,
-        &recorded("drbdadm-9.22-version-module-9.2.16.txt"),
-        "",
-    );
+    let system = printing(version, "drbdadm-9.22-version-module-9.2.16.txt");
     assert_eq!(major_version(&system).unwrap(), Some(DrbdVersion::V9));
-    let system = FakeSystem::new().answers(
-        version,
-        0,
-        &recorded("drbdadm-9.22-version-module-not-loaded.txt"),
-        "",
-    );
+    let system = printing(version, "drbdadm-9.22-version-module-not-loaded.txt");
     assert_eq!(major_version(&system).unwrap(), None);
     assert_eq!(
         major_version(&FakeSystem::new().missing(version)).unwrap(),
@@ -78,26 +67,13 @@ fn without_the_file_drbdadm_is_asked() {
 
 #[test]
 fn all_resources_come_from_one_question() {
-    let system = FakeSystem::new().answers(
-        EVENTS2,
-        0,
-        &recorded("drbdsetup-8.4-events2-peer-primary.txt"),
-        "",
-    );
+    let system = printing(EVENTS2, "drbdsetup-8.4-events2-peer-primary.txt");
     let replicas = replicas(&system, DrbdVersion::V9, &[]).unwrap();
-    assert_eq!(
-        replicas
-            .iter()
-            .map(|r| r.resource.as_str())
-            .collect::<Vec<_>>(),
-        ["r0", "r1"]
-    );
+    let names = Vec::from_iter(replicas.iter().map(|r| r.resource.as_str()));
+    assert_eq!(names, ["r0", "r1"]);
     assert_eq!(replicas[0].peers[0].role, Role::Primary);
     assert_eq!(system.command_lines(), [EVENTS2]);
-    assert_eq!(
-        system.calls()[0].limit,
-        Some(std::time::Duration::from_secs(10))
-    );
+    assert_eq!(system.calls()[0].limit, Some(Duration::from_secs(10)));
 }
 
 #[test]
@@ -108,12 +84,8 @@ fn half_a_picture_is_an_error_not_a_short_list() {
     let odd = "exists device name:r0 disk:Failed\nexists -\n";
     let system = FakeSystem::new().answers(EVENTS2, 0, odd, "");
     let error = replicas(&system, DrbdVersion::V9, &[]).unwrap_err();
-    assert!(
-        error
-            .to_string()
-            .contains("exists device name:r0 disk:Failed"),
-        "{error}"
-    );
+    let text = error.to_string();
+    assert!(text.contains("exists device name:r0 disk:Failed"), "{text}");
 }
 
 #[test]
@@ -133,7 +105,7 @@ fn without_an_answer_nothing_is_taken_for_down() {
 #[test]
 fn an_84_is_read_from_proc() {
     let system = FakeSystem::new().file(PROC_DRBD, &recorded("proc-drbd-8.4.11-peer-primary.txt"));
-    let replicas = replicas(&system, DrbdVersion::V84, &[in_conf("r0", 0)]).unwrap();
+    let replicas = replicas(&system, DrbdVersion::V84, &[in_conf()]).unwrap();
     assert_eq!(replicas.len(), 1, "the other minor is not in this file");
     assert!(replicas[0].peer_is_primary());
     assert!(system.command_lines().is_empty());
@@ -141,10 +113,9 @@ fn an_84_is_read_from_proc() {
 
 #[test]
 fn an_83_is_read_from_proc_and_the_files_name_its_minors() {
-    let system = FakeSystem::new()
-        .answers(DUMP, 0, &recorded("drbdadm-8.3-dump-xml-dry-run.txt"), "")
-        .file(PROC_DRBD, &recorded("proc-drbd-8.3-all-forms.txt"));
-    let configured = configuration(&system, "alpha").unwrap().resources;
+    let system = FakeSystem::new().file(PROC_DRBD, &recorded("proc-drbd-8.3-all-forms.txt"));
+    let dump = recorded("drbdadm-8.3-dump-xml-dry-run.txt");
+    let configured = dumped(0, &dump, "").unwrap().resources;
     let observed = replicas(&system, DrbdVersion::V83, &configured).unwrap();
     let lines: Vec<String> = observed
         .iter()
@@ -160,25 +131,20 @@ fn an_83_is_read_from_proc_and_the_files_name_its_minors() {
 #[test]
 fn a_broken_file_is_told_with_its_line() {
     let broken = recorded("drbdadm-9.22-dump-xml-broken-file.stderr.txt");
-    let error =
-        configuration(&FakeSystem::new().answers(DUMP, 10, "", &broken), "alpha").unwrap_err();
-    assert!(
-        error.to_string().contains("/etc/drbd.conf:3: Parse error"),
-        "{error}"
-    );
+    let error = dumped(10, "", &broken).unwrap_err();
+    let text = error.to_string();
+    assert!(text.contains("/etc/drbd.conf:3: Parse error"), "{text}");
     assert!(!error.to_string().contains("modinfo"), "{error}");
 }
 
 #[test]
 fn a_missing_file_is_told_likewise() {
     let missing = recorded("drbdadm-9.22-dump-xml-no-file.stderr.txt");
-    let error =
-        configuration(&FakeSystem::new().answers(DUMP, 10, "", &missing), "alpha").unwrap_err();
+    let error = dumped(10, "", &missing).unwrap_err();
+    let text = error.to_string();
     assert!(
-        error
-            .to_string()
-            .ends_with("Can not open '/etc/drbd.conf': No such file or directory"),
-        "{error}"
+        text.ends_with("Can not open '/etc/drbd.conf': No such file or directory"),
+        "{text}"
     );
 }
 
@@ -186,51 +152,32 @@ fn a_missing_file_is_told_likewise() {
 fn a_plain_dump_fails_while_the_link_is_not_up_hence_the_dry_run() {
     let plain = recorded("drbdadm-9.22-dump-xml-link-not-up-yet.stderr.txt");
     assert!(plain.contains("IP 10.0.0.1 not found on this host."));
-    let system =
-        FakeSystem::new().answers(DUMP, 0, &recorded("drbdadm-9.22-dump-xml-dry-run.txt"), "");
-    assert_eq!(configuration(&system, "alpha").unwrap().resources.len(), 4);
-    assert_eq!(
-        configuration(&system, "alpha")
-            .unwrap()
-            .unusable_resources
-            .len(),
-        1
-    );
+    assert_eq!(argv::dump_xml().to_string(), "drbdadm dump-xml --dry-run");
+    let conf = dumped(0, &recorded("drbdadm-9.22-dump-xml-dry-run.txt"), "").unwrap();
+    assert_eq!(conf.resources.len(), 4);
+    assert_eq!(conf.unusable_resources.len(), 1);
 }
 
 #[test]
 fn files_without_resources_are_no_fault() {
-    let system = FakeSystem::new().answers(DUMP, 1, "", "no resources defined!\n");
-    assert!(
-        configuration(&system, "alpha")
-            .unwrap()
-            .resources
-            .is_empty()
-    );
-    let system =
-        FakeSystem::new().answers(DUMP, 0, "<config file=\"/etc/drbd.conf\">\n</config>\n", "");
-    assert!(
-        configuration(&system, "alpha")
-            .unwrap()
-            .resources
-            .is_empty()
-    );
-    let system = FakeSystem::new().answers(DUMP, 0, "", "");
-    assert!(configuration(&system, "alpha").is_err());
+    let of_83 = dumped(1, "", "no resources defined!\n").unwrap();
+    assert!(of_83.resources.is_empty());
+    let empty = dumped(0, "<config file=\"/etc/drbd.conf\">\n</config>\n", "").unwrap();
+    assert!(empty.resources.is_empty());
+    assert!(dumped(0, "", "").is_err());
 }
 
 /// The options of r0, whose drbd.conf forbids two Primaries.
 fn options_of(system: FakeSystem, version: DrbdVersion) -> Option<Options> {
-    running_options(&system, version, &in_conf("r0", 0), None).map(|running| running.options)
+    running_options(&system, version, &in_conf(), None).map(|running| running.options)
 }
 
 #[test]
 fn the_running_options_of_84_and_9() {
     let show = "drbdsetup show r0";
-    let says = |name| FakeSystem::new().answers(show, 0, &recorded(name), "");
-    let system = says("drbdsetup-8.4-show-two-primaries.txt");
+    let system = printing(show, "drbdsetup-8.4-show-two-primaries.txt");
     assert_eq!(options_of(system, DrbdVersion::V84), Some(open()));
-    let system = says("drbdsetup-9.2-show-standalone-both-options.txt");
+    let system = printing(show, "drbdsetup-9.2-show-standalone-both-options.txt");
     let both = Options {
         two_primaries: true,
         fencing: Fencing::ResourceOnly,
@@ -243,22 +190,14 @@ fn what_is_not_up_has_no_options_in_every_dialect() {
     let show = "drbdsetup show r0";
     let none_up = recorded("drbdsetup-9.2-show-none-up.txt");
     let failure = "0: Failure: (127) Device minor not allocated\n";
-    let system = FakeSystem::new;
-    for (system, version) in [
-        (system().answers(show, 0, &none_up, ""), DrbdVersion::V9),
-        (
-            system().answers(show, 10, "", "r0: No such resource\n"),
-            DrbdVersion::V84,
-        ),
-        (
-            system().answers("drbdsetup 0 show", 10, "", failure),
-            DrbdVersion::V83,
-        ),
-        (
-            system().answers("drbdsetup 0 show", 0, "syncer {\n}\n", ""),
-            DrbdVersion::V83,
-        ),
+    let of_83 = "drbdsetup 0 show";
+    for (version, command, exit, stdout, stderr) in [
+        (DrbdVersion::V9, show, 0, none_up.as_str(), ""),
+        (DrbdVersion::V84, show, 10, "", "r0: No such resource\n"),
+        (DrbdVersion::V83, of_83, 10, "", failure),
+        (DrbdVersion::V83, of_83, 0, "syncer {\n}\n", ""),
     ] {
+        let system = FakeSystem::new().answers(command, exit, stdout, stderr);
         assert_eq!(options_of(system, version), None);
     }
 }
@@ -291,17 +230,13 @@ fn the_commands_say_what_they_should() {
         promote_by_force(&system, version, &r0()).unwrap();
     }
     demote(&system, &r0()).unwrap();
-    let file = &fixtures::configured("r0", &["beta"]);
+    let configured = &fixtures::configured("r0", &["beta"]);
     let end = LinkEnd::unknown(&r0(), "beta".to_string());
     for name in [UNNAMED_PEER, "beta"] {
         let peer = &fixtures::healthy("r0", name).peers[0];
         let permit = may_connect(&end, &end, ConnectIntent::KeepBothSides).unwrap();
-        PeerConnection {
-            configured: file,
-            peer,
-        }
-        .connect(&system, permit)
-        .unwrap();
+        let connection = PeerConnection { configured, peer };
+        connection.connect(&system, permit).unwrap();
     }
     let calls = system.calls();
     let calls = calls.iter().map(|call| (call.to_string(), call.limit));
@@ -313,10 +248,8 @@ fn the_commands_say_what_they_should() {
 fn a_promotion_that_does_not_end_is_neither_done_nor_refused() {
     let error = promote(&FakeSystem::new().hangs("drbdadm primary r0"), &r0()).unwrap_err();
     assert_eq!(error.kind, DrbdFailureKind::Other);
-    assert!(
-        error.to_string().contains("no answer within 150 s"),
-        "{error}"
-    );
+    let text = error.to_string();
+    assert!(text.contains("no answer within 150 s"), "{text}");
     let error = promote(&FakeSystem::new().missing("drbdadm primary r0"), &r0()).unwrap_err();
     assert_eq!(error.to_string(), "drbdadm: not found on this host");
 }
@@ -343,10 +276,6 @@ fn options_are_set_in_one_call_on_9_and_two_on_84_and_none_on_83() {
 
     let system = FakeSystem::new();
     let error = set_options(&system, DrbdVersion::V83, &r0(), &protected(), &open()).unwrap_err();
-    assert!(
-        error
-            .to_string()
-            .contains("disk { fencing resource-only; }"),
-        "{error}"
-    );
+    let text = error.to_string();
+    assert!(text.contains("disk { fencing resource-only; }"), "{text}");
 }

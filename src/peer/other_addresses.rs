@@ -262,28 +262,20 @@ mod tests {
 
     #[test]
     fn only_a_connection_that_reaches_nobody_is_silence() {
-        for (text, is_silent) in [
-            (
-                "ssh: connect to host h port 22: Connection timed out\r\n",
-                true,
-            ),
-            (
-                "ssh: connect to host h port 22: Cannot assign requested address\r\n",
-                true,
-            ),
-            (
-                "ssh: Could not resolve hostname h: Name or service not known\r\n",
-                true,
-            ),
-            (
-                "ssh: connect to host h port 22: Connection refused\r\n",
-                false,
-            ),
-            ("Connection timed out during banner exchange\r\n", false),
-            ("Host key verification failed.\r\n", false),
-            ("", false),
+        for text in [
+            "ssh: connect to host h port 22: Connection timed out\r\n",
+            "ssh: connect to host h port 22: Cannot assign requested address\r\n",
+            "ssh: Could not resolve hostname h: Name or service not known\r\n",
         ] {
-            assert_eq!(ssh::has_reached_nobody(text), is_silent, "{text}");
+            assert!(ssh::has_reached_nobody(text), "{text}");
+        }
+        for text in [
+            "ssh: connect to host h port 22: Connection refused\r\n",
+            "Connection timed out during banner exchange\r\n",
+            "Host key verification failed.\r\n",
+            "",
+        ] {
+            assert!(!ssh::has_reached_nobody(text), "{text}");
         }
     }
 }

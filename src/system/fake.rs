@@ -8,7 +8,7 @@
 
 use crate::system::{
     Call, CallError, CallResult, ExitStatus, Flow, LockError, LockGuard, LockHolder, LockSignal,
-    Output, ProgramEvent, SleepEnd, StreamStage, System, WorkerEvent,
+    Output, ProgramEvent, SleepEnd, StreamStage, System, Task, To, WorkerEvent,
 };
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -40,6 +40,14 @@ pub(crate) fn recordings(folder: &str) -> Vec<(String, String)> {
     all
 }
 
+pub(crate) fn exited(code: i32, stdout: &str, stderr: &str) -> Output {
+    Output {
+        status: ExitStatus::Exit(code),
+        stdout: stdout.to_string(),
+        stderr: stderr.to_string(),
+    }
+}
+
 #[derive(Default)]
 pub(crate) struct FakeSystem {
     /// For each command line, the answers that are still to be given.
@@ -69,12 +77,7 @@ impl FakeSystem {
     /// Prepares what a program prints. `argv` is the call as its `Display` shows it. If there are
     /// several answers to it, each is given once, and the last one from then on.
     pub(crate) fn answers(self, argv: &str, exit: i32, stdout: &str, stderr: &str) -> FakeSystem {
-        let output = Output {
-            status: ExitStatus::Exit(exit),
-            stdout: stdout.to_string(),
-            stderr: stderr.to_string(),
-        };
-        self.with(argv, FakeAnswer::Ends(output))
+        self.with(argv, FakeAnswer::Ends(exited(exit, stdout, stderr)))
     }
 
     pub(crate) fn hangs(self, argv: &str) -> FakeSystem {
@@ -140,13 +143,8 @@ impl System for FakeSystem {
     }
 
     fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
-        match self.files.get(path) {
-            Some(text) => Ok(text.clone()),
-            None => Err(io::Error::new(
-                io::ErrorKind::NotFound,
-                format!("{}: no such file", path.display()),
-            )),
-        }
+        let missing = || io::Error::new(io::ErrorKind::NotFound, "no such file");
+        self.files.get(path).cloned().ok_or_else(missing)
     }
 
     fn log(&self, _: &str) {}
@@ -236,13 +234,7 @@ impl System for FakeSystem {
         unimplemented!()
     }
 
-    fn run_tasks(
-        &self,
-        _: usize,
-        _: usize,
-        _: &crate::system::Task<'_>,
-        _: &dyn Fn(crate::system::To, &str),
-    ) {
+    fn run_tasks(&self, _: usize, _: usize, _: &Task<'_>, _: &dyn Fn(To, &str)) {
         unimplemented!()
     }
 

@@ -195,15 +195,12 @@ pub(crate) fn tail(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::system::fake::exited;
     use crate::xen::testing::recorded;
     use std::time::Duration;
 
     fn judged(ts: Toolstack, code: i32, stdout: &str, stderr: &str) -> XenError {
-        let output = Output {
-            status: ExitStatus::Exit(code),
-            stdout: stdout.into(),
-            stderr: stderr.into(),
-        };
+        let output = exited(code, stdout, stderr);
         classify_failure(ts, &Call::new(ts.program(), ["list", "nosuch"]), &output)
     }
 
@@ -267,20 +264,12 @@ mod tests {
 
     #[test]
     fn not_being_root_is_no_proof_that_nothing_runs() {
-        let error = judged(
-            Toolstack::Xl,
-            1,
-            "",
-            recorded("xl-4.17-list-not-root.stderr.txt"),
-        );
+        let stderr = recorded("xl-4.17-list-not-root.stderr.txt");
+        let error = judged(Toolstack::Xl, 1, "", stderr);
         assert!(matches!(error, XenError::NoToolstack(_)), "{error:?}");
         assert!(error.to_string().contains("Permission denied"), "{error}");
-        let error = judged(
-            Toolstack::Xm,
-            1,
-            "",
-            recorded("xm-4.1-info-xend-down.stderr.txt"),
-        );
+        let stderr = recorded("xm-4.1-info-xend-down.stderr.txt");
+        let error = judged(Toolstack::Xm, 1, "", stderr);
         assert!(matches!(error, XenError::NoToolstack(_)), "{error:?}");
     }
 

@@ -178,28 +178,21 @@ mod tests {
             "/var/log/xen/xl-web--incoming.log",
             "Waiting for domain web--incoming (domid 7) to die [pid 12]\n",
         );
+        let of_earlier_start = (log.0, "Waiting for domain web (domid 6) to die [pid 9]\n");
         let cases: [(&[(&str, &str)], bool); 6] = [
             (&[], false),
             (&[log], true),
             (&[log, ("/proc/4711/comm", "bash\n")], true),
             (&[log, ("/proc/4711/comm", "xl\n")], false),
             (&[log, arrived, ("/proc/12/comm", "xl\n")], false),
-            // The monitor of an earlier start.
-            (
-                &[(
-                    "/var/log/xen/xl-web.log",
-                    "Waiting for domain web (domid 6) to die [pid 9]\n",
-                )],
-                false,
-            ),
+            (&[of_earlier_start], false),
         ];
         let domain = copy(DomainNameKind::Plain, "r-----").domain;
         for (files, unwatched) in cases {
-            let system = files
-                .iter()
-                .fold(FakeSystem::new(), |system, (path, text)| {
-                    system.file(path, text)
-                });
+            let mut system = FakeSystem::new();
+            for (path, text) in files {
+                system = system.file(path, text);
+            }
             assert_eq!(has_lost_monitor(&system, &domain), unwatched, "{files:?}");
         }
     }

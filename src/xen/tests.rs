@@ -4,8 +4,8 @@ use super::*;
 use crate::core::report::xen::Toolstack::{Xl, Xm};
 use crate::system::fake::FakeSystem;
 use crate::xen::testing::recorded;
-use std::ops::Deref;
 
+#[derive(Clone, Copy)]
 enum Reply {
     /// Exit code, standard output, standard error.
     Says(i32, &'static str, &'static str),
@@ -14,105 +14,75 @@ enum Reply {
 }
 use Reply::{NotThere, Says, TooLate};
 
-/// A [`FakeSystem`] that also checks, when it is dropped, that all its commands were run in order.
-struct Script {
-    system: FakeSystem,
-    commands: Vec<&'static str>,
-}
+/// A command, and what it does.
+type Line = (&'static str, Reply);
 
-fn script(lines: Vec<(&'static str, Reply)>) -> Script {
-    let commands = lines.iter().map(|(command, _)| *command).collect();
-    let add = |system: FakeSystem, (command, reply)| match reply {
-        Says(code, stdout, stderr) => system.answers(command, code, stdout, stderr),
-        NotThere => system.missing(command),
-        TooLate => system.hangs(command),
-    };
-    Script {
-        system: lines.into_iter().fold(FakeSystem::new(), add),
-        commands,
+/// Runs `test` on a system with these replies, and checks that all commands were run in order.
+fn play<T>(script: &[Line], test: impl FnOnce(&dyn System) -> T) -> T {
+    let mut system = FakeSystem::new();
+    for &(command, reply) in script {
+        system = match reply {
+            Says(code, stdout, stderr) => system.answers(command, code, stdout, stderr),
+            NotThere => system.missing(command),
+            TooLate => system.hangs(command),
+        };
     }
+    let result = test(&system);
+    let commands = Vec::from_iter(script.iter().map(|(command, _)| *command));
+    assert_eq!(system.command_lines(), commands);
+    result
 }
 
-impl Deref for Script {
-    type Target = FakeSystem;
-
-    fn deref(&self) -> &FakeSystem {
-        &self.system
-    }
+/// A command that succeeds with this recording.
+fn prints(command: &'static str, recording: &str) -> Line {
+    (command, Says(0, recorded(recording), ""))
 }
 
-impl Drop for Script {
-    fn drop(&mut self) {
-        if !std::thread::panicking() {
-            assert_eq!(self.system.command_lines(), self.commands);
-        }
-    }
+fn xl_info() -> Line {
+    prints("xl info", "xl-4.17-info.txt")
 }
 
-fn xl_info() -> &'static str {
-    recorded("xl-4.17-info.txt")
+fn xend_down() -> Reply {
+    Says(1, "", recorded("xm-4.1-info-xend-down.stderr.txt"))
 }
-fn xm_info() -> &'static str {
-    recorded("xm-4.1-info.txt")
+
+fn dom0_only() -> Line {
+    prints("xl list", "xl-4.17-list-dom0-only.txt")
 }
-fn xend_down() -> &'static str {
-    recorded("xm-4.1-info-xend-down.stderr.txt")
+
+fn with_vm1() -> Line {
+    prints("xl list", "xl-4.17-list-one-domu.txt")
 }
-fn dom0_only() -> &'static str {
-    recorded("xl-4.17-list-dom0-only.txt")
-}
-fn with_vm1() -> &'static str {
-    recorded("xl-4.17-list-one-domu.txt")
-}
-fn xm_list() -> &'static str {
-    recorded("xm-4.1-list.txt")
+
+fn detected(script: &[Line], wanted: Option<Toolstack>) -> Result<Toolstack, XenError> {
+    play(script, |system| detect_toolstack(system, wanted))
 }
 
 #[test]
 fn xm_rules_where_xend_answers() {
-    assert_eq!(
-        detect_toolstack(&*script(vec![("xm info", Says(0, xm_info(), ""))]), None).unwrap(),
-        Xm
-    );
+    let xm_info = prints("xm info", "xm-4.1-info.txt");
+    assert_eq!(detected(&[xm_info], None).unwrap(), Xm);
 }
 
 #[test]
 fn xl_rules_where_there_is_no_xm_or_no_xend() {
-    for xm in [
-        NotThere,
-        Says(1, "", xend_down()),
-        Says(
-            1,
-            "",
-            "ERROR:  A different toolstack (xl) have been selected!\n",
-        ),
-    ] {
-        assert_eq!(
-            detect_toolstack(
-                &*script(vec![("xm info", xm), ("xl info", Says(0, xl_info(), ""))]),
-                None
-            )
-            .unwrap(),
-            Xl
-        );
+    let refusal = "ERROR:  A different toolstack (xl) have been selected!\n";
+    for xm in [NotThere, xend_down(), Says(1, "", refusal)] {
+        assert_eq!(detected(&[("xm info", xm), xl_info()], None).unwrap(), Xl);
     }
 }
 
 #[test]
 fn an_xend_that_hangs_is_not_passed_over() {
-    let error = detect_toolstack(&*script(vec![("xm info", TooLate)]), None).unwrap_err();
+    let error = detected(&[("xm info", TooLate)], None).unwrap_err();
     assert!(matches!(error, XenError::Unclear(_)), "{error}");
 }
 
 #[test]
 fn without_a_toolstack_both_are_quoted() {
     let xl = recorded("xl-4.17-list-not-root.stderr.txt");
-    let error = detect_toolstack(
-        &*script(vec![("xm info", NotThere), ("xl info", Says(1, "", xl))]),
-        None,
-    )
-    .unwrap_err()
-    .to_string();
+    let script = [("xm info", NotThere), ("xl info", Says(1, "", xl))];
+    let error = detected(&script, None).unwrap_err().to_string();
     assert!(
         error.contains("xm: not found on this host")
             && error.contains("xl info")
@@ -123,43 +93,25 @@ fn without_a_toolstack_both_are_quoted() {
 
 #[test]
 fn a_wish_is_only_looked_at() {
-    assert_eq!(
-        detect_toolstack(
-            &*script(vec![("xl info", Says(0, xl_info(), ""))]),
-            Some(Xl)
-        )
-        .unwrap(),
-        Xl
-    );
-    let error = detect_toolstack(
-        &*script(vec![("xm info", Says(1, "", xend_down()))]),
-        Some(Xm),
-    )
-    .unwrap_err();
+    assert_eq!(detected(&[xl_info()], Some(Xl)).unwrap(), Xl);
+    let error = detected(&[("xm info", xend_down())], Some(Xm)).unwrap_err();
     assert!(matches!(error, XenError::NoToolstack(_)), "{error}");
 }
 
 #[test]
 fn xl_info_exits_0_without_a_hypervisor() {
     let half = "host                   : a\nxend_config_format     : 4\n";
-    let away = info(
-        &*script(vec![(
-            "xl info",
-            Says(0, half, "libxl_get_version_info failed.\n"),
-        )]),
-        Xl,
-    )
-    .unwrap_err();
+    let error = |stderr| play(&[("xl info", Says(0, half, stderr))], |it| info(it, Xl));
+    let away = error("libxl_get_version_info failed.\n").unwrap_err();
     assert!(matches!(away, XenError::NoToolstack(_)), "{away}");
-    let odd = info(&*script(vec![("xl info", Says(0, half, ""))]), Xl).unwrap_err();
+    let odd = error("").unwrap_err();
     assert!(matches!(odd, XenError::Unclear(_)), "{odd}");
 }
 
 #[test]
 fn an_old_xl_tells_the_uuid_in_a_list_of_its_own() {
     let known = "bc908e51-7967-4f22-aaba-ff61b1b5b265";
-    let list = || Says(0, recorded("xl-4.17-vm-list.txt"), "");
-    let system = script(vec![("xl vm-list", list()), ("xl vm-list", list())]);
+    let list = [prints("xl vm-list", "xl-4.17-vm-list.txt")];
     let long = |id| StoredDomainConfig {
         name: "vm1".into(),
         id: Some(id),
@@ -170,74 +122,49 @@ fn an_old_xl_tells_the_uuid_in_a_list_of_its_own() {
         bridges: vec![],
         needs: Default::default(),
     };
-    assert_eq!(
-        uuid(&*system, Xl, "4.4.1", &long(1)).as_deref(),
-        Some(known)
-    );
-    assert_eq!(uuid(&*system, Xl, "4.4.1", &long(99)), None);
+    let of_old_xl = |id| play(&list, |it| uuid(it, Xl, "4.4.1", &long(id)));
+    assert_eq!(of_old_xl(1).as_deref(), Some(known));
+    assert_eq!(of_old_xl(99), None);
     for (ts, xen) in [(Xl, "4.17.7"), (Xm, "4.1.2")] {
-        assert_eq!(uuid(&*script(vec![]), ts, xen, &long(1)), long(1).uuid);
+        assert_eq!(play(&[], |it| uuid(it, ts, xen, &long(1))), long(1).uuid);
     }
 }
 
 #[test]
 fn an_empty_answer_is_not_an_empty_host() {
-    let error = domains(&*script(vec![("xl list", Says(0, "", ""))]), Xl).unwrap_err();
+    let error = play(&[("xl list", Says(0, "", ""))], |it| domains(it, Xl)).unwrap_err();
     assert!(matches!(error, XenError::Unclear(_)), "{error}");
     assert!(
         error.to_string().starts_with("xl list: not understood"),
         "{error}"
     );
-    let error = parse_all_stored_configs(
-        Xm,
-        script(vec![("xm list --long", Says(0, "", ""))]).run(&argv::list_long(Xm, None)),
-    )
-    .unwrap_err();
+    let script = [("xm list --long", Says(0, "", ""))];
+    let answer = play(&script, |it| it.run(&argv::list_long(Xm, None)));
+    let error = parse_all_stored_configs(Xm, answer).unwrap_err();
     assert!(matches!(error, XenError::Unclear(_)), "{error}");
+}
+
+fn stored(line: Line, toolstack: Toolstack, id: u32) -> Result<StoredDomainConfig, XenError> {
+    play(&[line], |system| stored_config(system, toolstack, id))
 }
 
 #[test]
 fn one_long_answer() {
-    let vm1 = recorded("xl-4.17-list-long-pv-phy.json");
-    assert_eq!(
-        stored_config(&*script(vec![("xl list -l 1", Says(0, vm1, ""))]), Xl, 1)
-            .unwrap()
-            .name,
-        "vm1"
-    );
-    let none = stored_config(
-        &*script(vec![("xl list -l 1", Says(0, "[\n\n]\n\n", ""))]),
-        Xl,
-        1,
-    )
-    .unwrap_err();
+    let vm1 = prints("xl list -l 1", "xl-4.17-list-long-pv-phy.json");
+    assert_eq!(stored(vm1, Xl, 1).unwrap().name, "vm1");
+    let none = stored(("xl list -l 1", Says(0, "[\n\n]\n\n", "")), Xl, 1).unwrap_err();
     assert!(matches!(none, XenError::Unclear(_)), "{none}");
     let absent = recorded("xl-4.17-list-unknown-name.stderr.txt");
-    let absent = stored_config(
-        &*script(vec![("xl list -l 99", Says(1, "", absent))]),
-        Xl,
-        99,
-    )
-    .unwrap_err();
+    let absent = stored(("xl list -l 99", Says(1, "", absent)), Xl, 99).unwrap_err();
     assert!(matches!(absent, XenError::UnknownDomain(_)), "{absent}");
-    let web = recorded("xm-4.1-list-long-one.sxp.txt");
-    assert_eq!(
-        stored_config(
-            &*script(vec![("xm list --long 7", Says(0, web, ""))]),
-            Xm,
-            7
-        )
-        .unwrap()
-        .id,
-        Some(7)
-    );
+    let web = prints("xm list --long 7", "xm-4.1-list-long-one.sxp.txt");
+    assert_eq!(stored(web, Xm, 7).unwrap().id, Some(7));
 }
 
 #[test]
 fn a_configuration_that_cannot_be_read_is_not_an_absent_domain() {
     for empty in ["[]\n\n", "[\n\n]\n\n"] {
-        let error =
-            stored_config(&*script(vec![("xl list -l 1", Says(0, empty, ""))]), Xl, 1).unwrap_err();
+        let error = stored(("xl list -l 1", Says(0, empty, "")), Xl, 1).unwrap_err();
         assert!(matches!(error, XenError::Unclear(_)), "{empty:?}: {error}");
     }
 }
@@ -245,12 +172,7 @@ fn a_configuration_that_cannot_be_read_is_not_an_absent_domain() {
 #[test]
 fn xm_may_answer_with_a_domain_of_that_name() {
     let web = recorded("xm-4.1-list-long-one.sxp.txt");
-    let error = stored_config(
-        &*script(vec![("xm list --long 12", Says(0, web, ""))]),
-        Xm,
-        12,
-    )
-    .unwrap_err();
+    let error = stored(("xm list --long 12", Says(0, web, "")), Xm, 12).unwrap_err();
     assert!(
         error.to_string().ends_with("no configuration of 12"),
         "{error}"
@@ -260,63 +182,38 @@ fn xm_may_answer_with_a_domain_of_that_name() {
 #[test]
 fn block_list_exits_0_for_an_unknown_domain() {
     let header = "Vdev  BE  handle state evt-ch ring-ref BE-path                       \n";
-    let system = script(vec![(
-        "xl block-list 9",
-        Says(0, header, "9 is an invalid domain identifier\n"),
-    )]);
-    assert!(matches!(
-        block_devices(&*system, Xl, 9),
-        Err(XenError::UnknownDomain(_))
-    ));
+    let devices = |line, id| play(&[line], |it| block_devices(it, Xl, id));
+    let unknown = Says(0, header, "9 is an invalid domain identifier\n");
+    let error = devices(("xl block-list 9", unknown), 9).unwrap_err();
+    assert!(matches!(error, XenError::UnknownDomain(_)));
     // `xl` does not check whether the id exists, so an empty list proves nothing.
-    assert_eq!(
-        block_devices(
-            &*script(vec![("xl block-list 9", Says(0, header, ""))]),
-            Xl,
-            9
-        )
-        .unwrap(),
-        []
-    );
+    let empty = ("xl block-list 9", Says(0, header, ""));
+    assert_eq!(devices(empty, 9).unwrap(), []);
     let dead = recorded("xl-4.17-block-list-dead-since-create.txt");
-    assert_eq!(
-        block_devices(
-            &*script(vec![("xl block-list 5", Says(0, dead, ""))]),
-            Xl,
-            5
-        )
-        .unwrap()[0]
-            .state,
-        6
-    );
+    let dead = ("xl block-list 5", Says(0, dead, ""));
+    assert_eq!(devices(dead, 5).unwrap()[0].state, 6);
 }
 
-fn create(system: &dyn System, ts: Toolstack, config: &str) -> Result<String, XenError> {
-    let call = create_call(ts, config, 512, "domu-web")?;
-    parse_create_output(ts, &call, system.run(&call))
+fn create(script: &[Line], config: &str) -> Result<String, XenError> {
+    let call = create_call(Xl, config, 512, "domu-web")?;
+    parse_create_output(Xl, &call, play(script, |system| system.run(&call)))
 }
 
 #[test]
 fn a_creation_and_what_it_says() {
     let text = recorded("xl-4.17-create.stderr.txt");
-    let made = create(
-        &*script(vec![("xl create /etc/xen/vm1.cfg", Says(0, "", text))]),
-        Xl,
-        "/etc/xen/vm1.cfg",
-    )
-    .unwrap();
+    let script = [("xl create /etc/xen/vm1.cfg", Says(0, "", text))];
+    let made = create(&script, "/etc/xen/vm1.cfg").unwrap();
     assert_eq!(made, "Parsing config from /etc/xen/vm1.cfg");
     for bad in ["web", "", "-n", "/etc/xen/a=b", "/x\ny"] {
-        assert!(
-            matches!(create(&*script(vec![]), Xl, bad), Err(XenError::Failed(_))),
-            "{bad:?}"
-        );
+        let refused = create(&[], bad);
+        assert!(matches!(refused, Err(XenError::Failed(_))), "{bad:?}");
     }
 }
 
 #[test]
 fn a_failed_creation_says_why() {
-    let failure = |reply| create(&*script(vec![("xl create /c", reply)]), Xl, "/c").unwrap_err();
+    let failure = |reply| create(&[("xl create /c", reply)], "/c").unwrap_err();
     let stderr = recorded("xl-4.17-create-block-drbd-failed.stderr.txt");
     let error = failure(Says(3, "", stderr)).to_string();
     assert!(
@@ -341,53 +238,25 @@ fn a_failed_creation_says_why() {
 
 #[test]
 fn a_destruction_looks_before_and_after() {
-    let system = script(vec![
-        ("xl list", Says(0, with_vm1(), "")),
-        ("xl destroy 1", Says(0, "", "")),
-        ("xl list", Says(0, dom0_only(), "")),
-    ]);
-    assert_eq!(destroy(&*system, Xl, 1, "vm1").unwrap(), None);
+    let destroyed = |script: &[Line]| play(script, |it| destroy(it, Xl, 1, "vm1"));
+    let between = |reply, after| destroyed(&[with_vm1(), ("xl destroy 1", reply), after]);
+    assert_eq!(between(Says(0, "", ""), dom0_only()).unwrap(), None);
     // The domain ended between the list and the command.
     let gone = recorded("xl-4.17-destroy-unknown.stderr.txt");
-    let system = script(vec![
-        ("xl list", Says(0, with_vm1(), "")),
-        ("xl destroy 1", Says(1, "", gone)),
-        ("xl list", Says(0, dom0_only(), "")),
-    ]);
-    assert_eq!(destroy(&*system, Xl, 1, "vm1").unwrap(), None);
-    assert_eq!(
-        destroy(
-            &*script(vec![("xl list", Says(0, dom0_only(), ""))]),
-            Xl,
-            1,
-            "vm1"
-        )
-        .unwrap(),
-        None
-    );
-    let system = script(vec![
-        ("xl list", Says(0, with_vm1(), "")),
-        ("xl destroy 1", Says(1, "", "destroy failed (rc=-3)\n")),
-        ("xl list", Says(0, with_vm1(), "")),
-    ]);
-    assert!(matches!(
-        destroy(&*system, Xl, 1, "vm1"),
-        Err(XenError::Failed(_))
-    ));
+    assert_eq!(between(Says(1, "", gone), dom0_only()).unwrap(), None);
+    assert_eq!(destroyed(&[dom0_only()]).unwrap(), None);
+    let failed = between(Says(1, "", "destroy failed (rc=-3)\n"), with_vm1());
+    assert!(matches!(failed, Err(XenError::Failed(_))));
 }
 
 #[test]
 fn a_domain_that_is_still_suspended_after_xl_resume_is_woken_otherwise() {
-    let suspended = recorded("xl-4.20-list-odd-states.txt");
+    let suspended = prints("xl list", "xl-4.20-list-odd-states.txt");
+    let saved = ("xl save -c 5 /dev/null", Says(0, "", ""));
     // Up to 4.19 the command does not exist; later it exits 0 in any case.
     for resumed in [Says(1, "", "command not implemented\n"), Says(0, "", "")] {
-        let system = script(vec![
-            ("xl list", Says(0, suspended, "")),
-            ("xl resume 5", resumed),
-            ("xl list", Says(0, suspended, "")),
-            ("xl save -c 5 /dev/null", Says(0, "", "")),
-        ]);
-        resume_suspended(&*system, 5, "mail--migratedaway").unwrap();
+        let script = [suspended, ("xl resume 5", resumed), suspended, saved];
+        play(&script, |it| resume_suspended(it, 5, "mail--migratedaway")).unwrap();
     }
 }
 
@@ -396,32 +265,23 @@ fn a_disk_without_brackets_is_no_domu_without_disks() {
     let text =
         "/etc/xen/web.cfg:3: warning: parameter `disk' is a single value but should be a list\n";
     let json = "{\"c_info\": {\"name\": \"web\"}}";
-    let system = script(vec![(
-        "xl create -n -q /etc/xen/web.cfg",
-        Says(0, json, text),
-    )]);
-    let error = config(&*system, Xl, "/etc/xen/web.cfg").unwrap_err();
+    let script = [("xl create -n -q /etc/xen/web.cfg", Says(0, json, text))];
+    let error = play(&script, |it| config(it, Xl, "/etc/xen/web.cfg")).unwrap_err();
     assert_eq!(error.to_string(), text.trim_end());
 }
 
 #[test]
 fn a_destroyed_domain_may_linger_without_a_name() {
-    let null = recorded("xl-4.17-list-null-name-dying.txt");
+    let null = prints("xl list", "xl-4.17-list-null-name-dying.txt");
     let text = recorded("xl-4.17-destroy-null-name.stderr.txt");
-    let system = script(vec![
-        ("xl list", Says(0, null, "")),
-        ("xl destroy 3", Says(0, "", text)),
-        ("xl list", Says(0, null, "")),
-    ]);
-    assert!(
-        matches!(destroy(&*system, Xl, 3, "(null)").unwrap(), Some(domain) if domain.state.dying)
-    );
+    let script = [null, ("xl destroy 3", Says(0, "", text)), null];
+    let lingering = play(&script, |it| destroy(it, Xl, 3, "(null)")).unwrap();
+    assert!(lingering.unwrap().state.dying);
 }
 
 #[test]
 fn a_command_never_hits_another_domain() {
-    let host = || script(vec![("xl list", Says(0, with_vm1(), ""))]);
-    let refused = |id, name: &str| match destroy(&*host(), Xl, id, name) {
+    let refused = |id, name: &str| match play(&[with_vm1()], |it| destroy(it, Xl, id, name)) {
         Err(XenError::Failed(text)) if text.ends_with("nothing was done") => text,
         other => panic!("{other:?}"),
     };
@@ -432,10 +292,9 @@ fn a_command_never_hits_another_domain() {
     // Domain-0, by its right name.
     assert!(refused(0, "Domain-0").contains("this host itself"));
     // A list that is not understood stops the command.
-    assert!(matches!(
-        destroy(&*script(vec![("xl list", Says(0, "", ""))]), Xl, 1, "vm1"),
-        Err(XenError::Unclear(_))
-    ));
+    let script = [("xl list", Says(0, "", ""))];
+    let stopped = play(&script, |it| destroy(it, Xl, 1, "vm1"));
+    assert!(matches!(stopped, Err(XenError::Unclear(_))));
 }
 
 #[test]
@@ -446,13 +305,8 @@ Domain-0                                     0  1024     4     r-----   1179.4
 web                                          7   512     1     -b----     33.2
 7                                               2048     2                 0.0
 ";
-    let error = destroy(
-        &*script(vec![("xm list", Says(0, HALTED_7, ""))]),
-        Xm,
-        7,
-        "web",
-    )
-    .unwrap_err();
+    let script = [("xm list", Says(0, HALTED_7, ""))];
+    let error = play(&script, |it| destroy(it, Xm, 7, "web")).unwrap_err();
     assert!(
         error.to_string().contains("xm would take that one"),
         "{error}"
@@ -461,36 +315,15 @@ web                                          7   512     1     -b----     33.2
 
 #[test]
 fn the_smaller_commands_check_as_well() {
-    let beta = "web2".parse().unwrap();
-    unpause(
-        &*script(vec![
-            ("xl list", Says(0, with_vm1(), "")),
-            ("xl unpause 1", Says(0, "", "")),
-        ]),
-        Xl,
-        1,
-        "vm1",
-    )
-    .unwrap();
-    rename(
-        &*script(vec![
-            ("xm list", Says(0, xm_list(), "")),
-            ("xm rename 7 web2", Says(0, "", "")),
-        ]),
-        Xm,
-        7,
-        "web",
-        &beta,
-    )
-    .unwrap();
-    for ts in [Xl, Xm] {
-        let list = if ts == Xl {
-            ("xl list", Says(0, with_vm1(), ""))
-        } else {
-            ("xm list", Says(0, xm_list(), ""))
-        };
+    let script = [with_vm1(), ("xl unpause 1", Says(0, "", ""))];
+    play(&script, |it| unpause(it, Xl, 1, "vm1")).unwrap();
+    let xm_list = prints("xm list", "xm-4.1-list.txt");
+    let script = [xm_list, ("xm rename 7 web2", Says(0, "", ""))];
+    let web2 = "web2".parse().unwrap();
+    play(&script, |it| rename(it, Xm, 7, "web", &web2)).unwrap();
+    for (toolstack, list) in [(Xl, with_vm1()), (Xm, xm_list)] {
         assert!(matches!(
-            unpause(&*script(vec![list]), ts, 42, "vm1"),
+            play(&[list], |it| unpause(it, toolstack, 42, "vm1")),
             Err(XenError::Failed(text)) if text.ends_with("nothing was done")
         ));
     }
@@ -499,11 +332,6 @@ fn the_smaller_commands_check_as_well() {
 #[test]
 fn an_unknown_domain_of_xm() {
     let text = recorded("xm-4.1-unknown-domain.stderr.txt");
-    let error = stored_config(
-        &*script(vec![("xm list --long 99", Says(3, "", text))]),
-        Xm,
-        99,
-    )
-    .unwrap_err();
+    let error = stored(("xm list --long 99", Says(3, "", text)), Xm, 99).unwrap_err();
     assert!(matches!(error, XenError::UnknownDomain(_)), "{error}");
 }

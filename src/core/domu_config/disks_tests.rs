@@ -1,10 +1,15 @@
 use super::*;
-use crate::core::drbd::Options;
+use crate::core::drbd;
 use crate::core::migration::testing;
 use crate::core::storage::{DiskSnapshot, own_resources_of};
 
 fn res(name: &str) -> ResourceName {
     name.parse().unwrap()
+}
+
+fn by_res(name: &str, volume: Option<u32>) -> DrbdUse {
+    let resource = res(name);
+    DrbdUse::ByRes { resource, volume }
 }
 
 fn configured(name: &str, implicit: bool, volumes: &[(u32, u32, &str, &str)]) -> ResourceConfig {
@@ -18,13 +23,8 @@ fn configured(name: &str, implicit: bool, volumes: &[(u32, u32, &str, &str)]) ->
             implicit,
         });
     ResourceConfig {
-        resource: res(name),
         volumes: volumes.collect(),
-        options: Options::default(),
-        peers: vec![],
-        auto_promote: true,
-        quorum: false,
-        missing_address: None,
+        ..drbd::testing::configured(name, &[])
     }
 }
 
@@ -77,20 +77,8 @@ fn every_form_of_a_device_is_known() {
         ("/dev/drbd0", DrbdUse::Minor(0)),
         ("//dev/./drbd12", DrbdUse::Minor(12)),
         ("/dev/drbd_db1", DrbdUse::Device("/dev/drbd_db1".into())),
-        (
-            "/dev/drbd/by-res/web",
-            DrbdUse::ByRes {
-                resource: res("web"),
-                volume: None,
-            },
-        ),
-        (
-            "/dev/drbd/by-res/db/1",
-            DrbdUse::ByRes {
-                resource: res("db"),
-                volume: Some(1),
-            },
-        ),
+        ("/dev/drbd/by-res/web", by_res("web", None)),
+        ("/dev/drbd/by-res/db/1", by_res("db", Some(1))),
         (
             "/dev/drbd/by-disk/vg0/web",
             DrbdUse::ByDisk("/dev/vg0/web".into()),
@@ -99,34 +87,20 @@ fn every_form_of_a_device_is_known() {
             "/dev/drbd/by-disk/sda3",
             DrbdUse::ByDisk("/dev/sda3".into()),
         ),
-        ("/dev/vg0/swap", DrbdUse::Plain("/dev/vg0/swap".into())),
-        (
-            "/dev/vg0/drbd-backup",
-            DrbdUse::Plain("/dev/vg0/drbd-backup".into()),
-        ),
-        (
-            "/dev/drbdpool/swap",
-            DrbdUse::Plain("/dev/drbdpool/swap".into()),
-        ),
-        ("/dev/drbd/web", DrbdUse::Plain("/dev/drbd/web".into())),
-        (
-            "/dev/mapper/drbd1p1",
-            DrbdUse::Plain("/dev/mapper/drbd1p1".into()),
-        ),
-        (
-            "/dev/mapper/drbdpool-web",
-            DrbdUse::Plain("/dev/mapper/drbdpool-web".into()),
-        ),
-        (
-            "/dev/disk/by-id/dm-name-drbdpool-web",
-            DrbdUse::Plain("/dev/disk/by-id/dm-name-drbdpool-web".into()),
-        ),
-        (
-            "/srv/drbd/web.img",
-            DrbdUse::Plain("/srv/drbd/web.img".into()),
-        ),
     ] {
         assert_eq!(path(target), Ok(used), "{target}");
+    }
+    for target in [
+        "/dev/vg0/swap",
+        "/dev/vg0/drbd-backup",
+        "/dev/drbdpool/swap",
+        "/dev/drbd/web",
+        "/dev/mapper/drbd1p1",
+        "/dev/mapper/drbdpool-web",
+        "/dev/disk/by-id/dm-name-drbdpool-web",
+        "/srv/drbd/web.img",
+    ] {
+        assert_eq!(path(target), Ok(DrbdUse::Plain(target.into())));
     }
 }
 
@@ -192,18 +166,13 @@ fn a_resource_that_cannot_be_used_is_known_by_each_of_its_names() {
         devices: vec!["/dev/drbd50".into(), "/dev/drbd_stack".into()],
         why: "it is stacked".into(),
     }];
+    let is_unusable = |used: DrbdUse| find_unusable_resource(&used, &stacked).is_some();
     for name in ["/dev/drbd50", "/dev/drbd_stack", "/dev/drbd/by-res/stack/0"] {
-        assert!(
-            find_unusable_resource(&path(name).unwrap(), &stacked).is_some(),
-            "{name}"
-        );
+        assert!(is_unusable(path(name).unwrap()), "{name}");
     }
-    assert!(find_unusable_resource(&script("stack").unwrap(), &stacked).is_some());
+    assert!(is_unusable(script("stack").unwrap()));
     for name in ["/dev/drbd5", "/dev/vg0/swap", "/dev/drbd/by-res/web/0"] {
-        assert!(
-            find_unusable_resource(&path(name).unwrap(), &stacked).is_none(),
-            "{name}"
-        );
+        assert!(!is_unusable(path(name).unwrap()), "{name}");
     }
 }
 
@@ -261,7 +230,10 @@ fn drbd_in_another_domain_is_a_fault() {
 fn a_volume_by_name_works_with_8_4_alone() {
     let used = script("db/0").unwrap();
     assert_eq!(used, DrbdUse::ResourceVolume(res("db"), 0));
-    assert!(used.old_script_failure(DrbdVersion::V84).is_none());
+    let fails = |used: &DrbdUse, version| used.old_script_failure(version).is_some();
+    assert!(!fails(&used, DrbdVersion::V84));
+    assert!(fails(&used, DrbdVersion::V9) && fails(&used, DrbdVersion::V83));
+    assert!(!fails(&DrbdUse::Resource(res("db")), DrbdVersion::V9));
     assert!(
         used.old_script_failure(DrbdVersion::V9).is_some()
             && used.old_script_failure(DrbdVersion::V83).is_some()
@@ -276,42 +248,20 @@ fn a_volume_by_name_works_with_8_4_alone() {
 #[test]
 fn the_resource_is_found_by_every_form() {
     for (used, want) in [
-        (DrbdUse::Resource(res("web")), Ok(Some("web"))),
-        (DrbdUse::ResourceVolume(res("db"), 1), Ok(Some("db"))),
-        (DrbdUse::Minor(1), Ok(Some("web"))),
-        (DrbdUse::Minor(3), Ok(Some("db"))),
-        (DrbdUse::Minor(10), Ok(Some("one"))),
-        (DrbdUse::Device("/dev/drbd_db1".into()), Ok(Some("db"))),
-        (
-            DrbdUse::ByRes {
-                resource: res("web"),
-                volume: None,
-            },
-            Ok(Some("web")),
-        ),
-        (
-            DrbdUse::ByRes {
-                resource: res("web"),
-                volume: Some(0),
-            },
-            Ok(Some("web")),
-        ),
-        (
-            DrbdUse::ByRes {
-                resource: res("db"),
-                volume: Some(1),
-            },
-            Ok(Some("db")),
-        ),
-        (DrbdUse::ByDisk("/dev/vg0/web".into()), Ok(Some("web"))),
-        (DrbdUse::Plain("/dev/vg0/swap".into()), Ok(None)),
-        (DrbdUse::None, Ok(None)),
+        (DrbdUse::Resource(res("web")), Some("web")),
+        (DrbdUse::ResourceVolume(res("db"), 1), Some("db")),
+        (DrbdUse::Minor(1), Some("web")),
+        (DrbdUse::Minor(3), Some("db")),
+        (DrbdUse::Minor(10), Some("one")),
+        (DrbdUse::Device("/dev/drbd_db1".into()), Some("db")),
+        (by_res("web", None), Some("web")),
+        (by_res("web", Some(0)), Some("web")),
+        (by_res("db", Some(1)), Some("db")),
+        (DrbdUse::ByDisk("/dev/vg0/web".into()), Some("web")),
+        (DrbdUse::Plain("/dev/vg0/swap".into()), None),
+        (DrbdUse::None, None),
     ] {
-        assert_eq!(
-            found(&used),
-            want.map(|r: Option<&str>| r.map(String::from)),
-            "{used:?}"
-        );
+        assert_eq!(found(&used), Ok(want.map(String::from)), "{used:?}");
     }
 }
 
@@ -323,10 +273,7 @@ fn what_is_not_configured_is_never_no_drbd() {
         DrbdUse::Minor(0),
         DrbdUse::Minor(11),
         DrbdUse::Device("/dev/drbd_db".into()),
-        DrbdUse::ByRes {
-            resource: res("nosuch"),
-            volume: None,
-        },
+        by_res("nosuch", None),
         DrbdUse::ByDisk("/dev/vg0/we".into()),
     ] {
         assert!(
@@ -335,27 +282,19 @@ fn what_is_not_configured_is_never_no_drbd() {
         );
         assert!(resolve_resource(&used, &[]).is_err());
     }
-    let by_res = DrbdUse::ByRes {
-        resource: res("db"),
-        volume: Some(7),
-    };
-    for used in [DrbdUse::ResourceVolume(res("db"), 7), by_res] {
+    for used in [DrbdUse::ResourceVolume(res("db"), 7), by_res("db", Some(7))] {
         assert!(found(&used).is_err_and(|why| why.contains("db has no volume 7")));
     }
 }
 
 #[test]
 fn many_volumes_cannot_be_used_by_name() {
-    let by_res = |name| DrbdUse::ByRes {
-        resource: res(name),
-        volume: None,
-    };
-    for used in [DrbdUse::Resource(res("db")), by_res("db")] {
+    for used in [DrbdUse::Resource(res("db")), by_res("db", None)] {
         assert!(found(&used).is_err_and(|why| why.contains("db has 2 volumes")));
     }
     // With explicit volumes `by-res/RES` is a directory, even with only one.
     assert_eq!(
-        found(&by_res("one")),
+        found(&by_res("one", None)),
         Err(by_res_directory_error(&res("one")))
     );
     assert_eq!(

@@ -248,7 +248,7 @@ impl LayerKind {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::core::drbd::{ConfiguredVolume, Options};
+    use crate::core::drbd::testing;
     use crate::core::storage::{DiskUse, DiskUser};
 
     const GROUP: &str = "LVM-aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa";
@@ -285,24 +285,10 @@ mod tests {
     }
 
     fn resource(name: &str, minor: u32, two_primaries: bool) -> ResourceConfig {
-        ResourceConfig {
-            resource: name.parse().unwrap(),
-            volumes: vec![ConfiguredVolume {
-                number: 0,
-                minor,
-                device: format!("/dev/drbd{minor}"),
-                disk: "/dev/sdb".to_string(),
-                implicit: true,
-            }],
-            options: Options {
-                two_primaries,
-                ..Options::default()
-            },
-            peers: vec![],
-            auto_promote: false,
-            quorum: false,
-            missing_address: None,
-        }
+        let mut config = testing::configured(name, &[]);
+        config.volumes[0].minor = minor;
+        config.options.two_primaries = two_primaries;
+        config
     }
 
     fn stack(top: &Layer) -> Option<DiskStack> {

@@ -1,6 +1,16 @@
 use super::*;
-use crate::core::drbd::{ConfiguredPeer, ConfiguredVolume, Fencing, NO_DISK, Options, Protocol};
+use crate::core::drbd::{ConfiguredPeer, ConfiguredVolume, Fencing, NO_DISK, Protocol};
+use crate::core::report::names::join;
 use crate::drbd::testing::recorded;
+
+const DRY_RUN_83: &str = "drbdadm-8.3-dump-xml-dry-run.txt";
+const DRY_RUN_84: &str = "drbdadm-8.4-dump-xml-dry-run.txt";
+const DRY_RUN_9: &str = "drbdadm-9.22-dump-xml-dry-run.txt";
+const PLAIN_84: &str = "drbdadm-8.4-dump-xml-plain.txt";
+const PLAIN_9: &str = "drbdadm-9.22-dump-xml-plain.txt";
+const ONE_OF_83: &str = "drbdadm-8.3-dump-xml-one-resource.txt";
+const ONE_OF_84: &str = "drbdadm-8.4-dump-xml-one-resource.txt";
+const ONE_OF_9: &str = "drbdadm-9.22-dump-xml-one-resource.txt";
 
 fn on(name: &str, host: &str) -> ParsedDrbdConf {
     parse_dump(&recorded(name), host).unwrap()
@@ -8,22 +18,16 @@ fn on(name: &str, host: &str) -> ParsedDrbdConf {
 
 fn summary(configuration: &ParsedDrbdConf) -> Vec<String> {
     let line = |c: &ResourceConfig| {
-        let minors: Vec<String> = c.volumes.iter().map(|v| v.minor.to_string()).collect();
-        format!(
-            "{} {} two={} {} auto={}",
-            c.resource,
-            minors.join(","),
-            c.options.two_primaries,
-            c.options.fencing,
-            c.auto_promote
-        )
+        let (name, minors) = (&c.resource, join(c.volumes.iter().map(|v| v.minor), ","));
+        let (two, fencing, auto) = (c.options.two_primaries, &c.options.fencing, c.auto_promote);
+        format!("{name} {minors} two={two} {fencing} auto={auto}")
     };
     configuration.resources.iter().map(line).collect()
 }
 
 #[test]
 fn in_83_the_device_is_in_the_host_and_an_option_has_no_value() {
-    let found = on("drbdadm-8.3-dump-xml-one-resource.txt", "alpha");
+    let found = on(ONE_OF_83, "alpha");
     assert_eq!(summary(&found), ["web 1 two=true dont-care auto=true"]);
     assert_eq!(
         found.resources[0].volumes,
@@ -39,16 +43,16 @@ fn in_83_the_device_is_in_the_host_and_an_option_has_no_value() {
 
 #[test]
 fn the_real_84_pair() {
-    let found = on("drbdadm-8.4-dump-xml-one-resource.txt", "dom0-b");
+    let found = on(ONE_OF_84, "dom0-b");
     assert_eq!(summary(&found), ["r0 0 two=true dont-care auto=true"]);
-    let elsewhere = on("drbdadm-8.4-dump-xml-one-resource.txt", "dom0-c");
+    let elsewhere = on(ONE_OF_84, "dom0-c");
     assert!(elsewhere.resources.is_empty() && elsewhere.unusable_resources.is_empty());
     assert_eq!(elsewhere.hosts, ["dom0-a", "dom0-b"]);
 }
 
 #[test]
 fn in_9_the_dump_of_one_resource_leaves_common_out() {
-    let found = on("drbdadm-9.22-dump-xml-one-resource.txt", "beta");
+    let found = on(ONE_OF_9, "beta");
     assert_eq!(summary(&found), ["db 10,11 two=false dont-care auto=true"]);
     let second = &found.resources[0].volumes[1];
     assert_eq!(
@@ -88,11 +92,8 @@ fn a_quorum_counts_only_if_it_is_more_than_half_of_the_disks() {
 }
 
 fn left_out(found: &ParsedDrbdConf) -> Vec<String> {
-    found
-        .unusable_resources
-        .iter()
-        .map(UnusableResource::to_string)
-        .collect()
+    let unusable = found.unusable_resources.iter();
+    unusable.map(UnusableResource::to_string).collect()
 }
 
 const STACKED: &str =
@@ -100,7 +101,7 @@ const STACKED: &str =
 
 #[test]
 fn a_dry_run_of_9_says_for_each_connection_what_it_inherits() {
-    let found = on("drbdadm-9.22-dump-xml-dry-run.txt", "alpha");
+    let found = on(DRY_RUN_9, "alpha");
     assert_eq!(
         summary(&found),
         [
@@ -116,36 +117,16 @@ fn a_dry_run_of_9_says_for_each_connection_what_it_inherits() {
 
 #[test]
 fn of_three_hosts_only_the_connections_of_this_one_count() {
-    let of_three = |host: &str| {
-        let found = on("drbdadm-9.22-dump-xml-dry-run.txt", host);
-        found
-            .resources
-            .into_iter()
-            .find(|c| c.resource == *"three")
-            .unwrap()
-            .options
-    };
-    assert_eq!(
-        of_three("alpha"),
-        Options {
-            two_primaries: true,
-            fencing: Fencing::DontCare
-        }
-    );
-    assert_eq!(
-        of_three("beta"),
-        Options {
-            two_primaries: true,
-            fencing: Fencing::ResourceOnly
-        }
-    );
-    assert_eq!(
-        of_three("gamma"),
-        Options {
-            two_primaries: true,
-            fencing: Fencing::DontCare
-        }
-    );
+    for (host, fencing) in [
+        ("alpha", Fencing::DontCare),
+        ("beta", Fencing::ResourceOnly),
+        ("gamma", Fencing::DontCare),
+    ] {
+        let found = on(DRY_RUN_9, host).resources;
+        let three = found.iter().find(|c| c.resource == *"three").unwrap();
+        assert!(three.options.two_primaries, "{host}");
+        assert_eq!(three.options.fencing, fencing, "{host}");
+    }
 }
 
 /// `resource: peers`. A peer without a connection is in (), one without a name is `?`; its hosts
@@ -164,30 +145,21 @@ fn peers(configuration: &ParsedDrbdConf) -> Vec<String> {
             format!("({name})")
         }
     };
-    let line = |c: &ResourceConfig| {
-        format!(
-            "{}: {}",
-            c.resource,
-            c.peers.iter().map(word).collect::<Vec<_>>().join(" ")
-        )
-    };
+    let line =
+        |c: &ResourceConfig| format!("{}: {}", c.resource, join(c.peers.iter().map(word), " "));
     configuration.resources.iter().map(line).collect()
 }
 
 #[test]
 fn every_other_host_of_a_resource_is_a_peer_by_the_name_of_its_connection() {
-    let of_9 = "drbdadm-9.22-dump-xml-dry-run.txt";
     assert_eq!(
-        peers(&on(of_9, "alpha")),
+        peers(&on(DRY_RUN_9, "alpha")),
         ["web: beta", "db: beta", "three: beta gamma", "afloat: ?"]
     );
-    assert_eq!(
-        peers(&on("drbdadm-9.22-dump-xml-plain.txt", "alpha")),
-        peers(&on(of_9, "alpha"))
-    );
+    assert_eq!(peers(&on(PLAIN_9, "alpha")), peers(&on(DRY_RUN_9, "alpha")));
     // A stacked resource has one peer, which is two hosts.
     assert_eq!(
-        peers(&on(of_9, "gamma")),
+        peers(&on(DRY_RUN_9, "gamma")),
         [
             "three: alpha beta",
             "theirs: beta",
@@ -195,10 +167,7 @@ fn every_other_host_of_a_resource_is_a_peer_by_the_name_of_its_connection() {
             "stack: alpha_beta[alpha beta]"
         ]
     );
-    for recording in [
-        "drbdadm-8.4-dump-xml-dry-run.txt",
-        "drbdadm-8.4-dump-xml-plain.txt",
-    ] {
+    for recording in [DRY_RUN_84, PLAIN_84] {
         assert_eq!(
             peers(&on(recording, "alpha")),
             ["web: beta", "db: beta", "afloat: ?"]
@@ -208,17 +177,8 @@ fn every_other_host_of_a_resource_is_a_peer_by_the_name_of_its_connection() {
             ["theirs: beta", "afloat: ?", "stack: alpha_beta[alpha beta]"]
         );
     }
-    assert_eq!(
-        peers(&on("drbdadm-8.3-dump-xml-one-resource.txt", "alpha")),
-        ["web: beta"]
-    );
-    assert_eq!(
-        peers(&on(
-            "drbdadm-8.4-dump-xml-one-resource.txt",
-            "dom0-b.example.org"
-        )),
-        ["r0: dom0-a"]
-    );
+    assert_eq!(peers(&on(ONE_OF_83, "alpha")), ["web: beta"]);
+    assert_eq!(peers(&on(ONE_OF_84, "dom0-b.example.org")), ["r0: dom0-a"]);
 }
 
 #[test]
@@ -248,13 +208,10 @@ fn a_host_without_a_connection_is_told_and_a_connection_may_have_a_name() {
 
 #[test]
 fn a_plain_dump_of_9_has_no_inherited_options_and_a_device_without_a_name() {
-    let plain = recorded("drbdadm-9.22-dump-xml-plain.txt");
+    let plain = recorded(PLAIN_9);
     assert!(plain.contains("<device minor=\"10\"></device>"));
     let found = parse_dump(&plain, "alpha").unwrap();
-    assert_eq!(
-        summary(&found),
-        summary(&on("drbdadm-9.22-dump-xml-dry-run.txt", "alpha"))
-    );
+    assert_eq!(summary(&found), summary(&on(DRY_RUN_9, "alpha")));
     assert_eq!(found.resources[1].volumes[0].device, "/dev/drbd10");
 }
 
@@ -262,7 +219,7 @@ fn a_plain_dump_of_9_has_no_inherited_options_and_a_device_without_a_name() {
 fn a_dry_run_of_84_drops_the_fencing_of_a_volume_as_its_attach_does() {
     // drbd.conf has `dont-care` for volume 1 of db; drbdadm 8.4 loses it (`expand_common`), also
     // when it attaches.
-    let found = on("drbdadm-8.4-dump-xml-dry-run.txt", "alpha");
+    let found = on(DRY_RUN_84, "alpha");
     assert_eq!(
         summary(&found),
         [
@@ -276,17 +233,14 @@ fn a_dry_run_of_84_drops_the_fencing_of_a_volume_as_its_attach_does() {
 
 #[test]
 fn a_plain_dump_of_84_comes_to_the_same() {
-    let plain = on("drbdadm-8.4-dump-xml-plain.txt", "alpha");
-    assert_eq!(
-        summary(&plain),
-        summary(&on("drbdadm-8.4-dump-xml-dry-run.txt", "alpha"))
-    );
+    let plain = on(PLAIN_84, "alpha");
+    assert_eq!(summary(&plain), summary(&on(DRY_RUN_84, "alpha")));
     assert_eq!(plain.resources[1].volumes[0].device, "/dev/drbd10");
 }
 
 #[test]
 fn a_dry_run_of_83_has_the_protocol_as_an_attribute() {
-    let found = on("drbdadm-8.3-dump-xml-dry-run.txt", "alpha");
+    let found = on(DRY_RUN_83, "alpha");
     assert_eq!(
         summary(&found),
         [
@@ -300,20 +254,13 @@ fn a_dry_run_of_83_has_the_protocol_as_an_attribute() {
 #[test]
 fn a_plain_dump_of_83_leaves_the_fencing_of_common_to_the_reader() {
     let plain = on("drbdadm-8.3-dump-xml-plain.txt", "alpha");
-    assert_eq!(
-        summary(&plain),
-        summary(&on("drbdadm-8.3-dump-xml-dry-run.txt", "alpha"))
-    );
+    assert_eq!(summary(&plain), summary(&on(DRY_RUN_83, "alpha")));
 }
 
 #[test]
 fn the_resources_of_other_hosts_are_left_out_without_a_word() {
-    let found = on("drbdadm-9.22-dump-xml-dry-run.txt", "gamma");
-    let names: Vec<&str> = found
-        .resources
-        .iter()
-        .map(|c| c.resource.as_str())
-        .collect();
+    let found = on(DRY_RUN_9, "gamma");
+    let names = Vec::from_iter(found.resources.iter().map(|c| c.resource.as_str()));
     assert_eq!(
         names,
         ["three", "theirs", "afloat", "stack"],
@@ -323,9 +270,8 @@ fn the_resources_of_other_hosts_are_left_out_without_a_word() {
 
 #[test]
 fn a_short_name_is_enough_unless_two_sections_have_it() {
-    let one = "drbdadm-8.4-dump-xml-one-resource.txt";
-    assert_eq!(on(one, "dom0-a.example.org").resources.len(), 1);
-    let text = recorded(one)
+    assert_eq!(on(ONE_OF_84, "dom0-a.example.org").resources.len(), 1);
+    let text = recorded(ONE_OF_84)
         .replace("dom0-a", "dom0.one.org")
         .replace("dom0-b", "dom0.two.org");
     let found = parse_dump(&text, "dom0").unwrap();
@@ -338,7 +284,7 @@ fn a_short_name_is_enough_unless_two_sections_have_it() {
 
 #[test]
 fn this_host_is_ours_and_a_section_for_two_hosts_is_too() {
-    let text = recorded("drbdadm-9.22-dump-xml-one-resource.txt");
+    let text = recorded(ONE_OF_9);
     let anonymous = text.replace("alpha", "_this_host");
     assert_eq!(
         parse_dump(&anonymous, "anything").unwrap().resources.len(),
@@ -368,7 +314,7 @@ fn this_host_is_ours_and_a_section_for_two_hosts_is_too() {
 
 #[test]
 fn a_word_that_is_neither_yes_nor_no_is_read_the_careful_way() {
-    let text = recorded("drbdadm-8.4-dump-xml-one-resource.txt").replace("\"yes\"/>", "\"perhaps\"/>").replace(
+    let text = recorded(ONE_OF_84).replace("\"yes\"/>", "\"perhaps\"/>").replace(
             "</resource>",
             "<section name=\"options\"><option name=\"auto-promote\" value=\"perhaps\"/></section></resource>",
         );
@@ -380,7 +326,7 @@ fn a_word_that_is_neither_yes_nor_no_is_read_the_careful_way() {
 
 #[test]
 fn a_template_is_opened_and_never_closed() {
-    let text = recorded("drbdadm-9.22-dump-xml-one-resource.txt");
+    let text = recorded(ONE_OF_9);
     let (first, rest) = text.split_once('\n').unwrap();
     let text = format!("{first}\n    <template file=\"/etc/drbd.d/t.inc\">\n{rest}");
     assert!(Document::parse(&text).is_err());
@@ -389,16 +335,12 @@ fn a_template_is_opened_and_never_closed() {
 
 #[test]
 fn fencing_in_the_disk_section_counts_for_a_9_resource_too() {
-    let text = recorded("drbdadm-9.22-dump-xml-one-resource.txt").replace(
+    let text = recorded(ONE_OF_9).replace(
             "</resource>",
             "<section name=\"disk\"><option name=\"fencing\" value=\"resource-only\"/></section></resource>",
         );
-    assert_eq!(
-        parse_dump(&text, "alpha").unwrap().resources[0]
-            .options
-            .fencing,
-        Fencing::ResourceOnly
-    );
+    let found = parse_dump(&text, "alpha").unwrap();
+    assert_eq!(found.resources[0].options.fencing, Fencing::ResourceOnly);
 }
 
 #[test]
@@ -461,7 +403,7 @@ fn each_connection_has_its_own_options_and_protocol() {
 
 #[test]
 fn in_83_the_protocol_is_an_attribute() {
-    let text = recorded("drbdadm-8.3-dump-xml-dry-run.txt");
+    let text = recorded(DRY_RUN_83);
     let protocol = |text: &str| {
         let found = parse_dump(text, "alpha").unwrap();
         found.resources[0].peers[0].protocol.clone()
@@ -477,7 +419,7 @@ fn become_primary_on_counts_for_the_hosts_that_it_names() {
         let startup = format!(
             r#"<section name="startup"><option name="become-primary-on" value="{hosts}"/></section></common>"#
         );
-        let text = recorded("drbdadm-8.4-dump-xml-plain.txt").replace("</common>", &startup);
+        let text = recorded(PLAIN_84).replace("</common>", &startup);
         let found = parse_dump(&text, "alpha").unwrap();
         assert_eq!(!found.promoted_at_boot.is_empty(), is_promoted, "{hosts}");
     }

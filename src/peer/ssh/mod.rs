@@ -335,29 +335,14 @@ mod tests {
         let key = |kind: &str, body: &str| {
             format!("-----BEGIN {kind}PRIVATE KEY-----\n{body}\n-----END {kind}PRIVATE KEY-----\n")
         };
+        let open = "b3BlbnNzaC1rZXktdjEAAAAABG5vbmUAAAAEbm9uZQAAAAAAAAABAAAAMwAAAAtzc2gtZW";
+        let with_aes = "b3BlbnNzaC1rZXktdjEAAAAACmFlczI1Ni1jdHIAAAAGYmNyeXB0AAAAGAAAABA";
+        let old_with_aes = "Proc-Type: 4,ENCRYPTED\nDEK-Info: AES-128-CBC,00\n\nMIIEpA";
         for (text, encrypted) in [
-            (
-                key(
-                    "OPENSSH ",
-                    "b3BlbnNzaC1rZXktdjEAAAAABG5vbmUAAAAEbm9uZQAAAAAAAAABAAAAMwAAAAtzc2gtZW",
-                ),
-                false,
-            ),
-            (
-                key(
-                    "OPENSSH ",
-                    "b3BlbnNzaC1rZXktdjEAAAAACmFlczI1Ni1jdHIAAAAGYmNyeXB0AAAAGAAAABA",
-                ),
-                true,
-            ),
+            (key("OPENSSH ", open), false),
+            (key("OPENSSH ", with_aes), true),
             (key("RSA ", "MIIEpAIBAAKCAQEA"), false),
-            (
-                key(
-                    "RSA ",
-                    "Proc-Type: 4,ENCRYPTED\nDEK-Info: AES-128-CBC,00\n\nMIIEpA",
-                ),
-                true,
-            ),
+            (key("RSA ", old_with_aes), true),
             (key("", "MIIEpAIBAAKCAQEA"), false),
             (key("ENCRYPTED ", "MIIEpAIBAAKCAQEA"), true),
             (String::new(), false),

@@ -1,7 +1,7 @@
 //! Files that exist, are special or endless, or cannot be written.
 
 use crate::system::System;
-use crate::system::tests::{RealSystem, another, sh, system, until};
+use crate::system::tests::{RealSystem, another, mode_of, run_sh, sh, system, until_true};
 use std::fs;
 use std::io::ErrorKind;
 use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
@@ -15,6 +15,11 @@ fn etc(root: &Path) -> PathBuf {
 
 const STATE_FILE: &str = "/etc/xen/migrate-status.txt";
 
+fn assert_only_state_file_is_left(real: &RealSystem) {
+    let names = real.list(Path::new("/etc/xen")).unwrap();
+    assert_eq!(names, ["migrate-status.txt"]);
+}
+
 #[test]
 fn a_file_is_replaced_with_its_mode_and_nothing_is_left_beside() {
     let (root, real) = system();
@@ -22,7 +27,7 @@ fn a_file_is_replaced_with_its_mode_and_nothing_is_left_beside() {
     let state_file = etc.join("migrate-status.txt");
     real.replace(Path::new(STATE_FILE), b"one\n").unwrap();
     assert_eq!(real.read(Path::new(STATE_FILE)).unwrap(), b"one\n");
-    assert_eq!(state_file.metadata().unwrap().mode() & 0o7777, 0o600);
+    assert_eq!(mode_of(&state_file), 0o600);
     let inode = state_file.metadata().unwrap().ino();
     fs::set_permissions(&state_file, fs::Permissions::from_mode(0o640)).unwrap();
     // A process that has opened the old file still reads the old text.
@@ -30,16 +35,13 @@ fn a_file_is_replaced_with_its_mode_and_nothing_is_left_beside() {
     real.replace(Path::new(STATE_FILE), b"two\n").unwrap();
     assert_eq!(std::io::read_to_string(open).unwrap(), "one\n");
     assert_eq!(fs::read_to_string(&state_file).unwrap(), "two\n");
-    assert_eq!(state_file.metadata().unwrap().mode() & 0o7777, 0o640);
+    assert_eq!(mode_of(&state_file), 0o640);
     assert_ne!(
         state_file.metadata().unwrap().ino(),
         inode,
         "written in place"
     );
-    assert_eq!(
-        real.list(Path::new("/etc/xen")).unwrap(),
-        ["migrate-status.txt"]
-    );
+    assert_only_state_file_is_left(&real);
 }
 
 #[test]
@@ -47,15 +49,7 @@ fn folders_are_made_where_they_are_ours() {
     let (root, real) = system();
     real.replace(Path::new("/run/xen-drbd-auto/state"), b"x")
         .unwrap();
-    assert_eq!(
-        root.path()
-            .join("run/xen-drbd-auto")
-            .metadata()
-            .unwrap()
-            .mode()
-            & 0o7777,
-        0o700
-    );
+    assert_eq!(mode_of(&root.path().join("run/xen-drbd-auto")), 0o700);
     let why = real.replace(Path::new(STATE_FILE), b"x").unwrap_err();
     assert_eq!(why.kind(), ErrorKind::NotFound);
     assert!(!root.path().join("etc").exists());
@@ -83,10 +77,7 @@ fn links_and_folders_are_not_replaced_or_followed() {
             .is_err()
     );
     assert_eq!(fs::read_to_string(&victim).unwrap(), "precious");
-    assert_eq!(
-        real.list(Path::new("/etc/xen")).unwrap(),
-        ["migrate-status.txt"]
-    );
+    assert_only_state_file_is_left(&real);
 }
 
 #[test]
@@ -99,11 +90,7 @@ fn only_plain_files_of_a_plain_size_are_read() {
     symlink("web.cfg", etc.join("link.cfg")).unwrap();
     assert_eq!(read("link.cfg").unwrap(), b"name = \"web\"\n");
     // A fifo without a writer, a file without an end, a folder.
-    assert!(
-        real.run(&sh(&format!("mkfifo '{}'", etc.join("fifo").display())))
-            .unwrap()
-            .is_success()
-    );
+    run_sh(&real, &format!("mkfifo '{}'", etc.join("fifo").display()));
     symlink("/dev/zero", etc.join("zero")).unwrap();
     fs::create_dir(etc.join("folder")).unwrap();
     for name in ["fifo", "zero", "folder"] {
@@ -114,15 +101,10 @@ fn only_plain_files_of_a_plain_size_are_read() {
         );
     }
     let size = crate::system::files::MAX_FILE_SIZE;
-    fs::File::create(etc.join("large"))
-        .unwrap()
-        .set_len(size)
-        .unwrap();
+    let large = fs::File::create(etc.join("large")).unwrap();
+    large.set_len(size).unwrap();
     assert_eq!(read("large").unwrap().len() as u64, size);
-    fs::File::create(etc.join("large"))
-        .unwrap()
-        .set_len(size + 1)
-        .unwrap();
+    large.set_len(size + 1).unwrap();
     assert_eq!(read("large").unwrap_err().kind(), ErrorKind::FileTooLarge);
     assert_eq!(
         real.list(Path::new("/etc/xen")).unwrap(),
@@ -180,10 +162,7 @@ pub(crate) fn on_a_full_disk(real: &RealSystem) {
         .unwrap_err();
     assert_eq!(why.kind(), ErrorKind::StorageFull);
     assert_eq!(real.read(Path::new(STATE_FILE)).unwrap(), b"old");
-    assert_eq!(
-        real.list(Path::new("/etc/xen")).unwrap(),
-        ["migrate-status.txt"]
-    );
+    assert_only_state_file_is_left(real);
     // The new file was deleted, so there is room again.
     real.replace(Path::new(STATE_FILE), b"new").unwrap();
 }
@@ -218,8 +197,8 @@ fn two_writers_at_once_leave_one_whole_text() {
     });
     let left = String::from_utf8(real.read(Path::new(STATE_FILE)).unwrap()).unwrap();
     assert!(texts.contains(&left));
-    until(&real, "only one is left", || {
-        (real.list(Path::new("/etc/xen")).unwrap().len() == 1).then_some(())
+    until_true(&real, "only one is left", || {
+        real.list(Path::new("/etc/xen")).unwrap().len() == 1
     });
 }
 

@@ -2,19 +2,24 @@
 
 use crate::system::lock::DAEMON_LOCK;
 use crate::system::tests::{
-    RealSystem, alive, another, kill, sh, system, until, with_short_timeouts,
+    RealSystem, alive, another, kill, mode_of, run_sh, sh, system, until, until_true,
+    with_short_timeouts,
 };
 use crate::system::{CallError, LockError, LockGuard, LockHolderState, LockSignal, System};
 use std::fs;
-use std::os::unix::fs::{MetadataExt, symlink};
-use std::process::Child;
+use std::os::unix::fs::symlink;
+use std::path::Path;
+use std::process::{Child, Stdio};
 use std::time::Duration;
+
+/// Leaves a program behind, and prints its pid.
+const LEAVE_BEHIND: &str = "sleep 1000 </dev/null >/dev/null 2>&1 & echo $!";
 
 /// Waits until the lock is free. When another test starts a program, the new process has all files
 /// of this one open until it calls exec.
 fn until_free(real: &RealSystem) {
-    until(real, "the lock is free", || {
-        real.lock_holder("web").is_none().then_some(())
+    until_true(real, "the lock is free", || {
+        real.lock_holder("web").is_none()
     });
 }
 
@@ -23,6 +28,26 @@ fn until_it_waits(real: &RealSystem) {
         real.lock_holder("waiting")
             .filter(|who| who.purpose == "waiting")
     });
+}
+
+/// Starts a process that holds the lock `waiting`.
+fn start_waiting(root: &Path, real: &RealSystem) -> Child {
+    let mut command = another("wait", root, &[]);
+    let holder = command.stdout(Stdio::null()).spawn().unwrap();
+    until_it_waits(real);
+    holder
+}
+
+/// Starts a process that holds the lock `web`, and hands it to a program. Also returns the pid of
+/// that program.
+fn start_migrating(root: &Path, real: &RealSystem) -> (Child, String) {
+    let holder = another("migrate", root, &[]).spawn().unwrap();
+    let log = root.join("run/xen-migrate/web.log");
+    let pid = until(real, "the program runs", || {
+        let text = fs::read_to_string(&log).ok()?;
+        text.ends_with('\n').then_some(text)
+    });
+    (holder, pid)
 }
 
 fn stop_waiting(real: &RealSystem, holder: &mut Child) {
@@ -71,22 +96,9 @@ fn a_lock_is_held_once_and_names_its_holder() {
         text.contains(" a short one since ") && text.lines().count() == 1,
         "{text}"
     );
+    assert_eq!(mode_of(&root.path().join("run/xen-migrate")), 0o700);
     assert_eq!(
-        root.path()
-            .join("run/xen-migrate")
-            .metadata()
-            .unwrap()
-            .mode()
-            & 0o7777,
-        0o700
-    );
-    assert_eq!(
-        root.path()
-            .join("run/xen-migrate/web.lock")
-            .metadata()
-            .unwrap()
-            .mode()
-            & 0o7777,
+        mode_of(&root.path().join("run/xen-migrate/web.lock")),
         0o600
     );
 }
@@ -110,14 +122,13 @@ fn lock_holder_does_not_prevent_others_from_locking() {
 #[test]
 fn a_child_keeps_the_lock_it_was_given_and_no_other_child_does() {
     let (_root, real) = system();
-    let leave_behind = "sleep 1000 </dev/null >/dev/null 2>&1 & echo $!";
     let held = real.lock("web", "test").unwrap();
-    let stranger = real.run(&sh(leave_behind)).unwrap().stdout;
+    let stranger = run_sh(&real, LEAVE_BEHIND);
     drop(held);
     until_free(&real);
 
     let held = real.lock("web", "test").unwrap();
-    let mut call = sh(leave_behind);
+    let mut call = sh(LEAVE_BEHIND);
     call.inherited_lock = Some("web".to_string());
     let keeper = real.run(&call).unwrap().stdout;
     drop(held);
@@ -136,10 +147,8 @@ fn a_change_keeps_all_locks_but_the_daemons() {
         real.lock("mail", "test").unwrap(),
         real.lock(DAEMON_LOCK, "test").unwrap(),
     ];
-    let action = real
-        .run(&sh("sleep 1000 </dev/null >/dev/null 2>&1 & echo $!").marked_as_change())
-        .unwrap()
-        .stdout;
+    let change = sh(LEAVE_BEHIND).marked_as_change();
+    let action = real.run(&change).unwrap().stdout;
     drop(held);
     assert!(real.lock_holder("web").is_some() && real.lock_holder("mail").is_some());
     assert!(real.lock_holder(DAEMON_LOCK).is_none());
@@ -162,21 +171,16 @@ fn a_lock_that_we_do_not_hold_cannot_be_handed_on() {
 #[test]
 fn what_the_killed_leave_behind_still_holds_the_lock_and_its_log_does_not_break() {
     let (root, real) = system();
-    let mut killed = another("migrate", root.path(), &[]).spawn().unwrap();
+    let (mut killed, pid) = start_migrating(root.path(), &real);
     let log = root.path().join("run/xen-migrate/web.log");
-    let pid = until(&real, "the program runs", || {
-        fs::read_to_string(&log)
-            .ok()
-            .filter(|text| text.ends_with('\n'))
-    });
     killed.kill().unwrap();
     // The process has not been waited for: a zombie counts as gone, too.
     let gone = format!(
         "xen-migrate migrate web (pid {}, gone); a program it started still runs",
         killed.id()
     );
-    until(&real, "it is gone", || {
-        (real.lock_holder("web").unwrap().to_string() == gone).then_some(())
+    until_true(&real, "it is gone", || {
+        real.lock_holder("web").unwrap().to_string() == gone
     });
     killed.wait().unwrap();
     assert_eq!(real.lock_holder("web").unwrap().to_string(), gone);
@@ -196,12 +200,8 @@ fn what_the_killed_leave_behind_still_holds_the_lock_and_its_log_does_not_break(
 #[test]
 fn a_holder_that_is_stopped_is_called_so() {
     let (root, real) = system();
-    let mut holder = another("wait", root.path(), &[])
-        .stdout(std::process::Stdio::null())
-        .spawn()
-        .unwrap();
+    let mut holder = start_waiting(root.path(), &real);
     let pid = rustix::process::Pid::from_child(&holder);
-    until_it_waits(&real);
     rustix::process::kill_process(pid, rustix::process::Signal::STOP).unwrap();
     let who = until(&real, "it is stopped", || {
         real.lock_holder("waiting")
@@ -228,8 +228,8 @@ fn a_holder_that_is_stopped_is_called_so() {
     }
     fs::write(&file, text).unwrap();
     rustix::process::kill_process(pid, rustix::process::Signal::CONT).unwrap();
-    until(&real, "it goes on", || {
-        (real.lock_holder("waiting").unwrap().state == LockHolderState::Running).then_some(())
+    until_true(&real, "it goes on", || {
+        real.lock_holder("waiting").unwrap().state == LockHolderState::Running
     });
     stop_waiting(&real, &mut holder);
 }
@@ -238,19 +238,12 @@ fn a_holder_that_is_stopped_is_called_so() {
 #[test]
 fn a_holder_without_a_text_is_found_in_proc_locks() {
     let (root, real) = system();
-    let mut holder = another("wait", root.path(), &[])
-        .stdout(std::process::Stdio::null())
-        .spawn()
-        .unwrap();
-    until_it_waits(&real);
+    let mut holder = start_waiting(root.path(), &real);
     fs::write(root.path().join("run/xen-migrate/waiting.lock"), "").unwrap();
     assert!(real.lock_holder("waiting").is_some());
     stop_waiting(&real, &mut holder);
-    assert!(
-        !real
-            .signal_lock_holder("waiting", LockSignal::Stop)
-            .unwrap()
-    );
+    let was_signalled = real.signal_lock_holder("waiting", LockSignal::Stop);
+    assert!(!was_signalled.unwrap());
 }
 
 #[test]
@@ -271,14 +264,14 @@ fn an_upgrade_hides_no_holder() {
         told.get_envs()
             .filter_map(|(name, value)| Some((name, value?))),
     );
-    let mut holder = command.stdout(std::process::Stdio::null()).spawn().unwrap();
+    let mut holder = command.stdout(Stdio::null()).spawn().unwrap();
     until_it_waits(&real);
     // This is how dpkg and symlinks.sh replace the file. The test itself runs a third file of the
     // same name.
     fs::rename(&newer, &older).unwrap();
     stop_waiting(&real, &mut holder);
-    until(&real, "the lock is free", || {
-        real.lock_holder("waiting").is_none().then_some(())
+    until_true(&real, "the lock is free", || {
+        real.lock_holder("waiting").is_none()
     });
 }
 
@@ -293,7 +286,7 @@ fn a_pid_that_is_not_the_holder_s_gets_no_signal() {
     // The first has the name of this program, but not the lock; the second has neither.
     let alike = root.path().join(ours.file_name().unwrap());
     fs::copy("/bin/sleep", &alike).unwrap();
-    for program in [alike.as_path(), std::path::Path::new("/bin/sleep")] {
+    for program in [alike.as_path(), Path::new("/bin/sleep")] {
         let mut stranger = std::process::Command::new(program)
             .arg("1000")
             .spawn()
@@ -354,13 +347,7 @@ fn a_name_does_not_lead_away() {
 )]
 fn the_programs_of_a_killed_holder_are_ended_and_a_reader_of_the_lock_is_not() {
     let (root, real) = system();
-    let mut killed = another("migrate", root.path(), &[]).spawn().unwrap();
-    let log = root.path().join("run/xen-migrate/web.log");
-    until(&real, "the program runs", || {
-        fs::read_to_string(&log)
-            .ok()
-            .filter(|text| text.ends_with('\n'))
-    });
+    let (mut killed, _) = start_migrating(root.path(), &real);
     killed.kill().unwrap();
     killed.wait().unwrap();
     let lock = fs::File::open(root.path().join("run/xen-migrate/web.lock")).unwrap();
@@ -369,10 +356,8 @@ fn the_programs_of_a_killed_holder_are_ended_and_a_reader_of_the_lock_is_not() {
         .stdin(lock)
         .spawn()
         .unwrap();
-    assert!(
-        real.signal_lock_holder("web", LockSignal::StopPrograms)
-            .unwrap()
-    );
+    let was_signalled = real.signal_lock_holder("web", LockSignal::StopPrograms);
+    assert!(was_signalled.unwrap());
     until_free(&real);
     assert!(reader.try_wait().unwrap().is_none(), "it was ended");
     reader.kill().unwrap();

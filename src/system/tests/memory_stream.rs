@@ -9,30 +9,13 @@ use crate::core::pause::{MemoryCopyEvent, StreamControl};
 use crate::system::memory_stream::sender::{XlPipes, send_between};
 use crate::system::relay::relay_framed_stream;
 use crate::system::tests::*;
-use crate::system::{
-    ExitStatus, Input, Output, StreamFollower, StreamStage, silence_limit_in_force,
-};
+use crate::system::{ExitStatus, Output, StreamFollower, StreamStage, silence_limit_in_force};
 use rand::rngs::SmallRng;
 use rand::{Rng, RngExt, SeedableRng};
 use rustix::fs::{CWD, Mode, mkfifoat};
-use std::fs::File;
-use std::io::{self, Write};
-use std::os::fd::OwnedFd;
+use std::io::Write;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
-
-fn pipe() -> (File, File) {
-    let (from, to) = io::pipe().unwrap();
-    (OwnedFd::from(from).into(), OwnedFd::from(to).into())
-}
-
-/// A script in the root folder, with the streams of its caller.
-fn script_in(root: &Path, text: &str) -> Call {
-    let mut call = sh(&format!("cd '{}' && {{ {text}\n}}", root.display()));
-    call.stdin = Input::Inherited;
-    call.limit = None;
-    call
-}
 
 /// Like `xl migrate-receive`, for a stream of so many bytes, which it writes to `received`.
 fn receiver(root: &Path, bytes: usize) -> Call {
@@ -141,6 +124,12 @@ fn stream(rng: &mut SmallRng, batches: usize) -> Vec<u8> {
     example_of(&(0..batches).map(batch).collect::<Vec<_>>())
 }
 
+fn framed(stream: &[u8], packing: Packing) -> Vec<u8> {
+    let mut encoder = FrameEncoder::default();
+    let pieces = stream.chunks(frames::MAX_FRAME_CONTENT);
+    pieces.flat_map(|it| encoder.encode(it, packing)).collect()
+}
+
 fn totals(root: &Path) -> WireTotals {
     let log = fs::read_to_string(root.join("log")).unwrap();
     WireTotals::parse_log_line(log.trim_end()).expect(&log)
@@ -209,11 +198,7 @@ fn wherever_xl_pauses_or_ends_all_that_it_wrote_has_arrived() {
 #[test]
 fn a_bad_frame_ends_the_stream_before_it_and_is_named() {
     let sent = example(3 * frames::MAX_FRAME_CONTENT);
-    let mut encoder = FrameEncoder::default();
-    let pieces = sent.chunks(frames::MAX_FRAME_CONTENT);
-    let wire: Vec<u8> = pieces
-        .flat_map(|piece| encoder.encode(piece, Packing::Zstd))
-        .collect();
+    let wire = framed(&sent, Packing::Zstd);
     let mut damaged = wire.clone();
     *damaged.last_mut().unwrap() ^= 1;
     for (wire, reason) in [
@@ -250,15 +235,7 @@ fn a_target_that_waits_for_its_turn_is_not_flooded_with_empty_pages() {
     let sent = example(32 << 20);
     migrate(&real, &call, "", |mut xl| {
         xl.hears("banner\n");
-        rustix::io::ioctl_fionbio(&xl.stream, true).unwrap();
-        let (mut taken, mut refusals) = (0, 0);
-        while taken < sent.len() && (refusals < 20 || taken < 1 << 20) {
-            match xl.stream.write(&sent[taken..]) {
-                Ok(count) => (taken, refusals) = (taken + count, 0),
-                Err(_) => refusals += 1,
-            }
-            real.signals.wait(Duration::from_millis(5));
-        }
+        let taken = taken_by(&real, &mut xl.stream, &sent, 1 << 20);
         fs::write(root.path().join("turn"), "").unwrap();
         let turn = Some(Duration::MAX);
         assert_eq!(
@@ -281,15 +258,7 @@ fn little_is_sent_before_the_first_receipt() {
     let sent = example(8 << 20);
     send(&real, &ssh, "", |mut xl| {
         xl.hears("banner\n");
-        rustix::io::ioctl_fionbio(&xl.stream, true).unwrap();
-        let (mut taken, mut refusals) = (0, 0);
-        while taken < sent.len() && refusals < 20 {
-            match xl.stream.write(&sent[taken..]) {
-                Ok(count) => (taken, refusals) = (taken + count, 0),
-                Err(_) => refusals += 1,
-            }
-            real.signals.wait(Duration::from_millis(5));
-        }
+        let taken = taken_by(&real, &mut xl.stream, &sent, 0);
         real.signals.request_stop();
         assert!(taken <= 1 << 20, "{taken}");
     });
@@ -387,11 +356,7 @@ fn the_last_batch_of_a_round_is_not_read_ahead() {
 fn the_target_unpacks_a_batch_while_its_xl_maps_the_last() {
     let (root, real) = system();
     let batches = [0, 1024, 2048].map(|first| batch(first, 1024));
-    let mut encoder = FrameEncoder::default();
-    let wire: Vec<u8> = example_of(&batches)
-        .chunks(frames::MAX_FRAME_CONTENT)
-        .flat_map(|piece| encoder.encode(piece, Packing::Plain))
-        .collect();
+    let wire = framed(&example_of(&batches), Packing::Plain);
     let call = script_in(root.path(), "until [ -e mapped ]; do sleep 0.01; done");
     let ((input, mut source), (_heard, answers)) = (pipe(), pipe());
     // The first pipe holds frames that are not unpacked yet.
@@ -463,9 +428,8 @@ fn sigterm_ends_ssh_and_xl_sees_both_directions_end() {
 fn sigterm_at_the_target_ends_the_copy_before_any_hold() {
     let (root, real) = system();
     let sent = example(4 * frames::MAX_FRAME_CONTENT);
-    let mut encoder = FrameEncoder::default();
     let ((input, mut source), (_heard, answers)) = (pipe(), pipe());
-    let first = encoder.encode(&sent[..frames::MAX_FRAME_CONTENT], Packing::Lz4);
+    let first = framed(&sent[..frames::MAX_FRAME_CONTENT], Packing::Lz4);
     source.write_all(&first).unwrap();
     real.signals.request_stop();
     let call = receiver(root.path(), sent.len());

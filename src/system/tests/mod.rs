@@ -11,11 +11,11 @@ mod watch;
 pub(crate) mod workers;
 
 use crate::system::real::{RealSystem, Timeouts};
-use crate::system::{Call, Flow, ProgramEvent, SleepEnd, To};
-use crate::system::{Console, System};
+use crate::system::{Call, Console, Flow, Input, SleepEnd, System, To};
 use std::env;
-use std::fs;
+use std::fs::{self, File};
 use std::io::Read;
+use std::os::fd::OwnedFd;
 use std::os::unix::fs::PermissionsExt;
 use std::os::unix::net::UnixDatagram;
 use std::path::Path;
@@ -68,6 +68,41 @@ fn until<T>(real: &RealSystem, what: &str, mut is_so: impl FnMut() -> Option<T>)
         real.signals.wait(Duration::from_millis(10));
     }
     panic!("never so: {what}");
+}
+
+fn until_true(real: &RealSystem, what: &str, mut is_so: impl FnMut() -> bool) {
+    until(real, what, || is_so().then_some(()));
+}
+
+/// Runs a script, which must succeed, and returns what it has printed.
+fn run_sh(real: &RealSystem, script: &str) -> String {
+    let output = real.run(&sh(script)).unwrap();
+    assert!(output.is_success(), "{output:?}");
+    output.stdout
+}
+
+fn mode_of(path: &Path) -> u32 {
+    path.metadata().unwrap().permissions().mode() & 0o7777
+}
+
+fn pipe() -> (File, File) {
+    let (from, to) = std::io::pipe().unwrap();
+    (OwnedFd::from(from).into(), OwnedFd::from(to).into())
+}
+
+/// A script in the root folder, with the streams of its caller.
+fn script_in(root: &Path, text: &str) -> Call {
+    let mut call = sh(&format!("cd '{}' && {{ {text}\n}}", root.display()));
+    call.stdin = Input::Inherited;
+    call.without_time_limit()
+}
+
+fn stop_if(condition: bool) -> Flow {
+    if condition {
+        Flow::Stop
+    } else {
+        Flow::Continue
+    }
 }
 
 fn alive(pid: &str) -> bool {
@@ -152,9 +187,7 @@ fn another_process() {
         "unheard" => {
             let root = Path::new(&root);
             fs::write(root.join("up"), "").unwrap();
-            until(&real, "the reader is gone", || {
-                root.join("gone").exists().then_some(())
-            });
+            until_true(&real, "the reader is gone", || root.join("gone").exists());
             real.say(To::Out, "nobody hears this");
             fs::write(root.join("survived"), "").unwrap();
         }
@@ -180,11 +213,7 @@ fn a_signal_ends_a_sleep() {
             );
             heard.push(char::from(byte[0]));
         }
-        assert!(
-            real.run(&sh(&format!("kill -{signal} {}", sleeper.id())))
-                .unwrap()
-                .is_success()
-        );
+        run_sh(&real, &format!("kill -{signal} {}", sleeper.id()));
         stdout.read_to_string(&mut heard).unwrap();
         assert!(heard.contains("stopped"), "{heard}");
         assert!(sleeper.wait().unwrap().success());
@@ -209,9 +238,7 @@ fn nobody_listening_is_no_failure() {
     let (root, real) = system();
     let mut command = another("unheard", root.path(), &[]);
     let mut speaker = command.stderr(Stdio::null()).spawn().unwrap();
-    until(&real, "it runs", || {
-        root.path().join("up").exists().then_some(())
-    });
+    until_true(&real, "it runs", || root.path().join("up").exists());
     drop(speaker.stdout.take());
     fs::write(root.path().join("gone"), "").unwrap();
     // The test harness of that process writes to the same closed pipe and fails. So its exit code
@@ -254,23 +281,4 @@ fn the_clocks_go_on() {
     let (_root, real) = system();
     assert!(real.clock() <= real.clock());
     assert!(real.now() > std::time::SystemTime::UNIX_EPOCH);
-}
-
-/// The events of a watched program.
-#[derive(Default)]
-struct WatchLog {
-    lines: Vec<String>,
-    sent: Vec<u64>,
-    ticks: usize,
-}
-
-impl WatchLog {
-    fn add(&mut self, sign: ProgramEvent<'_>) {
-        match sign {
-            ProgramEvent::Line(line) => self.lines.push(line.to_string()),
-            ProgramEvent::BytesSent(bytes) => self.sent.push(bytes),
-            ProgramEvent::CompanionLines(_) => {}
-            ProgramEvent::Tick => self.ticks += 1,
-        }
-    }
 }

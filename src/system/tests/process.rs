@@ -1,6 +1,7 @@
 //! Programs that end, hang, print too much, or are not installed.
 
-use crate::system::tests::{alive, kill, script, sh, system, until};
+use crate::system::fake::exited;
+use crate::system::tests::{alive, kill, run_sh, script, sh, system, until, until_true};
 use crate::system::{Call, CallError, ExitStatus, Input, System};
 use std::fs;
 use std::time::Duration;
@@ -9,14 +10,7 @@ use std::time::Duration;
 fn what_a_program_says_and_how_it_ends() {
     let (_root, real) = system();
     let output = real.run(&sh("echo out; echo err >&2; exit 3")).unwrap();
-    assert_eq!(
-        (
-            output.status,
-            output.stdout.as_str(),
-            output.stderr.as_str()
-        ),
-        (ExitStatus::Exit(3), "out\n", "err\n")
-    );
+    assert_eq!(output, exited(3, "out\n", "err\n"));
     let output = real.run(&sh("kill -9 $$")).unwrap();
     assert_eq!(output.status, ExitStatus::Signal(9));
     let output = real.run(&sh("printf 'a\\377b'")).unwrap();
@@ -28,11 +22,7 @@ fn what_a_program_says_and_how_it_ends() {
 fn one_in_the_background_answers_later_or_is_killed() {
     let (root, real) = system();
     let fifo = root.path().join("fifo").display().to_string();
-    assert!(
-        real.run(&sh(&format!("mkfifo {fifo}")))
-            .unwrap()
-            .is_success()
-    );
+    run_sh(&real, &format!("mkfifo {fifo}"));
     let mut reader = real.start_in_background(&sh(&format!("cat {fifo}")));
     assert!(reader.try_result().is_none());
     real.run(&sh(&format!("echo ping >{fifo}"))).unwrap();
@@ -47,7 +37,7 @@ fn one_in_the_background_answers_later_or_is_killed() {
     let unwanted = real.start_in_background(&sh(&format!("echo $$ >{fifo}; exec sleep 1000")));
     let pid = real.run(&sh(&format!("cat {fifo}"))).unwrap().stdout;
     drop(unwanted);
-    until(&real, "it is killed", || (!alive(&pid)).then_some(()));
+    until_true(&real, "it is killed", || !alive(&pid));
 }
 
 /// The first two programs wait for each other, so they end only if they run at the same time.
@@ -56,8 +46,7 @@ fn several_run_side_by_side_and_answer_in_their_order() {
     let (root, real) = system();
     let fifo = |n: u32| root.path().join(format!("fifo{n}")).display().to_string();
     let (here, there) = (fifo(1), fifo(2));
-    let made = real.run(&sh(&format!("mkfifo {here} {there}"))).unwrap();
-    assert!(made.is_success(), "{made:?}");
+    run_sh(&real, &format!("mkfifo {here} {there}"));
     let first = sh(&format!(
         "echo ping >{here}; read word <{there}; echo $word"
     ));
@@ -68,15 +57,8 @@ fn several_run_side_by_side_and_answer_in_their_order() {
     let beside = real.run_beside(&first, &mut || answer = Some(real.run(&second)));
     assert_eq!(beside.unwrap().stdout, "pong\n");
     assert_eq!(answer.unwrap().unwrap().stdout, "ping\n");
-    let answers = real.run_all(
-        &[
-            first,
-            second,
-            sh("exit 3"),
-            Call::new("no-such-program", ["x"]),
-        ],
-        8,
-    );
+    let missing = Call::new("no-such-program", ["x"]);
+    let answers = real.run_all(&[first, second, sh("exit 3"), missing], 8);
     let printed = |n: usize| answers[n].as_ref().unwrap().stdout.as_str();
     assert_eq!((printed(0), printed(1)), ("pong\n", "ping\n"));
     assert_eq!(answers[2].as_ref().unwrap().status, ExitStatus::Exit(3));
@@ -100,11 +82,8 @@ fn several_run_side_by_side_and_answer_in_their_order() {
 fn a_program_gets_a_known_environment() {
     let (_root, mut real) = system();
     real.path = "/usr/bin:relative:/bin:/sbin".into();
-    let output = real
-        .run(&sh("echo \"$LC_ALL|${LANGUAGE-none}|$PATH\""))
-        .unwrap();
     assert_eq!(
-        output.stdout,
+        run_sh(&real, "echo \"$LC_ALL|${LANGUAGE-none}|$PATH\""),
         "C|none|/usr/bin:/bin:/sbin:/usr/local/sbin:/usr/sbin\n"
     );
 }
@@ -113,12 +92,9 @@ fn a_program_gets_a_known_environment() {
 fn a_program_has_a_process_group_of_its_own() {
     let (_root, real) = system();
     // proc(5): the fifth field is the process group; the name of a shell has no blanks.
-    let output = real
-        .run(&sh(
-            "read pid name state ppid pgrp rest </proc/$$/stat; echo $pid $pgrp",
-        ))
-        .unwrap();
-    let (pid, group) = output.stdout.trim().split_once(' ').unwrap();
+    let script = "read pid name state ppid pgrp rest </proc/$$/stat; echo $pid $pgrp";
+    let printed = run_sh(&real, script);
+    let (pid, group) = printed.trim().split_once(' ').unwrap();
     assert_eq!(pid, group);
     // With inherited streams it stays in the group of this process.
     let mut call = sh("read pid name state ppid pgrp rest </proc/$$/stat; [ $pid != $pgrp ]");
@@ -150,22 +126,14 @@ fn programs_are_found_through_our_path_in_its_order() {
         second.display()
     )
     .into();
-    assert_eq!(
-        real.run(&Call::new("xl", ["list"])).unwrap().stdout,
-        "second list\nand its own children find xm\n"
-    );
+    let xl_list = || real.run(&Call::new("xl", ["list"])).unwrap().stdout;
+    assert_eq!(xl_list(), "second list\nand its own children find xm\n");
     script(&first.join("xl"), "#!/bin/sh\necho first\n");
-    assert_eq!(
-        real.run(&Call::new("xl", ["list"])).unwrap().stdout,
-        "first\n"
-    );
+    assert_eq!(xl_list(), "first\n");
     // A file that is not executable is skipped, as by a shell.
     fs::remove_file(first.join("xl")).unwrap();
     fs::write(first.join("xl"), "").unwrap();
-    assert_eq!(
-        real.run(&Call::new("xl", ["list"])).unwrap().stdout,
-        "second list\nand its own children find xm\n"
-    );
+    assert_eq!(xl_list(), "second list\nand its own children find xm\n");
 }
 
 #[test]
@@ -217,18 +185,11 @@ fn a_program_that_takes_too_long_is_ended_even_if_it_ignores_sigterm() {
 #[test]
 fn a_program_that_prints_too_much_is_ended() {
     let (_root, real) = system();
-    let mut call = sh("exec yes");
-    call.limit = None;
-    assert!(matches!(
-        real.run(&call),
-        Err(CallError::TooMuchOutput { .. })
-    ));
     // It is an error even if the program ends by itself.
-    let call = sh("exec head -c 17000000 /dev/zero >&2");
-    assert!(matches!(
-        real.run(&call),
-        Err(CallError::TooMuchOutput { .. })
-    ));
+    for script in ["exec yes", "exec head -c 17000000 /dev/zero >&2"] {
+        let answer = real.run(&sh(script).without_time_limit());
+        assert!(matches!(answer, Err(CallError::TooMuchOutput { .. })));
+    }
 }
 
 #[test]
@@ -238,7 +199,5 @@ fn a_child_that_keeps_the_pipe_open_does_not_block() {
     assert!(output.is_success());
     assert!(alive(&output.stdout), "the child was ended, too");
     kill(&output.stdout);
-    until(&real, "it is dead", || {
-        (!alive(&output.stdout)).then_some(())
-    });
+    until_true(&real, "it is dead", || !alive(&output.stdout));
 }

@@ -1,10 +1,43 @@
 //! Long programs: which events they cause, and how they are ended.
 
-use crate::system::tests::{WatchLog, alive, kill, sh, system, until};
-use crate::system::{Call, ExitStatus, Flow, ProgramEvent, System};
+use crate::system::tests::{RealSystem, alive, kill, mode_of, sh, stop_if, system, until_true};
+use crate::system::{Call, ExitStatus, Flow, Output, ProgramEvent, System};
 use std::fs;
-use std::os::unix::fs::{MetadataExt, symlink};
+use std::os::unix::fs::symlink;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
+
+/// Watches a program to its end. Also returns the lines that were reported.
+fn watch_to_end(real: &RealSystem, call: &Call) -> (Output, Vec<String>) {
+    let mut lines = Vec::new();
+    let output = real.watch(call, &mut |event| {
+        if let ProgramEvent::Line(line) = event {
+            lines.push(line.to_string());
+        }
+        Flow::Continue
+    });
+    (output.unwrap(), lines)
+}
+
+fn status_of(real: &RealSystem, call: &Call) -> ExitStatus {
+    watch_to_end(real, call).0.status
+}
+
+/// Watches a program, and stops it at this event.
+fn stop_at(real: &RealSystem, call: &Call, last: ProgramEvent<'_>) -> Output {
+    let output = real.watch(call, &mut |event| stop_if(event == last));
+    output.unwrap()
+}
+
+/// Makes `ssh` a link to this program, and returns its folder. The process gets the name of the
+/// link (`/proc/PID/comm`), as with a real ssh.
+fn install_as_ssh(root: &Path, real: &mut RealSystem, program: &str) -> PathBuf {
+    let bin = root.join("bin");
+    fs::create_dir(&bin).unwrap();
+    symlink(program, bin.join("ssh")).unwrap();
+    real.path = format!("{}:/usr/bin:/bin", bin.display()).into();
+    bin
+}
 
 #[test]
 fn lines_come_while_the_program_runs() {
@@ -17,9 +50,11 @@ fn lines_come_while_the_program_runs() {
         );
         call.args.push(go.display().to_string());
         call.log_file = log.clone();
-        let mut observed = WatchLog::default();
+        let mut lines = Vec::new();
         let output = real.watch(&call, &mut |sign| {
-            observed.add(sign);
+            if let ProgramEvent::Line(line) = sign {
+                lines.push(line.to_string());
+            }
             if sign == ProgramEvent::Line("first") {
                 fs::write(&go, "").unwrap();
             }
@@ -28,15 +63,15 @@ fn lines_come_while_the_program_runs() {
         let output = output.unwrap();
         assert_eq!(output.status, ExitStatus::Exit(3));
         if log.is_some() {
-            assert_eq!(observed.lines, ["first", "out", "a", "last"]);
+            assert_eq!(lines, ["first", "out", "a", "last"]);
             assert_eq!(
                 (output.stdout.as_str(), output.stderr.as_str()),
                 ("", "first\nout\na\rlast")
             );
         } else {
-            observed.lines.sort();
+            lines.sort();
             assert_eq!(
-                observed.lines,
+                lines,
                 ["a", "first", "last", "out"],
                 "between the two outputs there is no order"
             );
@@ -56,16 +91,9 @@ fn of_too_much_text_the_end_is_kept_and_the_program_goes_on() {
         let call = sh(&format!(
             "{{ head -c 18000000 /dev/zero; echo; echo the end; }} {to}"
         ));
-        let mut last = String::new();
-        let output = real.watch(&call, &mut |sign| {
-            if let ProgramEvent::Line(line) = sign {
-                last = line.to_string();
-            }
-            Flow::Continue
-        });
-        let output = output.unwrap();
+        let (output, lines) = watch_to_end(&real, &call);
         assert!(output.is_success());
-        assert_eq!(last, "the end");
+        assert_eq!(lines.last().unwrap(), "the end");
         let text = output.stdout + &output.stderr;
         assert!(
             text.ends_with("\nthe end\n") && text.len() < 17_000_000,
@@ -85,7 +113,7 @@ fn the_log_is_made_anew_for_us_alone() {
     call.log_file = Some("/run/xen-migrate/web.log".to_string());
     real.watch(&call, &mut |_| Flow::Continue).unwrap();
     assert_eq!(fs::read_to_string(&log).unwrap(), "new\n");
-    assert_eq!(log.metadata().unwrap().mode() & 0o7777, 0o600);
+    assert_eq!(mode_of(&log), 0o600);
     // If the log is a symbolic link, the program is not started.
     let victim = root.path().join("victim");
     fs::write(&victim, "precious").unwrap();
@@ -105,11 +133,7 @@ fn the_log_is_made_anew_for_us_alone() {
 #[test]
 fn stopping_ends_the_transport_and_the_program_ends_by_itself() {
     let (root, mut real) = system();
-    // The process gets the name of the link (`/proc/PID/comm`), as with a real ssh.
-    let bin = root.path().join("bin");
-    fs::create_dir(&bin).unwrap();
-    symlink("/bin/sleep", bin.join("ssh")).unwrap();
-    real.path = format!("{}:/usr/bin:/bin", bin.display()).into();
+    let bin = install_as_ssh(root.path(), &mut real, "/bin/sleep");
     // The elder child is not the transport. The program ends after its transport.
     let call = sh(
         "sleep 1000 & other=$!; ssh 1000 & echo $other >&2; wait $!; echo resumed here: $? >&2; exit 1",
@@ -138,7 +162,7 @@ fn stopping_ends_the_transport_and_the_program_ends_by_itself() {
 }
 
 /// Whether the `ssh` of this test runs.
-fn ssh_runs(bin: &std::path::Path) -> bool {
+fn ssh_runs(bin: &Path) -> bool {
     let ssh = bin.join("ssh").display().to_string();
     fs::read_dir("/proc").unwrap().flatten().any(|entry| {
         let line = fs::read(entry.path().join("cmdline")).unwrap_or_default();
@@ -154,15 +178,7 @@ fn a_transport_that_ignores_sigterm_is_killed() {
     let call = sh(
         "sh -c 'trap \"\" TERM; echo deaf >&2; while :; do sleep 0.01; done' & wait $!; echo resumed: $? >&2; sleep 0.01",
     );
-    let output = real
-        .watch(&call, &mut |sign| {
-            if sign == ProgramEvent::Line("deaf") {
-                Flow::Stop
-            } else {
-                Flow::Continue
-            }
-        })
-        .unwrap();
+    let output = stop_at(&real, &call, ProgramEvent::Line("deaf"));
     // The program itself may get SIGTERM, too. The test is only about its transport.
     assert!(output.stderr.contains("resumed: 137\n"), "{output:?}");
 }
@@ -175,15 +191,7 @@ fn a_program_that_does_not_end_without_its_transport_is_ended() {
         let call = sh(&format!(
             "{stubborn}sleep 1000 & echo up >&2; wait; while :; do :; done"
         ));
-        let output = real
-            .watch(&call, &mut |sign| {
-                if sign == ProgramEvent::Tick {
-                    Flow::Stop
-                } else {
-                    Flow::Continue
-                }
-            })
-            .unwrap();
+        let output = stop_at(&real, &call, ProgramEvent::Tick);
         assert_eq!(output.status, ExitStatus::Signal(signal));
         assert_eq!(output.stderr, "up\n");
     }
@@ -232,21 +240,13 @@ fn limits_end_as_a_stop_does() {
     let mut call = Call::new("sleep", ["1000"]);
     call.limit = None;
     call.silence_limit = Some(Duration::from_millis(50));
-    assert_eq!(
-        real.watch(&call, &mut |_| Flow::Continue).unwrap().status,
-        ExitStatus::Signal(15)
-    );
+    assert_eq!(status_of(&real, &call), ExitStatus::Signal(15));
     // Lines are progress, but the other limit applies all the same.
     let mut call =
         sh("while :; do echo on >&2; sleep 0.01; done").with_time_limit(Duration::from_millis(300));
     call.silence_limit = Some(Duration::from_secs(600));
-    let mut observed = WatchLog::default();
-    real.watch(&call, &mut |sign| {
-        observed.add(sign);
-        Flow::Continue
-    })
-    .unwrap();
-    assert!(!observed.lines.is_empty());
+    let (_, lines) = watch_to_end(&real, &call);
+    assert!(!lines.is_empty());
 }
 
 #[test]
@@ -259,7 +259,7 @@ fn a_line_can_change_the_limit_of_silence() {
         line: "now",
         limit: Duration::from_millis(50),
     });
-    let ended = real.watch(&call, &mut |_| Flow::Continue).unwrap().status;
+    let ended = status_of(&real, &call);
     assert_eq!(ended, ExitStatus::Signal(15));
 }
 
@@ -274,25 +274,14 @@ fn it_may_wait_longer_until_the_target_reads() {
     };
     let mut call = waits("0.3");
     call.queue_limit = Some(Duration::from_secs(600));
-    assert_eq!(
-        real.watch(&call, &mut |_| Flow::Continue).unwrap().status,
-        ExitStatus::Exit(3)
-    );
-    assert_eq!(
-        real.watch(&waits("1000"), &mut |_| Flow::Continue)
-            .unwrap()
-            .status,
-        ExitStatus::Exit(4)
-    );
+    assert_eq!(status_of(&real, &call), ExitStatus::Exit(3));
+    assert_eq!(status_of(&real, &waits("1000")), ExitStatus::Exit(4));
 }
 
 #[test]
 fn what_goes_through_the_transport_is_counted_and_is_progress() {
     let (root, mut real) = system();
-    let bin = root.path().join("bin");
-    fs::create_dir(&bin).unwrap();
-    symlink("/bin/cat", bin.join("ssh")).unwrap();
-    real.path = format!("{}:/usr/bin:/bin", bin.display()).into();
+    install_as_ssh(root.path(), &mut real, "/bin/cat");
     real.timeouts.resume = Duration::from_millis(100);
     let mut call =
         sh("{ head -c 3000000 /dev/zero; sleep 1000 & echo $! >&2; wait; } | ssh >/dev/null");
@@ -307,11 +296,7 @@ fn what_goes_through_the_transport_is_counted_and_is_progress() {
         ProgramEvent::BytesSent(bytes) => {
             assert!(bytes >= most, "it decreased");
             most = bytes;
-            if bytes >= 3_000_000 {
-                Flow::Stop
-            } else {
-                Flow::Continue
-            }
+            stop_if(bytes >= 3_000_000)
         }
         ProgramEvent::CompanionLines(_) | ProgramEvent::Tick => Flow::Continue,
     })
@@ -331,7 +316,7 @@ fn a_signal_causes_a_tick_at_once() {
             real.signals.request_stop();
         }
         told |= sign == ProgramEvent::Tick && real.is_stop_requested();
-        if told { Flow::Stop } else { Flow::Continue }
+        stop_if(told)
     });
     assert_eq!(output.unwrap().status, ExitStatus::Signal(15));
     assert!(told, "only its limit ended it");
@@ -340,18 +325,12 @@ fn a_signal_causes_a_tick_at_once() {
 #[test]
 fn a_child_that_keeps_the_pipe_open_does_not_block() {
     let (_root, real) = system();
-    let mut pid = String::new();
-    let call = sh("sleep 1000 & echo $! >&2");
-    let output = real.watch(&call, &mut |sign| {
-        if let ProgramEvent::Line(line) = sign {
-            pid = line.to_string();
-        }
-        Flow::Continue
-    });
-    assert!(output.unwrap().is_success());
+    let (output, lines) = watch_to_end(&real, &sh("sleep 1000 & echo $! >&2"));
+    assert!(output.is_success());
+    let pid = lines.concat();
     assert!(alive(&pid));
     kill(&pid);
-    until(&real, "it is dead", || (!alive(&pid)).then_some(()));
+    until_true(&real, "it is dead", || !alive(&pid));
 }
 
 /// How often this thread has waited (proc(5)).
@@ -378,11 +357,8 @@ fn it_waits_for_events_without_polling() {
         })
         .unwrap();
         assert_eq!(heard, 1);
-        assert!(
-            waits_so_far() - before < 20,
-            "{} waits",
-            waits_so_far() - before
-        );
+        let waits = waits_so_far() - before;
+        assert!(waits < 20, "{waits} waits");
     }
 }
 

@@ -27,78 +27,49 @@ fn a_failed_creation_shows_before_the_target_has_destroyed_its_domain() {
 
 #[test]
 fn reasons_of_a_migration() {
-    for (text, handed_over, reason) in [
+    let assert_failure = |name: &str, reason: &str, is_handed_over: bool| {
+        let text = recorded(&format!("{name}.stderr.txt"));
+        let found = migration_failure_reason(text).unwrap_or_default();
+        assert!(!is_success(text) && found.contains(reason), "{found}");
+        assert_eq!(text.lines().any(is_handover_line), is_handed_over, "{text}");
+    };
+    for (name, reason) in [
+        // xl also reports that the guest did not respond, which is a consequence.
+        ("xl-4.17-migrate-pv-no-shadow-paging", "shadow paging"),
         (
-            recorded("xl-4.17-migrate-pv-no-shadow-paging.stderr.txt"),
-            false,
-            // xl also reports that the guest did not respond, which is a consequence.
-            "shadow paging",
-        ),
-        (
-            recorded("xl-4.17-migrate-unresolvable-host.stderr.txt"),
-            false,
+            "xl-4.17-migrate-unresolvable-host",
             "Could not resolve hostname",
         ),
+        ("xl-4.17-migrate-no-route", "No route to host"),
+        ("xl-4.20-migrate-forced-command-refused", "forced command"),
+        ("xl-4.17-migrate-unknown-domain", "nosuch"),
+        ("xl-4.17-migrate-option-l", "xl does not know that option"),
+        ("xl-4.17-migrate-block-drbd-failed", "xen-hotplug.log"),
         (
-            recorded("xl-4.17-migrate-no-route.stderr.txt"),
-            false,
-            "No route to host",
-        ),
-        (
-            recorded("xl-4.20-migrate-forced-command-refused.stderr.txt"),
-            false,
-            "forced command",
-        ),
-        (
-            recorded("xl-4.17-migrate-unknown-domain.stderr.txt"),
-            false,
-            "nosuch",
-        ),
-        (
-            recorded("xl-4.17-migrate-option-l.stderr.txt"),
-            false,
-            "xl does not know that option",
-        ),
-        (
-            recorded("xl-4.17-migrate-block-drbd-failed.stderr.txt"),
-            false,
+            "xl-4.17-migrate-drbd9-guard-disconnected",
             "xen-hotplug.log",
         ),
         (
-            recorded("xl-4.17-migrate-drbd9-guard-disconnected.stderr.txt"),
-            false,
-            "xen-hotplug.log",
-        ),
-        (
-            recorded("xl-4.17-migrate-no-memory-there.stderr.txt"),
-            false,
+            "xl-4.17-migrate-no-memory-there",
             "the target could not allocate the domU's memory",
         ),
+        ("xl-4.20-migrate-target-create-failed", ""),
+    ] {
+        assert_failure(name, reason, false);
+    }
+    for (name, reason) in [
         // Messages of both hosts are on one line.
         (
-            recorded("xl-4.17-migrate-same-name-there.stderr.txt"),
-            true,
+            "xl-4.17-migrate-same-name-there",
             "\"pvh1\" already exists.",
         ),
+        ("xl-4.20-migrate-target-unpause-failed", ""),
         (
-            recorded("xl-4.20-migrate-target-unpause-failed.stderr.txt"),
-            true,
-            "",
-        ),
-        (
-            recorded("xl-4.20-migrate-target-create-failed.stderr.txt"),
-            false,
-            "",
-        ),
-        (
-            recorded("xl-4.20-migrate-handshake-lost.stderr.txt"),
-            true,
+            "xl-4.20-migrate-handshake-lost",
             "after the target was told to start",
         ),
     ] {
-        let found = migration_failure_reason(text).unwrap_or_default();
-        assert!(!is_success(text) && found.contains(reason), "{found}");
-        assert_eq!(text.lines().any(is_handover_line), handed_over, "{text}");
+        assert_failure(name, reason, true);
     }
     // The usage, and a target that lost power: no message has a reason.
     for text in [
@@ -170,10 +141,7 @@ fn reasons_of_a_creation() {
         ),
     ] {
         let found = migration_failure_reason(text).unwrap_or_default();
-        assert!(
-            found.starts_with(reason) || found.contains(reason),
-            "{found}"
-        );
+        assert!(found.contains(reason), "{found}");
     }
     for quiet in [
         recorded("xl-4.17-create.stderr.txt"),

@@ -11,6 +11,20 @@ fn listed(ts: Toolstack, text: &str) -> DomainListing {
     list(ts, text).unwrap_or_else(|misread| panic!("{misread:?}"))
 }
 
+/// A list with Domain-0 and this row.
+fn with_row(row: &str) -> String {
+    format!("{HEADER}{DOM0_ROW}{row}\n")
+}
+
+fn stored(name: &str) -> Vec<StoredDomainConfig> {
+    json::domains(recorded(name)).unwrap()
+}
+
+/// The name in the guest, the target and the script.
+fn words_of(disk: &DomainDisk) -> (&str, &str, Option<&str>) {
+    (&disk.vdev, &disk.target, disk.script.as_deref())
+}
+
 fn named<'a>(listing: &'a DomainListing, name: &str) -> &'a Domain {
     listing
         .domains
@@ -29,12 +43,8 @@ const HEADER: &str = "Name                                        ID   Mem VCPUs
 
 #[test]
 fn a_running_guest_often_has_no_letter_at_all() {
-    assert_eq!(
-        listed(Xl, recorded("xl-4.17-list-dom0-only.txt"))
-            .domains
-            .len(),
-        1
-    );
+    let alone = listed(Xl, recorded("xl-4.17-list-dom0-only.txt"));
+    assert_eq!(alone.domains.len(), 1);
     let both = listed(Xl, recorded("xl-4.17-list-one-domu.txt"));
     let vm1 = named(&both, "vm1");
     assert_eq!((vm1.id, vm1.memory), (1, 128));
@@ -99,11 +109,7 @@ fn usage_on_stdout_is_not_an_empty_list() {
 fn a_halted_managed_domain_is_no_domain() {
     let four = listed(Xm, recorded("xm-4.1-list.txt"));
     assert_eq!(four.halted, ["db"]);
-    let names: Vec<&str> = four
-        .domains
-        .iter()
-        .map(|domain| domain.name.as_str())
-        .collect();
+    let names = Vec::from_iter(four.domains.iter().map(|it| it.name.as_str()));
     assert_eq!(
         names,
         [
@@ -132,11 +138,8 @@ fn a_list_without_domain_0_is_not_whole() {
 
 #[test]
 fn an_id_wider_than_its_column_shifts_the_rest() {
-    let row = recorded("xm-3.1-list-four-digit-id.txt")
-        .lines()
-        .nth(1)
-        .unwrap();
-    let listing = listed(Xm, &format!("{HEADER}{DOM0_ROW}{row}\n"));
+    let text = recorded("xm-3.1-list-four-digit-id.txt");
+    let listing = listed(Xm, &with_row(text.lines().nth(1).unwrap()));
     assert_eq!(named(&listing, "web").id, 1234);
 }
 
@@ -148,15 +151,10 @@ fn the_oldest_list_has_a_label_behind_the_time() {
 
 #[test]
 fn xm_takes_the_s_of_a_crashed_domain_away() {
-    let row = "web                                          7   512     1     ----c-     33.2\n";
-    assert_eq!(
-        shutdown_of(&listed(Xm, &format!("{HEADER}{DOM0_ROW}{row}")), "web"),
-        Some(Crash)
-    );
-    assert!(
-        list(Xl, &format!("{HEADER}{DOM0_ROW}{row}")).is_err(),
-        "xl never prints a reason without the s"
-    );
+    let row = "web                                          7   512     1     ----c-     33.2";
+    assert_eq!(shutdown_of(&listed(Xm, &with_row(row)), "web"), Some(Crash));
+    // xl never prints a reason without the s.
+    assert!(list(Xl, &with_row(row)).is_err());
 }
 
 #[test]
@@ -175,7 +173,7 @@ fn a_row_that_is_not_understood_is_quoted() {
         "x",
     ] {
         for ts in [Xl, Xm] {
-            let misread = list(ts, &format!("{HEADER}{DOM0_ROW}{row}\n")).expect_err(row);
+            let misread = list(ts, &with_row(row)).expect_err(row);
             assert_eq!(misread, format!("{row:?}"));
         }
     }
@@ -186,13 +184,8 @@ fn a_row_that_is_not_understood_is_quoted() {
 
 #[test]
 fn a_name_may_have_blanks_in_xl() {
-    let listing = listed(
-        Xl,
-        &format!(
-            "{HEADER}{DOM0_ROW}my domu 5                                    7   512     1     -b----      33.2\n"
-        ),
-    );
-    assert_eq!(named(&listing, "my domu 5").id, 7);
+    let row = "my domu 5                                    7   512     1     -b----      33.2";
+    assert_eq!(named(&listed(Xl, &with_row(row)), "my domu 5").id, 7);
 }
 
 #[test]
@@ -243,37 +236,24 @@ fn info_without_the_hypervisor_is_no_info() {
 
 #[test]
 fn block_devices_that_live_and_that_are_dead() {
-    let device = |state| {
-        vec![BlockDevice {
-            vdev: "51712".into(),
-            state,
-        }]
-    };
-    assert_eq!(
-        block::block_list(Xl, recorded("xl-4.17-block-list-connected.txt")).unwrap(),
-        device(4)
-    );
-    // -1 where the frontend never connected.
-    assert_eq!(
-        block::block_list(Xl, recorded("xl-4.17-block-list-dead-since-create.txt")).unwrap(),
-        device(6)
-    );
-    // The frontend has its event channel and its ring: only the state shows that the disk is dead.
-    assert_eq!(
-        block::block_list(Xl, recorded("xl-4.17-block-list-dead-since-migrate.txt")).unwrap(),
-        device(6)
-    );
+    for (name, state) in [
+        ("xl-4.17-block-list-connected.txt", 4),
+        // -1 where the frontend never connected.
+        ("xl-4.17-block-list-dead-since-create.txt", 6),
+        // The frontend has its event channel and its ring: only the state shows that the disk is dead.
+        ("xl-4.17-block-list-dead-since-migrate.txt", 6),
+    ] {
+        let vdev = "51712".into();
+        let devices = block::block_list(Xl, recorded(name)).unwrap();
+        assert_eq!(devices, [BlockDevice { vdev, state }], "{name}");
+    }
 }
 
 #[test]
 fn block_devices_of_xm_in_both_spacings() {
     let new = block::block_list(Xm, recorded("xm-4.1-block-list.txt")).unwrap();
-    assert_eq!(
-        new.iter()
-            .map(|d| (d.vdev.as_str(), d.state))
-            .collect::<Vec<_>>(),
-        [("51712", 4), ("268439552", 6)]
-    );
+    let states = Vec::from_iter(new.iter().map(|d| (d.vdev.as_str(), d.state)));
+    assert_eq!(states, [("51712", 4), ("268439552", 6)]);
     let old = block::block_list(Xm, recorded("xm-3.1-block-list.txt")).unwrap();
     assert_eq!((old.len(), old[0].state), (1, 4));
     assert_eq!(block::block_list(Xm, "").unwrap(), []);
@@ -281,78 +261,52 @@ fn block_devices_of_xm_in_both_spacings() {
         block::block_list(Xl, "").is_err(),
         "xl always prints its header"
     );
-    let unknown =
-        "Vdev  BE handle state evt-ch ring-ref BE-path\n51712  0    0     -1     15     8     ??\n";
-    assert_eq!(block::block_list(Xm, unknown).unwrap()[0].state, 0);
-    assert!(
-        block::block_list(
-            Xm,
-            "Vdev  BE handle state evt-ch ring-ref BE-path\n51712  0    0     4     15\n"
-        )
-        .is_err()
-    );
+    let header = "Vdev  BE handle state evt-ch ring-ref BE-path";
+    let of_row = |row: &str| block::block_list(Xm, &format!("{header}\n{row}\n"));
+    let unknown = of_row("51712  0    0     -1     15     8     ??").unwrap();
+    assert_eq!(unknown[0].state, 0);
+    assert!(of_row("51712  0    0     4     15").is_err());
 }
 
 #[test]
 fn json_leaves_defaults_out() {
-    let found = json::domains(recorded("xl-4.17-list-long-pv-phy.json")).unwrap();
+    let found = stored("xl-4.17-list-long-pv-phy.json");
     let vm1 = &found[0];
     // c_info has a domid as well, which is 2³² - 1.
-    assert_eq!(
-        (vm1.name.as_str(), vm1.id, vm1.kind.clone()),
-        ("vm1", Some(1), Some("pv".to_string()))
-    );
+    assert_eq!((vm1.name.as_str(), vm1.id), ("vm1", Some(1)));
+    assert_eq!(vm1.kind.as_deref(), Some("pv"));
     assert_eq!(
         vm1.uuid.as_deref(),
         Some("bc908e51-7967-4f22-aaba-ff61b1b5b265")
     );
     assert!(vm1.bridges.is_empty());
     let disk = &vm1.disks[0];
-    assert_eq!(
-        (
-            disk.vdev.as_str(),
-            disk.target.as_str(),
-            disk.script.as_deref()
-        ),
-        ("xvda", "/dev/drbd0", None)
-    );
+    assert_eq!(words_of(disk), ("xvda", "/dev/drbd0", None));
     assert!(disk.writable && !disk.cdrom);
 }
 
 #[test]
 fn a_disk_given_by_its_resource_has_a_script() {
-    let found = json::domains(recorded("xl-4.17-list-long-pv-script-drbd.json")).unwrap();
-    let disk = &found[0].disks[0];
-    assert_eq!(
-        (disk.target.as_str(), disk.script.as_deref()),
-        ("r0", Some("block-drbd"))
-    );
+    let found = stored("xl-4.17-list-long-pv-script-drbd.json");
+    let (_, target, script) = words_of(&found[0].disks[0]);
+    assert_eq!((target, script), ("r0", Some("block-drbd")));
 }
 
 #[test]
 fn domain_0_is_in_the_long_list() {
-    assert_eq!(
-        json::domains(recorded("xl-4.17-list-long-dom0-only.json")).unwrap()[0].id,
-        Some(0)
-    );
-    let all = json::domains(recorded("xl-4.17-list-long-all.json")).unwrap();
-    assert_eq!(
-        all.iter()
-            .map(|long| long.name.as_str())
-            .collect::<Vec<_>>(),
-        ["Domain-0", "vm1"]
-    );
+    assert_eq!(stored("xl-4.17-list-long-dom0-only.json")[0].id, Some(0));
+    let all = stored("xl-4.17-list-long-all.json");
+    let names = Vec::from_iter(all.iter().map(|long| long.name.as_str()));
+    assert_eq!(names, ["Domain-0", "vm1"]);
     assert_eq!(all[0].uuid, None);
 }
 
 #[test]
 fn channels_have_names_and_scripts_have_paths() {
-    let found = json::domains(recorded("xl-4.17-list-long-pvh-nics.json")).unwrap();
+    let found = stored("xl-4.17-list-long-pvh-nics.json");
     let pvh1 = &found[0];
-    assert_eq!(
-        (pvh1.name.as_str(), pvh1.kind.clone()),
-        ("pvh1", Some("pvh".to_string()))
-    );
+    assert_eq!(pvh1.name, "pvh1");
+    assert_eq!(pvh1.kind.as_deref(), Some("pvh"));
     assert_eq!(pvh1.bridges, ["xenbr0", "xenbr1"]);
     assert_eq!(pvh1.disks[0].script.as_deref(), Some("block-drbd"));
     assert!(pvh1.disks[1].cdrom && pvh1.disks[1].target.is_empty());
@@ -394,7 +348,7 @@ fn only_bridges_of_this_dom0_are_needed() {
 
 #[test]
 fn the_first_json_wrote_every_default_out() {
-    let found = json::domains(recorded("xl-4.2-list-long-hvm.json")).unwrap();
+    let found = stored("xl-4.2-list-long-hvm.json");
     let win = &found[0];
     assert_eq!(win.kind, Some("hvm".to_string()));
     assert_eq!(win.disks[0].script.as_deref(), Some("block-drbd"));
@@ -412,53 +366,37 @@ fn the_old_format_of_xl_hides_scripts_and_is_refused() {
 #[test]
 fn no_configuration_is_an_empty_array() {
     assert_eq!(json::domains("[\n\n]\n\n").unwrap(), []);
-    assert!(json::domains("").is_err());
-    assert!(json::domains("{}").is_err());
-    assert!(
-        json::domains(r#"[{"domid": 3, "config": {"b_info": {}}}]"#).is_err(),
-        "a domain without a name"
-    );
-    assert!(json::domains(r#"[{"domid": "x", "config": {"c_info": {"name": "a"}}}]"#).is_err());
-    assert!(
-        json::domains(r#"[{"domid": 1, "config": {"c_info": {"name": "a"}, "disks": {}}}]"#)
-            .is_err()
-    );
-    assert!(
-        json::domains(
-            r#"[{"domid": 1, "config": {"c_info": {"name": "a"}, "disks": [{"vdev": "xvda", "readwrite": "maybe"}]}}]"#
-        )
-        .is_err()
-    );
+    for text in [
+        "",
+        "{}",
+        // A domain without a name.
+        r#"[{"domid": 3, "config": {"b_info": {}}}]"#,
+        r#"[{"domid": "x", "config": {"c_info": {"name": "a"}}}]"#,
+        r#"[{"domid": 1, "config": {"c_info": {"name": "a"}, "disks": {}}}]"#,
+        r#"[{"domid": 1, "config": {"c_info": {"name": "a"}, "disks": [{"vdev": "xvda", "readwrite": "maybe"}]}}]"#,
+    ] {
+        assert!(json::domains(text).is_err(), "{text}");
+    }
 }
 
 #[test]
 fn a_kind_of_guest_that_is_not_known_is_kept() {
-    let kind = |text: &str| json::domains(text).unwrap()[0].kind.clone();
-    assert_eq!(
-        kind(r#"[{"domid":1,"config":{"c_info":{"type":"new","name":"a"}}}]"#),
-        Some("new".to_string())
-    );
-    assert_eq!(
-        kind(r#"[{"domid":1,"config":{"c_info":{"name":"a"},"b_info":{"type.hvm":{}}}}]"#),
-        Some("hvm".to_string())
-    );
-    assert_eq!(
-        kind(r#"[{"domid":1,"config":{"c_info":{"type":"pv","pvh":"True","name":"a"}}}]"#),
-        Some("pvh".to_string())
-    );
-    assert_eq!(
-        kind(r#"[{"domid":1,"config":{"c_info":{"type":"pv","pvh":"False","name":"a"}}}]"#),
-        Some("pv".to_string())
-    );
+    for (config, kind) in [
+        (r#""c_info":{"type":"new","name":"a"}"#, "new"),
+        (r#""c_info":{"name":"a"},"b_info":{"type.hvm":{}}"#, "hvm"),
+        (r#""c_info":{"type":"pv","pvh":"True","name":"a"}"#, "pvh"),
+        (r#""c_info":{"type":"pv","pvh":"False","name":"a"}"#, "pv"),
+    ] {
+        let found = json::domains(&format!(r#"[{{"domid":1,"config":{{{config}}}}}]"#)).unwrap();
+        assert_eq!(found[0].kind.as_deref(), Some(kind), "{config}");
+    }
 }
 
 #[test]
 fn s_expressions_of_xm() {
     let all = sxp::domains(recorded("xm-4.1-list-long-all.sxp.txt")).unwrap();
     assert_eq!(
-        all.iter()
-            .map(|long| (long.name.as_str(), long.id))
-            .collect::<Vec<_>>(),
+        Vec::from_iter(all.iter().map(|long| (long.name.as_str(), long.id))),
         [
             ("Domain-0", Some(0)),
             ("web", Some(7)),
@@ -471,39 +409,15 @@ fn s_expressions_of_xm() {
     let web = &all[1];
     assert_eq!(web.kind, Some("pv".to_string()));
     assert_eq!(web.bridges, ["xenbr0"]);
-    let disks: Vec<_> = web
-        .disks
-        .iter()
-        .map(|d| {
-            (
-                d.vdev.as_str(),
-                d.target.as_str(),
-                d.script.as_deref(),
-                d.writable,
-            )
-        })
-        .collect();
-    assert_eq!(
-        disks,
-        [
-            ("xvda", "web", Some("block-drbd"), true),
-            ("xvdb", "/dev/drbd5", None, false)
-        ]
-    );
+    assert_eq!(web.disks.len(), 2);
+    assert_eq!(words_of(&web.disks[0]), ("xvda", "web", Some("block-drbd")));
+    assert_eq!(words_of(&web.disks[1]), ("xvdb", "/dev/drbd5", None));
+    assert!(web.disks[0].writable && !web.disks[1].writable);
     let win = &all[2];
     assert_eq!(win.kind, Some("hvm".to_string()));
-    assert_eq!(
-        (
-            win.disks[0].vdev.as_str(),
-            win.disks[0].target.as_str(),
-            win.disks[0].writable
-        ),
-        ("hda", "/srv/win.img", true)
-    );
-    assert_eq!(
-        (win.disks[1].cdrom, win.disks[1].target.as_str()),
-        (true, "/srv/cd image.iso")
-    );
+    assert_eq!(words_of(&win.disks[0]), ("hda", "/srv/win.img", None));
+    assert_eq!(win.disks[1].target, "/srv/cd image.iso");
+    assert!(win.disks[0].writable && win.disks[1].cdrom);
     assert_eq!(all[3].disks[0].target, "db");
     assert_eq!(
         sxp::domains(recorded("xm-4.1-list-long-one.sxp.txt")).unwrap()[0],
@@ -534,13 +448,9 @@ fn s_expressions_that_are_not_whole_are_errors() {
          (device (tap (dev xvdb) (uname tap:aio) (mode w))) (device (vbd (dev ioemu:hdb) (uname phy:/dev/drbd/by-res/a) (mode w))))",
     )
     .unwrap();
-    let targets: Vec<_> = forms[0]
-        .disks
-        .iter()
-        .map(|d| (d.vdev.as_str(), d.target.as_str()))
-        .collect();
+    let disks = forms[0].disks.iter();
     assert_eq!(
-        targets,
+        Vec::from_iter(disks.map(|d| (d.vdev.as_str(), d.target.as_str()))),
         [
             ("hdc", ""),
             ("xvda", "/x"),
