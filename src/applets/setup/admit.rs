@@ -69,6 +69,16 @@ impl AdmittedHost {
     }
 }
 
+/// Appends each name that the list does not have in this spelling. ssh looks up `alpha` and
+/// `alpha.example.org` apart, in its config and in `known_hosts`.
+pub(super) fn add_spellings(names: &mut Vec<HostName>, more: impl IntoIterator<Item = HostName>) {
+    for name in more {
+        if names.iter().all(|known| known.as_str() != name.as_str()) {
+            names.push(name);
+        }
+    }
+}
+
 pub(super) fn admit(
     system: &dyn System,
     us: &HostName,

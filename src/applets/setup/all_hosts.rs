@@ -3,9 +3,9 @@
 //! This host logs in to the others with root's own ssh, and has each do the same [`steps`]. A host
 //! that fails is named and left out, and the others are connected all the same.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use super::admit::AdmittedHost;
+use super::admit::{AdmittedHost, add_spellings};
 use super::cluster::steps::ClusterStep;
 use super::retired::Retirement;
 use super::steps::{self, SetupStep, StepReport};
@@ -193,16 +193,16 @@ impl<'a> FleetSetup<'a> {
         let (mut names, mut former) = (report.peers, report.former_hosts);
         names.extend_from_slice(also);
         let mut members = report.members;
-        let (mut seen, mut failures) = (Vec::new(), Vec::new());
+        let (mut seen, mut failures) = (BTreeSet::new(), Vec::new());
         let mut tried = except.to_vec();
         // The members come last: the name in a key may be one that only its own host uses.
         while let Some(name) = names
             .iter()
             .chain(&members)
-            .find(|it| !seen.contains(*it))
+            .find(|it| !seen.contains(it.as_str()))
             .cloned()
         {
-            seen.push(name.clone());
+            seen.insert(name.to_string());
             migration::fail_if_cancelled(self.context)?;
             if self.add_name(&name, &name) || tried.contains(&name) || tried.len() >= MAX_HOSTS {
                 continue;
@@ -213,8 +213,8 @@ impl<'a> FleetSetup<'a> {
                     let report = found.description.clone();
                     self.print_problems(&name, &report);
                     self.hosts.push(found);
-                    names = unique([names, report.peers].concat());
-                    members = unique([members, report.members].concat());
+                    names.extend(report.peers);
+                    members.extend(report.members);
                     former.extend(report.former_hosts);
                 }
                 Ok(_) => {}
@@ -262,9 +262,7 @@ impl<'a> FleetSetup<'a> {
         let Some(found) = self.hosts.iter_mut().find(|it| it.names.contains(host)) else {
             return false;
         };
-        if !found.names.contains(name) {
-            found.names.push(name.clone());
-        }
+        add_spellings(&mut found.names, [name.clone()]);
         true
     }
 
@@ -288,8 +286,10 @@ impl<'a> FleetSetup<'a> {
         if !name.is_address() && host != *name {
             return Err(msg!("it answers that it is {}", host));
         }
+        let mut names = vec![host.clone()];
+        add_spellings(&mut names, [name.clone()]);
         Ok(FoundHost {
-            names: unique([host.clone(), name.clone()]),
+            names,
             host,
             login: Some(contact.login),
             program: contact.program,
@@ -394,7 +394,7 @@ impl<'a> FleetSetup<'a> {
                 let sources = target
                     .names
                     .iter()
-                    .filter_map(|name| report.sources.get(name));
+                    .filter_map(|name| report.sources.get(name.as_str()));
                 others.push(AdmittedHost {
                     host: found.host.clone(),
                     names: found.names.clone(),

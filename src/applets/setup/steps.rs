@@ -12,12 +12,12 @@ use crate::core::cluster::plan::MemberFacts;
 use crate::host::observe::{hostname, inspect, readiness};
 use crate::power;
 use std::collections::BTreeMap;
-use std::mem;
+
 use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 
-use super::admit::{AdmittedHost, admit};
+use super::admit::{AdmittedHost, add_spellings, admit};
 use crate::core::cluster::qdevice::Guest;
 use crate::core::cluster::readiness::Readiness;
 use crate::core::inventory::InventoryScope;
@@ -26,7 +26,7 @@ use crate::core::report::advice::Note;
 use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::{CommandResult, Exit, failed};
 use crate::core::report::message::{Message, ToMessage};
-use crate::core::report::names::{HostName, ResourceName, unique};
+use crate::core::report::names::{HostName, ResourceName};
 use crate::core::report::stored_note::StoredNote;
 use crate::fleet;
 use crate::fleet::{FleetRequest, WithoutKey};
@@ -95,7 +95,8 @@ pub(super) struct StepReport {
     pub own_disks: Vec<drbd_files::OwnDisk>,
     pub public_key: String,
     pub host_keys: Vec<String>,
-    pub sources: BTreeMap<HostName, Vec<IpAddr>>,
+    /// By the exact name, since two names of a host can have different routes.
+    pub sources: BTreeMap<String, Vec<IpAddr>>,
     /// The hosts that have denied the migration key.
     pub denied_by: Vec<HostName>,
     pub readiness: Option<Readiness>,
@@ -181,17 +182,18 @@ fn try_step(
 
 fn describe(system: &dyn System, us: &HostName, report: &mut StepReport) -> Result<(), Message> {
     let drbd = inspect::read_drbd_conf(system, us);
-    report.peers = Vec::from_iter(drbd.peer_names().filter_map(|name| name.parse().ok()));
+    let peers = drbd.peer_names().filter_map(|name| name.parse().ok());
+    add_spellings(&mut report.peers, peers);
     report.problems = Vec::from_iter(drbd.conf_read_error().map(Message::plain));
     for entry in migrate_tab::read(system)?.entries {
-        report.peers.extend(entry.hosts);
+        add_spellings(&mut report.peers, entry.hosts);
     }
     report.members = remembered_fleet::members(system);
     let pending = defaults::pending(system, us);
     report.pending_changes = pending.iter().map(|it| it.describe()).collect();
     report.own_disks = drbd_files::own_disks(system, us, &drbd);
     report.former_hosts = retired::former_hosts(system);
-    report.peers = unique(mem::take(&mut report.peers));
+
     Ok(())
 }
 
@@ -210,7 +212,7 @@ fn prepare(
     for host in hosts {
         // The test names a host for which no address was found.
         if let Ok(sources) = addresses::source_addresses(system, host) {
-            report.sources.insert(host.clone(), sources);
+            report.sources.insert(host.to_string(), sources);
         }
     }
     Ok(())
