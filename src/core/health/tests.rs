@@ -508,7 +508,9 @@ fn for_a_domu_that_is_away_its_return_is_checked() {
 fn third(fixture: &Fixture) -> Inventory {
     let mut third = fixture.there.clone();
     third.host = "dom0-c".parse().unwrap();
-    snapshots_of(&mut third)[0].host = third.host.clone();
+    for end in snapshots_of(&mut third) {
+        end.host = "dom0-c".parse().unwrap();
+    }
     third
 }
 
