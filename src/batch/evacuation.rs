@@ -6,8 +6,8 @@
 //! that can end by itself.
 
 use crate::batch::candidates::Candidates;
+use crate::batch::print_once::PrintOnce;
 use crate::batch::progress::BatchProgress;
-use crate::batch::retry::PrintOnce;
 use crate::batch::run::{BatchRun, INSPECTION_INTERVAL, inspection_failure, retry_inspection};
 use crate::core::batch::BatchPlan;
 use crate::core::report::exit::{CommandResult, Exit};

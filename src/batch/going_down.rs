@@ -14,7 +14,7 @@
 //! | `HostNotInspected` | yes | no |
 //! | `TiebreakerNotInspected`, `HostMayBeDown` | no, there is only a warning | no |
 
-use crate::batch::retry::PrintOnce;
+use crate::batch::print_once::PrintOnce;
 use crate::batch::run::{BatchRun, INSPECTION_INTERVAL, inspection_failure, retry_inspection};
 use crate::core::batch::BatchPlan;
 use crate::core::drbd::Role;

@@ -22,6 +22,7 @@ mod forecast;
 mod going_down;
 mod lock;
 pub(crate) mod outgoing;
+mod print_once;
 mod progress;
 pub(crate) mod rebalance;
 pub(crate) mod recover_first;

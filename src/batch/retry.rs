@@ -5,6 +5,7 @@
 //! a domU that has failed too often.
 
 use crate::batch::command;
+use crate::batch::print_once::PrintOnce;
 use crate::batch::request::BatchRequest;
 use crate::batch::result::BatchEnd;
 use crate::batch::setbacks::RetryHistory;
@@ -13,48 +14,14 @@ use crate::core::report::names::DomuName;
 use crate::host::context::Context;
 use crate::host::remember::inspect_host;
 use crate::host::store::maintenance;
-use crate::messages::Language;
 use crate::migration::{migrate, reverse};
 use crate::msg;
 use crate::system::console::RedirectedConsole;
-use crate::system::{Console, SleepEnd, To};
-use indicatif::ProgressDrawTarget;
-use std::cell::{Cell, RefCell};
-use std::collections::BTreeSet;
+use crate::system::{SleepEnd, To};
+use std::cell::Cell;
 use std::time::Duration;
 
 const RETRY_INTERVAL: Duration = Duration::from_secs(60);
-
-/// A console for repeated attempts: it prints no text twice.
-pub(super) struct PrintOnce<'a> {
-    console: &'a dyn Console,
-    printed: RefCell<BTreeSet<String>>,
-}
-
-impl<'a> PrintOnce<'a> {
-    pub(super) fn new(console: &'a dyn Console) -> PrintOnce<'a> {
-        PrintOnce {
-            console,
-            printed: RefCell::default(),
-        }
-    }
-}
-
-impl Console for PrintOnce<'_> {
-    fn say(&self, to: To, text: &str) {
-        if self.printed.borrow_mut().insert(text.to_string()) {
-            self.console.say(to, text);
-        }
-    }
-
-    fn language(&self) -> &Language {
-        self.console.language()
-    }
-
-    fn draw_target(&self) -> ProgressDrawTarget {
-        self.console.draw_target()
-    }
-}
 
 /// Makes attempts until one succeeds, a retry is pointless, or the time of `--wait` has passed. No
 /// lock is held during the pauses. A line that was printed once is not printed again.
