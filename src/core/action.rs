@@ -165,18 +165,9 @@ impl Action {
             "hold-off" => Action::DisconnectThirdHosts(value.parse().ok()?),
             "close" => Action::RestoreOptions(value.parse().ok()?),
             "connect" => Action::Connect(value.parse().ok()?),
-            "connect-to" => {
-                let (resource, host) = parse_resource_at_host(value)?;
-                Action::ConnectTo(resource, host)
-            }
-            "take-data" => {
-                let (resource, host) = parse_resource_at_host(value)?;
-                Action::TakeDataOf(resource, host)
-            }
-            "resync" => {
-                let (resource, host) = parse_resource_at_host(value)?;
-                Action::Resync(resource, host)
-            }
+            "connect-to" => parse_resource_at_host(value, Action::ConnectTo)?,
+            "take-data" => parse_resource_at_host(value, Action::TakeDataOf)?,
+            "resync" => parse_resource_at_host(value, Action::Resync)?,
             "primary" => Action::Promote(value.parse().ok()?),
             "secondary" => Action::Demote(value.parse().ok()?),
             "destroy-incoming" => Action::Destroy {
@@ -251,10 +242,13 @@ fn parse_expect_incoming(text: &str) -> Option<Action> {
     })
 }
 
-/// Parses `RESOURCE@HOST`.
-fn parse_resource_at_host(text: &str) -> Option<(ResourceName, HostName)> {
+/// Parses `RESOURCE@HOST` as the arguments of this action.
+fn parse_resource_at_host(
+    text: &str,
+    action: fn(ResourceName, HostName) -> Action,
+) -> Option<Action> {
     let (resource, host) = text.split_once('@')?;
-    Some((resource.parse().ok()?, host.parse().ok()?))
+    Some(action(resource.parse().ok()?, host.parse().ok()?))
 }
 
 /// Parses the id of a guest's domain: plain digits without a leading zero. Dom0's id is refused.

@@ -214,6 +214,7 @@ fn two_primaries(section: &Statement<'_>) -> Option<bool> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::core::drbd::Fencing::{DontCare, Other, ResourceOnly, Stonith};
     use crate::drbd::testing::recorded;
 
     /// The options in force; `None` for the one that drbd.conf decides.
@@ -256,38 +257,30 @@ mod tests {
     #[test]
     fn in_84_disk_is_both_a_line_and_a_section_and_fencing_is_not_printed_by_default() {
         let text = recorded("drbdsetup-8.4-show-two-primaries.txt");
-        assert_eq!(of_resource(&text, "r0"), options(true, Fencing::DontCare));
+        assert_eq!(of_resource(&text, "r0"), options(true, DontCare));
         assert_eq!(of_resource(&text, "r1"), None);
         let guarded = text
             .replace("disk {\n", "disk {\n fencing resource-only;\n")
             .replace("allow-two-primaries	yes;", "");
-        assert_eq!(
-            of_resource(&guarded, "r0"),
-            options(false, Fencing::ResourceOnly)
-        );
+        assert_eq!(of_resource(&guarded, "r0"), options(false, ResourceOnly));
     }
 
     #[test]
     fn in_9_a_connection_that_stands_alone_keeps_both_options() {
         let text = recorded("drbdsetup-9.2-show-standalone-both-options.txt");
-        assert_eq!(
-            of_resource(&text, "r0"),
-            options(true, Fencing::ResourceOnly)
-        );
+        assert_eq!(of_resource(&text, "r0"), options(true, ResourceOnly));
     }
 
     #[test]
     fn comments_and_the_disk_section_of_a_peer_are_passed_over() {
         let text = recorded("drbdsetup-9.2-show-comments-and-peer-disk.txt");
-        assert_eq!(of_resource(&text, "r0"), options(true, Fencing::DontCare));
+        assert_eq!(of_resource(&text, "r0"), options(true, DontCare));
     }
 
     #[test]
     fn nothing_up_is_a_comment_and_exit_0() {
-        assert_eq!(
-            of_resource(&recorded("drbdsetup-9.2-show-none-up.txt"), "r0"),
-            None
-        );
+        let text = recorded("drbdsetup-9.2-show-none-up.txt");
+        assert_eq!(of_resource(&text, "r0"), None);
         assert_eq!(of_resource("", "r0"), None);
     }
 
@@ -296,19 +289,16 @@ mod tests {
         let text = "resource \"db\" { _this_host { node-id 0; }\n\
             connection { _peer_node_id 1; _cstate Connected; net { fencing resource-and-stonith; _name \"b\"; } }\n\
             connection { _peer_node_id 2; net { fencing resource-only; allow-two-primaries yes; _name \"c\"; } } }\n";
-        assert_eq!(
-            of_resource(text, "db"),
-            options(true, Fencing::ResourceOnly)
-        );
+        assert_eq!(of_resource(text, "db"), options(true, ResourceOnly));
         let connections = ShowOutput::parse(text).unwrap().connection_options("db");
-        assert_eq!(connections["b"].fencing, Fencing::Stonith);
+        assert_eq!(connections["b"].fencing, Stonith);
         assert!(!connections["b"].two_primaries && connections["c"].two_primaries);
         let no_net = text.replace("net { fencing resource-and-stonith; _name \"b\"; }", "");
-        assert_eq!(of_resource(&no_net, "db"), options(true, Fencing::DontCare));
+        assert_eq!(of_resource(&no_net, "db"), options(true, DontCare));
         let unknown = text.replace("resource-and-stonith", "moat");
         assert_eq!(
             of_resource(&unknown, "db"),
-            options(true, Fencing::Other("moat".to_string()))
+            options(true, Other("moat".to_string()))
         );
     }
 
@@ -317,23 +307,17 @@ mod tests {
         let text = "resource db { options { }\nnet { }\n_this_host { address ipv4 10.0.0.1:7789;\n\
             volume 0 { device minor 10; disk { fencing resource-only; } }\n\
             volume 1 { device minor 11; disk \"/dev/x\"; disk { } } } }\n";
-        assert_eq!(of_resource(text, "db"), options(false, Fencing::DontCare));
+        assert_eq!(of_resource(text, "db"), options(false, DontCare));
         let both = text.replace("disk { } }", "disk { fencing resource-and-stonith; } }");
-        assert_eq!(
-            of_resource(&both, "db"),
-            options(false, Fencing::ResourceOnly)
-        );
+        assert_eq!(of_resource(&both, "db"), options(false, ResourceOnly));
         let diskless = text.replace("disk \"/dev/x\"; disk { }", "");
-        assert_eq!(
-            of_resource(&diskless, "db"),
-            options(false, Fencing::DontCare)
-        );
+        assert_eq!(of_resource(&diskless, "db"), options(false, DontCare));
     }
 
     #[test]
     fn in_84_without_a_connection_there_is_no_answer_about_two_primaries() {
         let text = "resource r0 { options { } _this_host { volume 0 { device minor 0; disk { fencing resource-only; } } } }";
-        assert_eq!(of_resource(text, "r0"), unconnected(Fencing::ResourceOnly));
+        assert_eq!(of_resource(text, "r0"), unconnected(ResourceOnly));
     }
 
     /// Written after the source of drbdsetup, not recorded on a host.
@@ -345,15 +329,12 @@ mod tests {
 
     #[test]
     fn in_83_an_option_that_is_on_has_no_value() {
-        assert_eq!(of_minors(&[SHOW_83]), options(true, Fencing::ResourceOnly));
+        assert_eq!(of_minors(&[SHOW_83]), options(true, ResourceOnly));
         let closed = SHOW_83
             .replace("\tallow-two-primaries;\n", "")
             .replace("resource-only", "dont-care _is_default");
-        assert_eq!(of_minors(&[&closed]), options(false, Fencing::DontCare));
-        assert_eq!(
-            of_minors(&[SHOW_83, &closed]),
-            options(true, Fencing::DontCare)
-        );
+        assert_eq!(of_minors(&[&closed]), options(false, DontCare));
+        assert_eq!(of_minors(&[SHOW_83, &closed]), options(true, DontCare));
     }
 
     #[test]
@@ -368,7 +349,7 @@ mod tests {
             SHOW_83.find("syncer {").unwrap(),
         );
         let alone = format!("{}{}", &SHOW_83[..before], &SHOW_83[after..]);
-        assert_eq!(of_minors(&[&alone]), unconnected(Fencing::ResourceOnly));
+        assert_eq!(of_minors(&[&alone]), unconnected(ResourceOnly));
     }
 
     #[test]
@@ -389,20 +370,11 @@ mod tests {
 
     #[test]
     fn only_no_means_no() {
-        let text = |word: &str| {
-            format!("resource r0 {{ connection {{ net {{ allow-two-primaries {word}; }} }} }}")
-        };
-        assert_eq!(
-            of_resource(&text("no"), "r0"),
-            options(false, Fencing::DontCare)
-        );
-        assert_eq!(
-            of_resource(&text("maybe"), "r0"),
-            options(true, Fencing::DontCare)
-        );
-        assert_eq!(
-            of_resource(&text(""), "r0"),
-            options(true, Fencing::DontCare)
-        );
+        for (word, is_allowed) in [("no", false), ("maybe", true), ("", true)] {
+            let text =
+                format!("resource r0 {{ connection {{ net {{ allow-two-primaries {word}; }} }} }}");
+            let expected = options(is_allowed, DontCare);
+            assert_eq!(of_resource(&text, "r0"), expected, "{word}");
+        }
     }
 }

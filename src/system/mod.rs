@@ -84,16 +84,13 @@ pub trait System {
 
     /// Sets a time of [`System::clock`] at which [`System::run`] ends any program that still runs.
     /// This is for a process that would itself be killed if it answered too late.
-    fn set_program_deadline(&self, deadline: Duration) {
-        let _ = deadline;
-    }
+    fn set_program_deadline(&self, _deadline: Duration) {}
 
     /// Runs programs in parallel, at most `max_parallel` at a time. The answers are in the order of
     /// the calls.
     ///
     /// A simulated system runs one after the other, which is only slower.
-    fn run_all(&self, calls: &[Call], max_parallel: usize) -> Vec<CallResult> {
-        let _ = max_parallel;
+    fn run_all(&self, calls: &[Call], _max_parallel: usize) -> Vec<CallResult> {
         calls.iter().map(|call| self.run(call)).collect()
     }
 
@@ -152,10 +149,9 @@ pub trait System {
     fn send_stream(
         &self,
         ssh: &Call,
-        options: WireOptions,
-        follower: StreamFollower<'_>,
+        _options: WireOptions,
+        _follower: StreamFollower<'_>,
     ) -> CallResult {
-        let _ = (options, follower);
         self.run(ssh)
     }
 
@@ -219,15 +215,13 @@ pub trait System {
     }
 
     /// Reads standard input to its end. More than `limit` bytes are an error.
-    fn read_input(&self, limit: usize) -> io::Result<Vec<u8>> {
-        let _ = limit;
+    fn read_input(&self, _limit: usize) -> io::Result<Vec<u8>> {
         Err(io::ErrorKind::Unsupported.into())
     }
 
     /// The mode and owner of a file. Symbolic links are followed. This is also the way to test
     /// whether a file exists.
-    fn access(&self, path: &Path) -> io::Result<FileAccess> {
-        let _ = path;
+    fn access(&self, _path: &Path) -> io::Result<FileAccess> {
         Err(io::ErrorKind::Unsupported.into())
     }
 
@@ -238,21 +232,23 @@ pub trait System {
     }
 
     /// Reads some bytes of a block device or a regular file.
-    fn read_part(&self, path: &Path, offset: u64, length: usize) -> io::Result<Vec<u8>> {
-        let _ = (path, offset, length);
+    fn read_part(&self, _path: &Path, _offset: u64, _length: usize) -> io::Result<Vec<u8>> {
         Err(io::ErrorKind::Unsupported.into())
     }
 
     /// Writes whole blocks to a block device, and syncs it.
-    fn write_part(&self, path: &Path, offset: u64, bytes: &[u8]) -> io::Result<()> {
-        let _ = (path, offset, bytes);
+    fn write_part(&self, _path: &Path, _offset: u64, _bytes: &[u8]) -> io::Result<()> {
         Err(io::ErrorKind::Unsupported.into())
     }
 
     /// Makes a part of a block device equal to that of another, and syncs it. Only the blocks that
     /// differ are written. Returns their bytes.
-    fn copy_differences(&self, source: &Path, target: &Path, part: Range<u64>) -> io::Result<u64> {
-        let _ = (source, target, part);
+    fn copy_differences(
+        &self,
+        _source: &Path,
+        _target: &Path,
+        _part: Range<u64>,
+    ) -> io::Result<u64> {
         Err(io::ErrorKind::Unsupported.into())
     }
 
@@ -273,8 +269,7 @@ pub trait System {
     }
 
     /// Removes a regular file. It is no error if there is none.
-    fn remove(&self, path: &Path) -> io::Result<()> {
-        let _ = path;
+    fn remove(&self, _path: &Path) -> io::Result<()> {
         Err(io::ErrorKind::Unsupported.into())
     }
 

@@ -52,10 +52,8 @@ pub(super) fn run(
     thread::scope(|scope| {
         let mut has_thread = false;
         for _ in 0..max_parallel.min(count) {
-            let (thread, sender) = (
-                thread::Builder::new().stack_size(STACK_SIZE),
-                sender.clone(),
-            );
+            let thread = thread::Builder::new().stack_size(STACK_SIZE);
+            let sender = sender.clone();
             has_thread |= thread.spawn_scoped(scope, || work(sender)).is_ok();
         }
         if has_thread {

@@ -1,9 +1,10 @@
 //! Quotes the words of a command line, and shortens what a program has printed.
 
+use crate::core::report::names::is_made_of;
+
 /// A word for a shell, in single quotes if it needs them.
 pub fn quoted(word: &str) -> String {
-    let plain = |c: char| c.is_ascii_alphanumeric() || "_-./:=,@%+".contains(c);
-    if !word.is_empty() && word.chars().all(plain) {
+    if !word.is_empty() && is_made_of(word, "_-./:=,@%+") {
         word.to_string()
     } else {
         format!("'{}'", word.replace('\'', r"'\''"))

@@ -33,29 +33,22 @@ pub(crate) fn run_workers(real: &RealSystem, handler: &mut Handler<'_>) {
     let mut started = 0;
     loop {
         while let Some(argv) = handler(WorkerEvent::SlotFree) {
-            let number = started;
+            let worker = started;
             started += 1;
             let program = service::own_command(real, &argv).and_then(|(call, command)| {
                 ChildProgram::start(real, &call, command).map_err(io::Error::other)
             });
             match program {
                 Ok(program) => workers.push(WorkerProcess {
-                    number,
+                    number: worker,
                     program,
                     is_stopping: false,
                 }),
                 Err(why) => {
                     let line = &format!("{} could not be started: {why}", argv.join(" "));
-                    let to = To::Err;
-                    handler(WorkerEvent::Line {
-                        worker: number,
-                        to,
-                        line,
-                    });
-                    handler(WorkerEvent::Ended {
-                        worker: number,
-                        code: Some(1),
-                    });
+                    let (to, code) = (To::Err, Some(1));
+                    handler(WorkerEvent::Line { worker, to, line });
+                    handler(WorkerEvent::Ended { worker, code });
                 }
             }
         }
@@ -76,7 +69,7 @@ impl WorkerProcess {
     /// Passes on what the worker has printed and, when it has ended, its exit code. Sends it
     /// SIGTERM once if this process is stopping. Returns whether it still runs.
     fn follow(&mut self, real: &RealSystem, handler: &mut Handler<'_>) -> bool {
-        let (number, program) = (self.number, &mut self.program);
+        let (worker, program) = (self.number, &mut self.program);
         if real.is_stop_requested() && !self.is_stopping {
             self.is_stopping = true;
             program.send_signal(Signal::TERM);
@@ -93,19 +86,12 @@ impl WorkerProcess {
             let bytes_to_keep = 0;
             for line in printed.take_new_lines(has_ended, bytes_to_keep) {
                 let line = &line;
-                handler(WorkerEvent::Line {
-                    worker: number,
-                    to,
-                    line,
-                });
+                handler(WorkerEvent::Line { worker, to, line });
             }
         }
         if has_ended {
             let code = status.ok().flatten().and_then(|status| status.code());
-            handler(WorkerEvent::Ended {
-                worker: number,
-                code,
-            });
+            handler(WorkerEvent::Ended { worker, code });
         }
         !has_ended
     }

@@ -113,14 +113,9 @@ fn an_old_xl_tells_the_uuid_in_a_list_of_its_own() {
     let known = "bc908e51-7967-4f22-aaba-ff61b1b5b265";
     let list = [prints("xl vm-list", "xl-4.17-vm-list.txt")];
     let long = |id| StoredDomainConfig {
-        name: "vm1".into(),
         id: Some(id),
         uuid: Some("made-up".into()),
-        kind: Some("pv".into()),
-        is_driver_domain: false,
-        disks: vec![],
-        bridges: vec![],
-        needs: Default::default(),
+        ..StoredDomainConfig::default()
     };
     let of_old_xl = |id| play(&list, |it| uuid(it, Xl, "4.4.1", &long(id)));
     assert_eq!(of_old_xl(1).as_deref(), Some(known));

@@ -7,7 +7,7 @@
 //! others, which may be passwords, there is only a checksum.
 
 use crate::core::report::message::Message;
-use crate::core::report::names::HostName;
+use crate::core::report::names::{HostName, is_made_of};
 use crate::core::report::xen::{DEFAULT_BRIDGE, open_vswitch_bridge};
 use crate::msg;
 use serde::{Deserialize, Serialize};
@@ -48,8 +48,7 @@ impl Settings {
         let first_word = key.split(' ').next().unwrap_or(key);
         // Even the value of a non-secret key is hidden unless it has only plain characters. The
         // target of a network disk can have credentials, behind `=` or before `@`.
-        let is_plain = |c: char| c.is_ascii_alphanumeric() || "/._-+:, ".contains(c);
-        let value = if NON_SECRET_KEYS.contains(&first_word) && value.chars().all(is_plain) {
+        let value = if NON_SECRET_KEYS.contains(&first_word) && is_made_of(value, "/._-+:, ") {
             value.to_string()
         } else {
             // Two bytes tell values apart, and are too few to find a password by trying.

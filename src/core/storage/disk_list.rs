@@ -1,10 +1,9 @@
 //! Questions about all disks of a domU: which resources they need, and whether DRBD can tell where
 //! the domU runs.
 
-use super::DiskKind;
 use crate::core::report::message::Message;
 use crate::core::report::names::{ResourceName, unique};
-use crate::core::storage::DiskSnapshot;
+use crate::core::storage::{DiskKind, DiskSnapshot};
 use crate::msg;
 
 /// The shared resources below these disks, each once.

@@ -7,6 +7,7 @@
 
 use crate::core::report::advice::Advice;
 use crate::core::report::message::Message;
+use crate::core::report::names::is_made_of;
 use crate::msg;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -126,6 +127,5 @@ impl MappingFault {
 
 /// Whether a shell takes this name or path as it is, without quotes.
 pub(super) fn is_shell_safe(name: &str) -> bool {
-    name.chars()
-        .all(|c| c.is_ascii_alphanumeric() || "/._+-".contains(c))
+    is_made_of(name, "/._+-")
 }

@@ -29,26 +29,20 @@ pub(super) fn our_section<'a, 'i>(
     host: &str,
 ) -> Result<Option<Node<'a, 'i>>, String> {
     let hosts: Vec<Node<'a, 'i>> = children_named(resource, "host").collect();
-    let is_this_host = |name: &&str| [host, THIS_HOST].contains(name);
-    let mut exact = hosts
-        .iter()
-        .filter(|h| names_of(**h).iter().any(is_this_host));
-    if let Some(section) = exact.next() {
+    let is_ours = |name: &&str| [host, THIS_HOST].contains(name);
+    if let Some(section) = hosts.iter().find(|it| names_of(**it).iter().any(is_ours)) {
         return Ok(Some(*section));
     }
     let is_similar = |name: &&str| short_name(name) == short_name(host);
-    let mut similar = hosts
-        .iter()
-        .filter(|h| names_of(**h).iter().any(is_similar));
-    match (similar.next(), similar.next()) {
-        (None, _) => {}
-        (Some(section), None) => return Ok(Some(*section)),
-        _ => {
-            let why = format!("several of its sections could be this host, {host}");
-            return Err(why);
-        }
+    let mut similar = hosts.clone();
+    similar.retain(|it| names_of(*it).iter().any(is_similar));
+    match similar[..] {
+        [] => floating_section(&hosts),
+        [section] => Ok(Some(section)),
+        _ => Err(format!(
+            "several of its sections could be this host, {host}"
+        )),
     }
-    floating_section(&hosts)
 }
 
 /// The section to take for this host if all of `hosts` are `floating`. `Ok(None)` if they are not.

@@ -13,6 +13,7 @@ pub(crate) mod receiver;
 mod return_path;
 pub(crate) mod sender;
 
+use crate::core::memory_stream::frames::MAX_FRAME_CONTENT;
 use rustix::pipe::fcntl_setpipe_size;
 use std::io::{self, Read};
 use std::os::fd::AsFd;
@@ -27,10 +28,7 @@ const LARGE_PIPE_FRAMES: usize = 4;
 
 /// Makes room for so many frames. A failure is ignored, because a smaller pipe works too.
 fn resize_pipe(pipe: impl AsFd, frames: usize) {
-    let _ = fcntl_setpipe_size(
-        pipe,
-        frames * crate::core::memory_stream::frames::MAX_FRAME_CONTENT,
-    );
+    let _ = fcntl_setpipe_size(pipe, frames * MAX_FRAME_CONTENT);
 }
 
 /// Reads what is there, and waits if nothing is. `None` at the end of the input.

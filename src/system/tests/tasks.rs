@@ -1,16 +1,11 @@
 //! Tasks: threads with a system of their own.
 
-use crate::system::To;
 use crate::system::tests::*;
+use crate::system::{Task, To};
 use std::cell::RefCell;
 use std::sync::Barrier;
 
-fn run(
-    real: &RealSystem,
-    count: usize,
-    at_once: usize,
-    task: &crate::system::Task<'_>,
-) -> Vec<String> {
+fn run(real: &RealSystem, count: usize, at_once: usize, task: &Task<'_>) -> Vec<String> {
     let heard = RefCell::new(Vec::new());
     real.run_tasks(count, at_once, task, &|_, line| {
         heard.borrow_mut().push(line.to_string());

@@ -8,25 +8,16 @@ fn run(real: &RealSystem, mut jobs: Vec<Vec<&str>>) -> Vec<String> {
     let mut heard = Vec::new();
     jobs.reverse();
     real.run_workers(&mut |event| match event {
-        WorkerEvent::SlotFree => {
-            if real.is_stop_requested() {
-                return None;
-            }
-            jobs.pop()
-                .map(|argv| argv.into_iter().map(String::from).collect())
-        }
-        WorkerEvent::Line {
-            worker: who,
-            to,
-            line,
-        } => {
+        WorkerEvent::SlotFree if real.is_stop_requested() => None,
+        WorkerEvent::SlotFree => Some(jobs.pop()?.into_iter().map(String::from).collect()),
+        WorkerEvent::Line { worker, to, line } => {
             if !line.is_empty() {
-                heard.push(format!("{who} {to:?} {line}"));
+                heard.push(format!("{worker} {to:?} {line}"));
             }
             None
         }
-        WorkerEvent::Ended { worker: who, code } => {
-            heard.push(format!("{who} ended {code:?}"));
+        WorkerEvent::Ended { worker, code } => {
+            heard.push(format!("{worker} ended {code:?}"));
             None
         }
     });
@@ -43,21 +34,15 @@ fn several_at_once_are_heard_line_by_line_and_to_their_end() {
             vec!["b", "--no-such-option"],
         ],
     );
+    let has = |start: &str, part: &str| {
+        let mut events = heard.iter();
+        events.any(|it| it.starts_with(start) && it.contains(part))
+    };
+    assert!(has("0 Out running 0 tests", ""), "{heard:?}");
+    assert!(has("0 ended", "Some(0)"), "{heard:?}");
+    assert!(has("1 Err ", "no-such-option"), "{heard:?}");
     assert!(
-        heard.iter().any(|h| h.starts_with("0 Out running 0 tests")),
-        "{heard:?}"
-    );
-    assert!(heard.contains(&"0 ended Some(0)".to_string()), "{heard:?}");
-    assert!(
-        heard
-            .iter()
-            .any(|h| h.starts_with("1 Err ") && h.contains("no-such-option")),
-        "{heard:?}"
-    );
-    assert!(
-        heard
-            .iter()
-            .any(|h| h.starts_with("1 ended Some(") && h != "1 ended Some(0)"),
+        has("1 ended Some(", "") && !has("1 ended", "Some(0)"),
         "{heard:?}"
     );
 }

@@ -31,7 +31,7 @@ pub(crate) fn quote_unparsed(part: &str) -> UnparsedOutput {
 }
 
 /// The stored configuration of a domain, as `xl list -l` or `xm list --long` prints it.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct StoredDomainConfig {
     /// The domain's name. `xl` 4.2 to 4.4 prints the name at the creation, even after a rename, so
     /// identify the domain by its id.
