@@ -18,10 +18,11 @@ pub(crate) use signaling::send_signal;
 use crate::system::files::{self, FileInFolder};
 use crate::system::real::{RealSystem, steady_now};
 use crate::system::{Call, LockError, LockGuard, System};
+use fs2::FileExt;
 use holders::read_holder;
 use rustix::fs::OFlags;
 use std::collections::BTreeMap;
-use std::fs::{File, TryLockError};
+use std::fs::File;
 use std::io::{self, ErrorKind, Write};
 use std::os::fd::OwnedFd;
 use std::path::PathBuf;
@@ -85,7 +86,7 @@ pub(crate) fn take(
     let mut file = location.open(OFlags::RDWR | OFlags::CREATE)?;
     // Retry for a moment: a process that only asks who holds the lock takes it briefly too.
     let until = steady_now() + real.timeouts.lock;
-    while !is_granted(file.try_lock())? {
+    while !is_granted(FileExt::try_lock_exclusive(&file))? {
         if steady_now() >= until {
             return Err(LockError::Held(read_holder(&mut file)));
         }
@@ -113,7 +114,7 @@ fn open_if_held(real: &RealSystem, name: &str) -> io::Result<Option<File>> {
         // A shared lock, so that two processes that ask do not see each other. If it is granted,
         // closing the file releases it at once.
         Ok(file) => {
-            let is_free = is_granted(file.try_lock_shared())?;
+            let is_free = is_granted(FileExt::try_lock_shared(&file))?;
             Ok(if is_free { None } else { Some(file) })
         }
         Err(e) if e.kind() == ErrorKind::NotFound => Ok(None),
@@ -127,10 +128,10 @@ fn lock_path(name: &str) -> io::Result<PathBuf> {
 }
 
 /// Whether an attempt has got the lock. False: somebody else holds it. Any other error stays one.
-fn is_granted(tried: Result<(), TryLockError>) -> io::Result<bool> {
+fn is_granted(tried: io::Result<()>) -> io::Result<bool> {
     match tried {
         Ok(()) => Ok(true),
-        Err(TryLockError::WouldBlock) => Ok(false),
-        Err(TryLockError::Error(e)) => Err(e),
+        Err(e) if e.raw_os_error() == fs2::lock_contended_error().raw_os_error() => Ok(false),
+        Err(e) => Err(e),
     }
 }

@@ -10,6 +10,7 @@ use crate::core::memory_stream::options::Rate;
 use crate::core::memory_stream::pace;
 use crate::system::files::FileInFolder;
 use crate::system::real::RealSystem;
+use fs2::FileExt as _;
 use rustix::fs::OFlags;
 use rustix::time::{ClockId, clock_gettime};
 use std::fs::File;
@@ -56,13 +57,13 @@ impl Bandwidth {
         // Never wait for the lock: its holder may be a stopped process. Without the lock, only this
         // migration's own bookings count.
         let file = self.bookings_file.as_ref();
-        let locked_file = file.filter(|file| file.try_lock().is_ok());
+        let locked_file = file.filter(|file| file.try_lock_exclusive().is_ok());
         let booked_by_all = locked_file.and_then(|file| read_time(file).ok());
         let booked = self.booked_until.max(booked_by_all.unwrap_or_default());
         self.booked_until = pace::book_link(booked, now, bytes, self.rate);
         if let Some(file) = locked_file {
             let _ = file.write_all_at(&(self.booked_until.as_nanos() as u64).to_le_bytes(), 0);
-            let _ = file.unlock();
+            let _ = fs2::FileExt::unlock(file);
         }
         self.booked_until.saturating_sub(now)
     }
