@@ -1,4 +1,5 @@
-//! Lets LVM and `drbdadm` judge a plan on each of its hosts, before anything changes.
+//! Probes the addresses of a plan, and lets LVM and `drbdadm` judge it on each of its hosts, before
+//! anything changes.
 
 use super::hosts::DiskHosts;
 use super::inspect::{read_drbd, read_dump};
@@ -9,7 +10,8 @@ use crate::core::config::migrate_tab;
 use crate::core::config::plain_text::FileText;
 use crate::core::disk::edit::FileChange;
 use crate::core::disk::job::{DiskJob, DiskStep};
-use crate::core::disk::plan::DiskPlan;
+use crate::core::disk::overlap::Overlap;
+use crate::core::disk::plan::{DiskPlan, PlannedJob};
 use crate::core::disk::removal::Removal;
 use crate::core::disk::survey::DRBD_CONF;
 use crate::core::drbd::conf_text::{statements, with_replacements};
@@ -24,16 +26,17 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 pub(super) fn rehearse_plan(hosts: &DiskHosts<'_>, plan: &DiskPlan) -> CommandResult<()> {
+    probe_addresses(hosts, plan)?;
     for planned in &plan.jobs {
         for host in &hosts.survey.hosts {
             let mut steps = Vec::new();
             for (on, step) in &planned.volume_tasks {
-                if on.same_host(&host.host) && lvm::command_for(&planned.job, step).is_some() {
+                if *on == host.host && lvm::command_for(&planned.job, step).is_some() {
                     steps.push(step.clone());
                 }
             }
             for (on, change) in &planned.file_changes {
-                if on.same_host(&host.host) && change.path != migrate_tab::PATH {
+                if *on == host.host && change.path != migrate_tab::PATH {
                     steps.push(DiskStep::WriteConf(change.clone()));
                 }
             }
@@ -41,6 +44,35 @@ pub(super) fn rehearse_plan(hosts: &DiskHosts<'_>, plan: &DiskPlan) -> CommandRe
                 let order = DiskOrder::Rehearse(Box::new(planned.job.clone()), steps);
                 hosts.order(&host.host, &order).map_err(refused)?;
             }
+        }
+    }
+    Ok(())
+}
+
+/// Finds a wrong address or a firewall before any replica is made or given up.
+fn probe_addresses(hosts: &DiskHosts<'_>, plan: &DiskPlan) -> CommandResult<()> {
+    for PlannedJob { job, .. } in &plan.jobs {
+        let joining = Overlap::of(job).filter(|it| it.has_old_host(&hosts.survey));
+        let job = joining.as_ref().map_or(job, |it| &it.joining);
+        // Where DRBD is up, it listens at that port itself.
+        let mut new_sites = Vec::from_iter(job.new_sites());
+        new_sites.retain(|site| {
+            let host = hosts.survey.find(&site.host);
+            host.is_some_and(|it| it.replica(&job.resource).is_none())
+        });
+        if new_sites.is_empty() {
+            continue;
+        }
+        for site in hosts.survey.needed_sites(job) {
+            let others = new_sites
+                .iter()
+                .filter(|it| it.host != site.host)
+                .map(|it| it.address);
+            let order = DiskOrder::Probe {
+                own: site.address.ip(),
+                others: others.collect(),
+            };
+            hosts.order(&site.host, &order).map_err(refused)?;
         }
     }
     Ok(())

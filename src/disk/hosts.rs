@@ -5,7 +5,7 @@ use crate::core::disk::job::{DiskJob, DiskStep, DiskTask};
 use crate::core::disk::survey::{HostDisks, MissingHost, Survey};
 use crate::core::report::exit::{CommandResult, Exit, failed};
 use crate::core::report::message::Message;
-use crate::core::report::names::{DomuName, HostName, add_host};
+use crate::core::report::names::{DomuName, HostName, add_missing};
 use crate::host::context::Context;
 use crate::host::store::history::{self, NO_REQUESTER};
 use crate::peer::printable;
@@ -17,6 +17,7 @@ use crate::peer::root_program::{
 use crate::peer::ssh::SshFailure;
 use crate::system::{Call, CallError, Output, To};
 use crate::{migration, msg};
+use std::collections::BTreeMap;
 use std::mem;
 use std::time::Duration;
 
@@ -32,7 +33,7 @@ pub(crate) struct DiskHosts<'a> {
     /// The command needs all that the hosts have of their domUs.
     with_records: bool,
     /// For each other host that has answered, with the path of its `xen-migrate`.
-    logins: Vec<(HostName, RootLogin<'a>, String)>,
+    logins: BTreeMap<HostName, (RootLogin<'a>, String)>,
 }
 
 impl<'a> DiskHosts<'a> {
@@ -49,14 +50,12 @@ impl<'a> DiskHosts<'a> {
         };
         let here = facts_in(serve::perform(context, &order)).map_err(failed)?;
         let mut names = vec![here.host.clone()];
-        for name in named.iter().chain(&here.peers) {
-            add_host(&mut names, name);
-        }
+        add_missing(&mut names, named.iter().chain(&here.peers).cloned());
         let mut hosts = DiskHosts {
             context,
             survey: Survey::default(),
             with_records,
-            logins: Vec::new(),
+            logins: BTreeMap::new(),
         };
         hosts.survey.hosts.push(here);
 
@@ -76,9 +75,7 @@ impl<'a> DiskHosts<'a> {
             for (name, contact) in next.into_iter().zip(contacts) {
                 match hosts.keep_login(&name, contact) {
                     Ok(found) => {
-                        for peer in &found.peers {
-                            add_host(&mut names, peer);
-                        }
+                        add_missing(&mut names, found.peers.clone());
                         hosts.survey.hosts.push(found);
                     }
                     Err(missing) => drop(hosts.survey.missing.insert(name, missing)),
@@ -99,16 +96,16 @@ impl<'a> DiskHosts<'a> {
         };
         let contact = contact.map_err(is_up)?;
         let found = remote_facts(contact.output)?;
-        if !found.host.same_host(name) {
+        if found.host != *name {
             return Err(is_up(msg!("it answers that it is {}", found.host)));
         }
-        self.logins
-            .push((found.host.clone(), contact.login, contact.program));
+        let login = (contact.login, contact.program);
+        self.logins.insert(found.host.clone(), login);
         Ok(found)
     }
 
     pub(super) fn share_connections(&mut self) {
-        for (_, login, _) in &mut self.logins {
+        for (login, _) in self.logins.values_mut() {
             login.share_connection();
         }
     }
@@ -119,7 +116,7 @@ impl<'a> DiskHosts<'a> {
 
     /// `None` for this host, and for one that has never answered.
     fn call(&self, host: &HostName, order: &DiskOrder) -> Option<Call> {
-        let (_, login, program) = self.logins.iter().find(|(it, ..)| it.same_host(host))?;
+        let (login, program) = self.logins.get(host)?;
         Some(step_call(login, program, order))
     }
 
@@ -131,6 +128,16 @@ impl<'a> DiskHosts<'a> {
             None => serve::perform(self.context, order),
         };
         answer.map_err(|why| msg!("{}: {}", host, why))
+    }
+
+    /// The same for an order without a result, whose failure ends the command.
+    pub(super) fn tell(&self, host: &HostName, order: &DiskOrder) -> CommandResult<()> {
+        self.order(host, order).map(drop).map_err(failed)
+    }
+
+    /// The id of a new job, run or snapshot.
+    pub(super) fn random_id(&self) -> u32 {
+        self.context.system.random_below(1 << 32) as u32
     }
 
     /// Gives each host its order at the same time. The error is that of the first that has failed.
@@ -174,8 +181,8 @@ impl<'a> DiskHosts<'a> {
             format!("--remote-reader={language}"),
         ];
         let words = [verb, domu.as_str(), &options[0], &options[1]];
-        let call = match self.logins.iter().find(|(it, ..)| it.same_host(host)) {
-            Some((_, login, program)) => {
+        let call = match self.logins.get(host) {
+            Some((login, program)) => {
                 login.call_with_input(&Call::new(program, words).to_string(), Vec::new())
             }
             None => own_call(context.system, &words, context.common_options()),
@@ -227,7 +234,7 @@ impl<'a> DiskHosts<'a> {
         let mut others = Vec::new();
         let mut calls = Vec::new();
         for host in hosts {
-            if host.same_host(self.us()) {
+            if host == self.us() {
                 let here = facts_in(serve::perform(self.context, &order));
                 self.replace(
                     here.map_err(|why| failed(msg!("{}: {}", host, why)))?,
@@ -242,8 +249,8 @@ impl<'a> DiskHosts<'a> {
             match remote_facts(output) {
                 Ok(facts) => self.replace(facts, with_domus),
                 Err(missing) => {
-                    self.survey.hosts.retain(|it| !it.host.same_host(host));
-                    self.logins.retain(|(it, ..)| !it.same_host(host));
+                    self.survey.hosts.retain(|it| it.host != *host);
+                    self.logins.remove(host);
                     self.survey.missing.insert(host.clone(), missing);
                 }
             }
@@ -306,7 +313,7 @@ mod tests {
             context: Context::new(&system, &system, &environment),
             survey: Survey::default(),
             with_records: false,
-            logins: Vec::new(),
+            logins: BTreeMap::new(),
         };
         let inspect = |host: &str| {
             let order = DiskOrder::Inspect {

@@ -4,7 +4,7 @@ use super::hosts::DiskHosts;
 use super::output::print_left_volumes;
 use crate::cli::disk::DiskArgs;
 use crate::core::disk::left_volumes::ReserveVolume;
-use crate::core::disk::listing::{DiskListing, ListedDisk};
+use crate::core::disk::listing::{DiskListing, ListedDisk, ListedReplica};
 use crate::core::disk::resync::Pace;
 use crate::core::drbd::Disk;
 use crate::core::report::advice::Advice;
@@ -132,17 +132,12 @@ fn state(disk: &ListedDisk, listing: &DiskListing) -> TableCell {
             return Color::Red.cell(msg!("{} on {}", state, replica.host));
         }
     }
-    let is_unreachable = |host| listing.unreachable.iter().any(|(it, _)| it == host);
+    let is_in_order =
+        |it: &ListedReplica| it.connected || listing.unreachable.contains_key(&it.host);
     match &disk.replicas[..] {
         [] => TableCell::plain("-"),
         replicas if replicas.iter().all(|it| it.connected) => Color::Green.cell(msg!("ok")),
-        replicas
-            if replicas
-                .iter()
-                .all(|it| it.connected || is_unreachable(&it.host)) =>
-        {
-            Color::Yellow.cell(msg!("unknown"))
-        }
+        replicas if replicas.iter().all(is_in_order) => Color::Yellow.cell(msg!("unknown")),
         _ => Color::Yellow.cell(msg!("not connected")),
     }
 }

@@ -30,6 +30,7 @@ mod work;
 
 use crate::cli::disk::{DiskAddArgs, DiskArgs, DiskConsent, DiskVerb};
 use crate::core::disk::plan::{self, DiskPlan};
+use crate::core::disk::request::DiskRequest;
 use crate::core::report::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::report::message::ToMessage;
 use crate::core::report::names::HostName;
@@ -124,7 +125,8 @@ fn do_jobs(hosts: &mut DiskHosts<'_>, verb: &DiskVerb, consent: DiskConsent) -> 
     if let DiskVerb::Grow { name, .. } = verb {
         verify::await_routine_verify(hosts, name).map_err(unchanged)?;
     }
-    let plan = checked_plan(hosts, verb).map_err(unchanged)?;
+    let request = request::read(verb, hosts).map_err(unchanged)?;
+    let plan = checked_plan(hosts, request).map_err(unchanged)?;
     output::print_plan(context, &plan, &hosts.survey);
     for warning in standby_check::warnings(hosts, &plan) {
         context.warn(warning);
@@ -154,11 +156,9 @@ fn is_agreed(context: Context<'_>, consent: DiskConsent, has_work: bool) -> Comm
     Ok(has_work && !consent.dry_run)
 }
 
-fn checked_plan(hosts: &DiskHosts<'_>, verb: &DiskVerb) -> CommandResult<DiskPlan> {
-    let request = request::read(verb, hosts)?;
-    let run = hosts.context.system.random_below(1 << 32) as u32;
-    let plan = plan::plan(&[request], &hosts.survey, run)?;
-    work::probe_addresses(hosts, &plan)?;
+/// The plan for a request, if the hosts find nothing wrong with it.
+fn checked_plan(hosts: &DiskHosts<'_>, request: DiskRequest) -> CommandResult<DiskPlan> {
+    let plan = plan::plan(&[request], &hosts.survey, hosts.random_id())?;
     dry_run::rehearse_plan(hosts, &plan)?;
     Ok(plan)
 }

@@ -12,7 +12,7 @@ use crate::system::System;
 fn record_of_move(job: &DiskJob, from: &HostName) -> FormerReplica {
     let number = last_move_number(&job.former_replicas, &job.resource) + 1;
     let mut earlier = job.former_replicas.iter();
-    let earlier = earlier.find(|it| job.is_cleanup() && it.host.same_host(from));
+    let earlier = earlier.find(|it| job.is_cleanup() && it.host == *from);
     FormerReplica {
         is_retired: earlier.is_some_and(|it| it.is_retired),
         may_be_newer: job.accepts_old_data() || earlier.is_some_and(|it| it.may_be_newer),
@@ -37,7 +37,7 @@ pub(super) fn remember(
         let all = &mut saved.former_replicas;
         let mut records = Vec::new();
         if job.is_new(own) {
-            all.retain(|it| it.resource != job.resource || !it.host.same_host(&us));
+            all.retain(|it| it.resource != job.resource || it.host != us);
             records.extend(job.former_replicas.iter().map(|it| FormerReplica {
                 needs_outdating: false,
                 ..it.clone()

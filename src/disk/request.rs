@@ -11,7 +11,7 @@ use crate::core::disk::plan::unreachable;
 use crate::core::disk::request::{DiskRequest, DiskWish};
 use crate::core::disk::survey::{HostDisks, Survey};
 use crate::core::report::exit::{CommandResult, Exit, Failure};
-use crate::core::report::names::{HostName, has_host, join};
+use crate::core::report::names::{HostName, join};
 use crate::core::report::similar::did_you_mean;
 use crate::core::report::size::{MIB, Size};
 use crate::msg;
@@ -50,7 +50,7 @@ pub(super) fn replica_hosts(on: &[HostName]) -> CommandResult<Vec<HostName>> {
 fn distinct_names(hosts: Vec<HostName>) -> CommandResult<Vec<HostName>> {
     let wrong = |why| Err(Failure::new(Exit::Usage, why));
     for (position, host) in hosts.iter().enumerate() {
-        if has_host(&hosts[..position], host) {
+        if hosts[..position].contains(host) {
             return wrong(msg!("host {} is listed twice", host));
         }
         if host.is_address() {
@@ -113,7 +113,7 @@ pub(super) fn command_line(verb: &DiskVerb, us: &HostName) -> String {
 fn with_image_first(add: &DiskAddArgs, us: &HostName) -> Vec<HostName> {
     let mut hosts = add.on.clone();
     if add.image.is_some() {
-        hosts.sort_by_key(|host| !host.same_host(us));
+        hosts.sort_by_key(|host| host != us);
     }
     hosts
 }
@@ -191,7 +191,7 @@ fn check_named_hosts(verb: &DiskVerb, hosts: &DiskHosts<'_>) -> CommandResult<()
     let survey = &hosts.survey;
     for host in named_hosts(verb)? {
         let is_left = matches!(verb, DiskVerb::Move { from, .. } if *from == host);
-        if !is_left || !has_host(&known_hosts(survey), &host) {
+        if !is_left || !known_hosts(survey).contains(&host) {
             named_host(&host, survey)?;
         }
     }
@@ -210,7 +210,7 @@ fn known_hosts(survey: &Survey) -> Vec<HostName> {
 pub(super) fn named_host<'a>(host: &HostName, survey: &'a Survey) -> CommandResult<&'a HostDisks> {
     survey.host(host).map_err(|mut why| {
         let known = known_hosts(survey);
-        if !has_host(&known, host) {
+        if !known.contains(host) {
             why.advice.extend(did_you_mean(host.as_str(), &known));
         }
         unreachable(why)
@@ -297,7 +297,7 @@ pub(super) fn examine_image(
     // On a shared resource, another host can use it too.
     for user in &hosts.survey.hosts {
         let is_the_image =
-            |used: &String| used == path || (user.host.same_host(host) && *used == resolved_path);
+            |used: &String| used == path || (user.host == *host && *used == resolved_path);
         if user.paths_in_use.iter().any(is_the_image) {
             return Err(refused(msg!("A domU on {} is using {}.", user.host, path)));
         }

@@ -250,7 +250,7 @@ impl JobOnHost<'_> {
     fn complete_volume(&self, volume: &VolumeName, own_minor: u32) -> Result<(), Message> {
         if let DiskWork::Add(disk) = &self.job.work
             && let Some(image) = &disk.image
-            && self.job.sites[0].host.same_host(&self.us)
+            && self.job.sites[0].host == self.us
         {
             fill::check_image_is_unchanged(self.system, image)?;
         }
@@ -299,7 +299,7 @@ impl JobOnHost<'_> {
             &["--addtag", LEFT_BEHIND_TAG, &volume.to_string()],
         )?;
         let left = match self.job.leaving_site() {
-            Some(site) if !site.host.same_host(&self.us) => volume.left_unfinished(self.job.id),
+            Some(site) if site.host != self.us => volume.left_unfinished(self.job.id),
             _ => volume.left_behind(self.job.id),
         };
         self.run("lvrename", &[&volume.group, &volume.name, &left.name])

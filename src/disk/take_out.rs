@@ -6,11 +6,12 @@ use super::{dry_run, output, unchanged};
 use crate::cli::disk::DiskConsent;
 use crate::core::disk::job::{DiskJob, DiskStep, DiskTask};
 use crate::core::disk::left_volumes::LeftVolumes;
+use crate::core::disk::plan::refusal;
 use crate::core::disk::removal::{self, Removal};
 use crate::core::disk::snapshots::with_resource;
 use crate::core::disk::{cancel, plan};
 use crate::core::report::command::OwnCommand;
-use crate::core::report::exit::{CommandResult, Exit, Failure, failed};
+use crate::core::report::exit::{CommandResult, Exit};
 use crate::core::report::message::{Message, ToMessage};
 use crate::core::report::names::{HostName, ResourceName, unique};
 use crate::msg;
@@ -27,8 +28,7 @@ pub(super) fn cancel(
         Some(disks) => disks.contains(&job.resource),
         None => job.follows.is_none(),
     };
-    let removals = cancel::plan(is_meant, survey)
-        .map_err(|why| unchanged(Failure::of_note(Exit::Refused, why)))?;
+    let removals = cancel::plan(is_meant, survey).map_err(|why| unchanged(refusal(why)))?;
     if let Some(name) = name
         && survey.disks_called(name).is_empty()
     {
@@ -49,7 +49,7 @@ pub(super) fn remove(
     name: &ResourceName,
     consent: DiskConsent,
 ) -> CommandResult {
-    let run = hosts.context.system.random_below(1 << 32) as u32;
+    let run = hosts.random_id();
     let removal = plan::only_disk_called(name, &hosts.survey)
         .and_then(|disk| removal::plan(disk, &hosts.survey, run))
         .map_err(unchanged)?;
@@ -109,14 +109,12 @@ pub(super) fn take_out(hosts: &mut DiskHosts<'_>, removals: &[Removal]) -> Comma
         }
         for (host, steps) in &removal.steps {
             let order = DiskOrder::TakeOut(Box::new(removal.job.clone()), steps.clone());
-            hosts.order(host, &order).map_err(failed)?;
+            hosts.tell(host, &order)?;
             changed.push(host.clone());
         }
         if let Some(job) = &removal.successor {
             for site in hosts.survey.needed_sites(job) {
-                hosts
-                    .order(&site.host, &DiskOrder::Save(vec![job.clone()]))
-                    .map_err(failed)?;
+                hosts.tell(&site.host, &DiskOrder::Save(vec![job.clone()]))?;
             }
         }
         for (host, job) in &removal.forgotten {
@@ -125,7 +123,7 @@ pub(super) fn take_out(hosts: &mut DiskHosts<'_>, removals: &[Removal]) -> Comma
             } else {
                 DiskOrder::Forget(vec![job.clone()])
             };
-            hosts.order(host, &order).map_err(failed)?;
+            hosts.tell(host, &order)?;
             changed.push(host.clone());
         }
     }
@@ -141,14 +139,12 @@ pub(super) fn print_left_volumes(hosts: &DiskHosts<'_>, removals: &[Removal]) {
 fn tie_loose_ends(hosts: &DiskHosts<'_>, job: &DiskJob, tasks: &[DiskTask]) -> CommandResult<()> {
     for (host, step) in tasks {
         let order = DiskOrder::TakeOut(Box::new(job.clone()), vec![step.clone()]);
-        hosts.order(host, &order).map_err(failed)?;
+        hosts.tell(host, &order)?;
     }
     // A former home has given up its configs, and stays the standby.
     let staying = hosts.survey.answering(job.staying_sites());
     for host in staying.filter(|_| job.leaving_site().is_some()) {
-        hosts
-            .order(&host.host, &DiskOrder::SendLists)
-            .map_err(failed)?;
+        hosts.tell(&host.host, &DiskOrder::SendLists)?;
     }
     Ok(())
 }

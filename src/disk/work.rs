@@ -7,8 +7,7 @@ use super::serve::DiskOrder;
 use super::{output, refused, unchanged, verify};
 use crate::core::disk::checks::{check_can_go_on, check_nothing_differs};
 use crate::core::disk::job::{DiskJob, DiskStep, DiskTask, DiskWork, NextStep};
-use crate::core::disk::overlap::Overlap;
-use crate::core::disk::plan::{DiskPlan, PlannedJob, check_hosts_answer};
+use crate::core::disk::plan::{DiskPlan, PlannedJob, check_hosts_answer, refusal};
 use crate::core::disk::survey::Survey;
 use crate::core::disk::{cancel, next_step, next_step_to_fill};
 use crate::core::fleet::may_have_standstill;
@@ -16,7 +15,7 @@ use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::report::message::Message;
-use crate::core::report::names::{HostName, has_host, unique};
+use crate::core::report::names::{HostName, unique};
 use crate::core::stored::history::Operation;
 use crate::host::context::Context;
 use crate::host::store::history::HistoryRecorder;
@@ -43,35 +42,6 @@ const MAX_ATTEMPTS: usize = 3;
 
 type Decide = fn(&DiskJob, &Survey) -> Result<NextStep, Note>;
 
-/// Finds a wrong address or a firewall before any replica is made or given up.
-pub(super) fn probe_addresses(hosts: &DiskHosts<'_>, plan: &DiskPlan) -> CommandResult<()> {
-    for PlannedJob { job, .. } in &plan.jobs {
-        let joining = Overlap::of(job).filter(|it| it.has_old_host(&hosts.survey));
-        let job = joining.as_ref().map_or(job, |it| &it.joining);
-        // Where DRBD is up, it listens at that port itself.
-        let mut new_sites = Vec::from_iter(job.new_sites());
-        new_sites.retain(|site| {
-            let host = hosts.survey.find(&site.host);
-            host.is_some_and(|it| it.replica(&job.resource).is_none())
-        });
-        if new_sites.is_empty() {
-            continue;
-        }
-        for site in hosts.survey.needed_sites(job) {
-            let others = new_sites
-                .iter()
-                .filter(|it| it.host != site.host)
-                .map(|it| it.address);
-            let order = DiskOrder::Probe {
-                own: site.address.ip(),
-                others: others.collect(),
-            };
-            hosts.order(&site.host, &order).map_err(refused)?;
-        }
-    }
-    Ok(())
-}
-
 /// What is in the way of an unfinished job may pass, as after a boot. If it lasts, nothing begins.
 fn await_way_on(hosts: &mut DiskHosts<'_>, job: &DiskJob) -> CommandResult<()> {
     let context = hosts.context;
@@ -82,7 +52,7 @@ fn await_way_on(hosts: &mut DiskHosts<'_>, job: &DiskJob) -> CommandResult<()> {
             obstacle.advice.push(OwnCommand::StatusOfFleet.as_see());
             obstacle.advice.extend(cancel::advice(job, &hosts.survey));
             obstacle.advice = unique(obstacle.advice);
-            return Err(Failure::of_note(Exit::Refused, obstacle));
+            return Err(refusal(obstacle));
         }
         fail_if_interrupted(context)?;
         tell_of_wait(context, &obstacle, began + OBSTACLE_LIMIT, &mut told);
@@ -156,7 +126,7 @@ fn save_jobs(hosts: &DiskHosts<'_>, plan: &DiskPlan) -> CommandResult<()> {
         let chosen = plan.jobs.iter().filter(|it| !(only_new && it.is_resumed));
         let jobs = chosen
             .map(|it| &it.job)
-            .filter(|job| has_host(&job.hosts(), host));
+            .filter(|job| job.hosts().contains(host));
         Vec::from_iter(jobs.cloned())
     };
     let mut involved = Vec::from_iter(hosts.survey.hosts.iter().map(|it| &it.host));
@@ -266,7 +236,7 @@ pub(super) fn end_job(hosts: &mut DiskHosts<'_>, job: &DiskJob) -> CommandResult
         .iter()
         .filter(|host| hosts.survey.find(host).is_some())
     {
-        hosts.order(host, &order).map_err(failed)?;
+        hosts.tell(host, &order)?;
     }
     for host in &mut hosts.survey.hosts {
         host.jobs.retain(|saved| saved.id != job.id);
@@ -321,7 +291,7 @@ fn await_tasks(
             Ok(NextStep::SendLists(standby)) => {
                 for site in hosts.survey.needed_staying_sites(job) {
                     let order = DiskOrder::SendLists;
-                    hosts.order(&site.host, &order).map_err(failed)?;
+                    hosts.tell(&site.host, &order)?;
                 }
                 hosts
                     .survey

@@ -44,13 +44,13 @@ impl Choices {
 
     fn typed_group(&self, host: &HostName) -> Option<&String> {
         let mut typed = Vec::from_iter(&self.groups);
-        typed.retain(|(only, _)| only.as_ref().is_none_or(|it| it.same_host(host)));
+        typed.retain(|(only, _)| only.as_ref().is_none_or(|it| it == host));
         let (_, group) = typed.into_iter().max_by_key(|(only, _)| only.is_some())?;
         Some(group)
     }
 
     fn typed_address(&self, host: &HostName) -> Option<IpAddr> {
-        let (_, address) = self.addresses.iter().rfind(|(it, _)| it.same_host(host))?;
+        let (_, address) = self.addresses.iter().rfind(|(it, _)| it == host)?;
         Some(*address)
     }
 

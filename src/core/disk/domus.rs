@@ -99,7 +99,7 @@ pub(super) fn check_can_part(
             return Err(busy_domu(domu, from).into());
         }
         // The way back to its home may lead through that host.
-        if former.is_none() || state_entry.is_some_and(|it| !it.home_for(from).same_host(from)) {
+        if former.is_none() || state_entry.is_some_and(|it| it.home_for(from) != from) {
             return Err(msg!("{} belongs on {}. Give it another home first.", domu, from).into());
         }
     }

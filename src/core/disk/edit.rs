@@ -253,10 +253,10 @@ impl FileText {
     ) -> Option<FileText> {
         let table = migrate_tab::parse(&self.decoded());
         let entry = table.entry(domu)?;
-        let position = entry.hosts.iter().position(|host| host.same_host(from))?;
+        let position = entry.hosts.iter().position(|host| host == from)?;
         let mut hosts = entry.hosts.clone();
         hosts.remove(position);
-        if !hosts.iter().any(|host| host.same_host(to)) {
+        if !hosts.contains(to) {
             hosts.insert(position, to.clone());
         }
         let start = *entry.host_columns.first()? as usize - 1;

@@ -350,7 +350,7 @@ impl DiskJob {
     }
 
     pub(crate) fn site(&self, host: &HostName) -> Option<&Site> {
-        self.sites.iter().find(|site| site.host.same_host(host))
+        self.sites.iter().find(|site| site.host == *host)
     }
 
     pub(crate) fn has_sites_of(&self, layout: &ResourceLayout) -> bool {

@@ -74,7 +74,7 @@ impl DiskListing {
         for layout in survey.disks() {
             listing.disks.push(listed_disk(layout, survey));
             for site in layout.sites_with_disks() {
-                if let Some(missing) = survey.absence_of(&site.host) {
+                if let Some(missing) = survey.missing.get(&site.host) {
                     listing
                         .unreachable
                         .insert(site.host.clone(), missing.why.clone());

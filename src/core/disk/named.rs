@@ -32,7 +32,7 @@ impl Survey {
             let is_under_way = jobs.any(|job| {
                 job.resource != *name
                     && of_domu.contains(&&job.resource)
-                    && job.leaving_site().is_some_and(|it| it.host.same_host(host))
+                    && job.leaving_site().is_some_and(|it| it.host == *host)
             });
             !is_under_way && (has_old_copy || (is_there && !self.have_same_hosts(&of_domu)))
         } else {

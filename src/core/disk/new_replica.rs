@@ -10,6 +10,7 @@ use crate::core::drbd::links::DrbdLink;
 use crate::core::drbd::{Replica, Replication};
 use crate::core::replication::connect::may_adjust;
 use crate::core::report::advice::{Advice, Note};
+use crate::core::report::names::ResourceName;
 use crate::core::report::size::{MIB, Size};
 use crate::core::storage::lvm::VolumeName;
 use crate::msg;
@@ -120,7 +121,7 @@ fn data_size(job: &DiskJob, volume: u32, survey: &Survey) -> Result<Size, Note> 
             size = size.max(host.volume(&name).map(|it| it.size));
         }
     }
-    size.ok_or_else(|| no_source(job))
+    size.ok_or_else(|| no_source(&job.resource))
 }
 
 /// Overwrites what an earlier guest has left. With an image, DRBD does that on the further hosts.
@@ -186,7 +187,7 @@ pub(super) fn check_source(
     if has_source {
         Ok(())
     } else {
-        Err(no_source(job))
+        Err(no_source(&job.resource))
     }
 }
 
@@ -196,8 +197,8 @@ fn is_cut_off(host: &HostDisks, job: &DiskJob, peers: &[&Site]) -> bool {
     links.iter().any(|it| is_to_peer(it) && !it.is_connected())
 }
 
-fn no_source(job: &DiskJob) -> Note {
-    msg!("No other host has an UpToDate copy of {}.", job.resource).into()
+pub(super) fn no_source(resource: &ResourceName) -> Note {
+    msg!("No other host has an UpToDate copy of {}.", resource).into()
 }
 
 /// Brings the new replicas up, and then has the others connect to them.

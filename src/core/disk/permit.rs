@@ -3,11 +3,12 @@
 
 use super::edit::FileChange;
 use super::job::{DiskJob, DiskStep};
+use super::new_replica::no_source;
 use super::survey::{HostDisks, Survey};
 use crate::core::drbd::links::DrbdLink;
 use crate::core::drbd::{Disk, Replica, Role};
 use crate::core::report::advice::{Advice, Note};
-use crate::core::report::names::{DomuName, HostName, ResourceName, has_host};
+use crate::core::report::names::{DomuName, HostName, ResourceName};
 use crate::core::stored::former_replica::last_move_number;
 use crate::msg;
 
@@ -62,7 +63,7 @@ impl<'a> DiskCopy<'a> {
         let (resource, host) = (self.resource, self.host);
         let what = match doubt {
             Doubt::NoOtherCopy => {
-                return msg!("No other host has an UpToDate copy of {}.", resource).into();
+                return no_source(resource);
             }
             Doubt::MayBeNewer => msg!(
                 "{} is not connected to {}, which may have newer data.",
@@ -145,8 +146,7 @@ fn check_has_nothing_of_its_own(
             let was_promoted = has_marks
                 && !replica.is_up_to_date()
                 && leaving.replica(name).is_some_and(Replica::is_up_to_date);
-            was_promoted
-                || abandoned.any(|it| it.resource == *name && it.host.same_host(&keeper.host))
+            was_promoted || abandoned.any(|it| it.resource == *name && it.host == keeper.host)
         } else {
             let is_split = link.is_some_and(DrbdLink::is_standalone) || replica.is_standalone();
             is_split && (has_marks || is_down)
@@ -191,14 +191,14 @@ fn is_ahead(copy: &DiskCopy<'_>, keeper: &HostDisks, replica: &Replica, is_dead:
         return false;
     }
     let mut declared = data.declared_dead.iter();
-    if declared.any(|(name, host)| name == copy.resource && host.same_host(copy.host)) {
+    if declared.any(|(name, host)| name == copy.resource && host == copy.host) {
         return true;
     }
     let mut watched = data.watched_peers.iter();
     // A failover covers no disk without a domU. If it has left out a domU, that was meant.
     let is_unused_there = is_dead
         && copy.domus.is_empty()
-        && has_host(&data.hosts_with_lists, copy.host)
+        && data.hosts_with_lists.contains(copy.host)
         && watched.any(|it| it.is_about(copy.resource, copy.host))
         && !data.last_primaries.contains_key(copy.resource)
         && link.is_some_and(DrbdLink::is_trying_to_connect);

@@ -16,7 +16,7 @@ use crate::core::drbd::layout::{ResourceLayout, Site};
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::{CommandResult, Exit, Failure};
-use crate::core::report::names::{HostName, ResourceName, add_host, has_host, join};
+use crate::core::report::names::{HostName, ResourceName, join, unique};
 use crate::core::report::similar::did_you_mean;
 use crate::core::report::size::Size;
 use crate::msg;
@@ -400,8 +400,7 @@ impl<'a> DiskPlanner<'a> {
             let Some(overlap) = Overlap::of(job).filter(|it| it.joining.has_sites_of(disk)) else {
                 continue;
             };
-            if survey.find(from).is_some() || to.is_some_and(|it| !it.same_host(&overlap.new.host))
-            {
+            if survey.find(from).is_some() || to.is_some_and(|it| *it != overlap.new.host) {
                 return Err(unfinished(job, survey));
             }
             return Ok(true);
@@ -492,7 +491,7 @@ impl<'a> DiskPlanner<'a> {
     /// The unfinished jobs on the same disk.
     fn other_jobs_on(&self, job: &DiskJob) -> impl Iterator<Item = &'a DiskJob> {
         let shares_a_host =
-            |other: &DiskJob| other.hosts().iter().any(|it| has_host(&job.hosts(), it));
+            |other: &DiskJob| other.hosts().iter().any(|it| job.hosts().contains(it));
         self.survey
             .jobs()
             .into_iter()
@@ -549,14 +548,12 @@ impl<'a> DiskPlanner<'a> {
 
 /// The hosts with disks that have not answered, and do not count as dead.
 pub(super) fn unseen_hosts(survey: &Survey) -> Vec<HostName> {
-    let mut hosts = Vec::new();
-    for disk in survey.disks() {
-        for Site { host, .. } in disk.sites_with_disks() {
-            if survey.find(host).is_none() && !survey.counts_as_dead(host) {
-                add_host(&mut hosts, host);
-            }
-        }
-    }
+    let sites = survey
+        .disks()
+        .into_iter()
+        .flat_map(|it| it.sites_with_disks());
+    let mut hosts = unique(sites.map(|site| site.host.clone()));
+    hosts.retain(|host| survey.find(host).is_none() && !survey.counts_as_dead(host));
     hosts
 }
 

@@ -11,7 +11,7 @@ use super::survey::{HostDisks, Survey, volume_below};
 use crate::core::drbd::Replica;
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;
-use crate::core::report::names::{HostName, has_host};
+use crate::core::report::names::HostName;
 use crate::core::stored::former_replica::last_move_number;
 use crate::msg;
 
@@ -111,7 +111,7 @@ fn has_left_in_cancelled_move(job: &DiskJob, host: &HostDisks) -> bool {
         && record.move_number == last_move_number(&job.former_replicas, &job.resource) + 1
         && job
             .staying_sites()
-            .all(|it| has_host(&record.now_on, &it.host))
+            .all(|it| record.now_on.contains(&it.host))
 }
 
 /// The job that takes the place of a move which is cancelled after its old host has left. Until it

@@ -4,12 +4,12 @@
 use super::checks::{check_layout, unfinished};
 use super::edit::FileChange;
 use super::job::{DiskJob, DiskStep, DiskTask};
-use super::plan::unreachable;
+use super::plan::{refusal, unreachable};
 use super::survey::{HostDisks, Survey, volume_names};
 use crate::core::drbd::layout::{ResourceLayout, Site};
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;
-use crate::core::report::exit::{CommandResult, Exit, Failure};
+use crate::core::report::exit::CommandResult;
 use crate::core::report::message::Message;
 use crate::core::report::names::{HostName, ResourceName};
 use crate::core::storage::lvm::VolumeName;
@@ -107,7 +107,7 @@ pub(crate) fn plan(disk: &ResourceLayout, survey: &Survey, run: u32) -> CommandR
     survey
         .check_answer_unless_dead(&disk.sites)
         .map_err(unreachable)?;
-    checked_plan(disk, survey, run).map_err(|why| Failure::of_note(Exit::Refused, why))
+    checked_plan(disk, survey, run).map_err(refusal)
 }
 
 fn checked_plan(disk: &ResourceLayout, survey: &Survey, run: u32) -> Result<Removal, Note> {

@@ -58,10 +58,10 @@ impl DiskRequest {
             (DiskWish::Grow(size), DiskWork::Grow(begun)) => size == begun,
             (DiskWish::GrowBy(more), DiskWork::Grow(_)) => job.grows_by == Some(*more),
             (DiskWish::Move { from, to, .. }, DiskWork::Move(begun)) => {
-                let has_same_target = to.as_ref().is_none_or(|to| to.same_host(&begun.to));
-                from.same_host(&begun.from.host) && (has_same_target || begun.is_cleanup)
+                let has_same_target = to.as_ref().is_none_or(|to| *to == begun.to);
+                *from == begun.from.host && (has_same_target || begun.is_cleanup)
             }
-            (DiskWish::Rebuild(host), DiskWork::Rebuild(begun)) => host.same_host(begun),
+            (DiskWish::Rebuild(host), DiskWork::Rebuild(begun)) => host == begun,
             _ => false,
         };
         is_same_work && self.covers(&job.resource)

@@ -14,7 +14,7 @@ use crate::core::inventory::ConfigSummary;
 use crate::core::lifecycle::events::replica_move::{DomuHost, DomuRecords};
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::message::Message;
-use crate::core::report::names::{DomuName, HostName, ResourceName, has_host, unique};
+use crate::core::report::names::{DomuName, HostName, ResourceName, unique};
 use crate::core::report::size::Size;
 use crate::core::storage::lvm::{LvmVolume, VolumeGroup, VolumeName};
 use crate::core::storage::superblock::BitmapSlots;
@@ -342,7 +342,7 @@ impl HostDisks {
         host: &HostName,
     ) -> Option<&FormerReplica> {
         let mut records = self.former_replicas.iter();
-        records.find(|it| it.resource == *resource && it.host.same_host(host))
+        records.find(|it| it.resource == *resource && it.host == *host)
     }
 
     pub(crate) fn can_leave_behind(&self, name: &VolumeName, job_id: u32) -> bool {
@@ -454,7 +454,7 @@ impl HostDisks {
 
 impl Survey {
     pub(crate) fn find(&self, host: &HostName) -> Option<&HostDisks> {
-        self.hosts.iter().find(|it| it.host.same_host(host))
+        self.hosts.iter().find(|it| it.host == *host)
     }
 
     /// The hosts of these sites, without those that have not answered.
@@ -470,28 +470,18 @@ impl Survey {
     /// A host that is needed.
     pub(crate) fn host(&self, host: &HostName) -> Result<&HostDisks, Note> {
         self.find(host).ok_or_else(|| {
-            let why = self.absence_of(host).map(|missing| missing.why.clone());
-            msg!(
-                "{}: {}",
-                host,
-                why.unwrap_or_else(|| msg!("it was not asked"))
-            )
-            .into()
+            let missing = self.missing.get(host);
+            let why = missing.map_or_else(|| msg!("it was not asked"), |it| it.why.clone());
+            msg!("{}: {}", host, why).into()
         })
-    }
-
-    pub(crate) fn absence_of(&self, host: &HostName) -> Option<&MissingHost> {
-        let (_, missing) = self.missing.iter().find(|(name, _)| name.same_host(host))?;
-        Some(missing)
     }
 
     pub(crate) fn counts_as_dead(&self, host: &HostName) -> bool {
         let is_connected =
             |it: &HostDisks| resource_connected_to(&it.replicas, &it.configured, host).is_some();
-        self.absence_of(host)
-            .is_some_and(|missing| missing.is_silent)
+        self.missing.get(host).is_some_and(|it| it.is_silent)
             && !self.hosts.iter().any(is_connected)
-            && self.hosts.iter().any(|it| has_host(&it.dead_hosts, host))
+            && self.hosts.iter().any(|it| it.dead_hosts.contains(host))
     }
 
     pub(super) fn check_answer_unless_dead(&self, sites: &[Site]) -> Result<(), Note> {

@@ -15,7 +15,7 @@ use crate::core::report::size::Size;
 use crate::core::stored::history::Operation;
 use crate::disk::hosts::DiskHosts;
 use crate::disk::request::{choices_of, examine_image, size_to_hold};
-use crate::disk::{dry_run, is_agreed, output, refused, unchanged, work};
+use crate::disk::{is_agreed, output, refused, unchanged, work};
 use crate::host::store::history::HistoryRecorder;
 use crate::{drbd, msg};
 
@@ -62,11 +62,12 @@ fn checked_plan(
             domu
         )));
     }
-    let source = on
-        .iter()
-        .find(|it| *it == hosts.us())
-        .unwrap_or(&on[0])
-        .clone();
+    let source = if on.contains(hosts.us()) {
+        hosts.us()
+    } else {
+        &on[0]
+    }
+    .clone();
     let path = args.image.as_deref();
     let image = path
         .map(|it| examine_image(it, &source, hosts))
@@ -86,13 +87,8 @@ fn checked_plan(
         image,
         config: None,
     };
-    let plan = new_disks::plan(
-        hosts,
-        &[disk.request(&guest, &[source], &choices_of(&args.place), command)],
-    )?;
-    work::probe_addresses(hosts, &plan)?;
-    dry_run::rehearse_plan(hosts, &plan)?;
-    Ok(plan)
+    let request = disk.request(&guest, &[source], &choices_of(&args.place), command);
+    crate::disk::checked_plan(hosts, request)
 }
 
 /// There are none if the config has the disk.

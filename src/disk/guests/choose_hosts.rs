@@ -14,7 +14,7 @@ use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::{CommandResult, Failure};
 use crate::core::report::message::Message;
-use crate::core::report::names::{HostName, has_host, join, unique};
+use crate::core::report::names::{HostName, join, unique};
 use crate::disk::hosts::DiskHosts;
 use crate::disk::refused;
 use crate::disk::request::{choices_of, named_host};
@@ -75,7 +75,7 @@ pub(super) fn place(
         let all = Vec::from_iter(survey.hosts.iter().map(|it| it.host.clone()));
         return chooser.first_that_works(rooms.pairs(domu, memory, &all, &template.sources));
     }
-    if !named.iter().any(|it| has_host(&template.sources, it)) {
+    if !named.iter().any(|it| template.sources.contains(it)) {
         let sources = join(&template.sources, ", ");
         return Err(refused(msg!(
             "--on needs one of the hosts that have the data: {}",

@@ -116,12 +116,7 @@ fn checked_plan(
     let begun = jobs_for(&args.domu, survey);
     if let Some(job) = begun.first() {
         let chosen = job.guest_disk().map_or(&args.on, |it| &it.hosts);
-        let has_same_hosts = args
-            .on
-            .iter()
-            .zip(chosen)
-            .all(|(typed, it)| typed.same_host(it));
-        if !has_same_hosts || command_line(args, chosen) != job.command {
+        if !chosen.starts_with(&args.on) || command_line(args, chosen) != job.command {
             return Err(refusal(checks::unfinished(job, survey)));
         }
         return Ok((new_disks::plan_to_resume(hosts, &begun)?, None));
@@ -130,7 +125,7 @@ fn checked_plan(
     check_name_is_free(&args.domu, survey).map_err(refusal)?;
     let template = template::read(hosts, args)?;
     let Placed { plan, risks } = choose_hosts::place(hosts, args, &template)?;
-    work::probe_addresses(hosts, &plan)?;
+
     dry_run::rehearse_plan(hosts, &plan)?;
     for (planned, (_, source)) in plan.jobs.iter().zip(&template.disks) {
         if let DiskSource::Seed(user_data) = source {
@@ -259,7 +254,7 @@ fn delete_sources(
 ) -> CommandResult<()> {
     if args.user_data.is_some() {
         let order = DiskOrder::Guest(GuestOrder::DeleteSeed(args.domu.clone()));
-        hosts.order(host, &order).map_err(failed)?;
+        hosts.tell(host, &order)?;
     }
     match &args.from {
         Some(original) => snapshots::delete(hosts, original, Some(&label_for(&args.domu))),

@@ -70,7 +70,7 @@ fn change_files(hosts: &mut DiskHosts<'_>, domu: &DomuName, to: &HostName) -> Co
         &home::tasks(&guest, to, &hosts.survey).map_err(refusal)?,
     )?;
     // The former home has given up its config, and needs a copy as a standby.
-    hosts.order(to, &DiskOrder::SendLists).map_err(failed)?;
+    hosts.tell(to, &DiskOrder::SendLists)?;
     hosts
         .context
         .out(msg!("The home of {} is now {}.", domu, to));

@@ -99,12 +99,12 @@ fn print_tasks(hosts: &DiskHosts<'_>, tasks: &[DiskTask]) {
 fn do_tasks(hosts: &DiskHosts<'_>, domu: &DomuName, tasks: &[DiskTask]) -> CommandResult<()> {
     // The job only names the steps in the log.
     let name: ResourceName = domu.as_str().replace(':', "-").parse().map_err(failed)?;
-    let id = hosts.context.system.random_below(1 << 32) as u32;
+    let id = hosts.random_id();
     let job = DiskJob::unsaved(&name, id, format!("xen-migrate, for {domu}"));
     for own in tasks.chunk_by(|first, next| first.0 == next.0) {
         let steps = own.iter().map(|(_, step)| step.clone()).collect();
         let order = DiskOrder::TakeOut(Box::new(job.clone()), steps);
-        hosts.order(&own[0].0, &order).map_err(failed)?;
+        hosts.tell(&own[0].0, &order)?;
     }
     Ok(())
 }
@@ -116,7 +116,7 @@ pub(super) fn save_config(
 ) -> CommandResult<()> {
     for (host, change) in changes {
         let order = DiskOrder::Guest(GuestOrder::ReplaceConfig(domu.clone(), change.clone()));
-        hosts.order(host, &order).map_err(failed)?;
+        hosts.tell(host, &order)?;
     }
     Ok(())
 }

@@ -5,14 +5,13 @@ use crate::core::disk::job::DiskJob;
 use crate::core::disk::next_step;
 use crate::core::disk::plan::{self, DiskPlan};
 use crate::core::disk::request::DiskRequest;
-use crate::core::report::exit::{CommandResult, failed};
+use crate::core::report::exit::CommandResult;
 use crate::disk::hosts::DiskHosts;
 use crate::disk::serve::DiskOrder;
 use crate::disk::work;
 
 pub(super) fn plan(hosts: &DiskHosts<'_>, requests: &[DiskRequest]) -> CommandResult<DiskPlan> {
-    let run = hosts.context.system.random_below(1 << 32) as u32;
-    plan::plan(requests, &hosts.survey, run)
+    plan::plan(requests, &hosts.survey, hosts.random_id())
 }
 
 pub(super) fn plan_to_resume(hosts: &DiskHosts<'_>, jobs: &[&DiskJob]) -> CommandResult<DiskPlan> {
@@ -31,9 +30,7 @@ pub(super) fn fill(hosts: &mut DiskHosts<'_>, plan: &mut DiskPlan) -> CommandRes
             // From now on the guest may run, so a failover names it if it cannot start it.
             job.domus = Vec::from_iter(job.guest_disk().map(|it| it.domu.clone()));
             for site in &job.sites {
-                hosts
-                    .order(&site.host, &DiskOrder::Save(vec![job.clone()]))
-                    .map_err(failed)?;
+                hosts.tell(&site.host, &DiskOrder::Save(vec![job.clone()]))?;
             }
         }
     }

@@ -62,7 +62,7 @@ fn checked_plan(hosts: &DiskHosts<'_>, args: &RemoveArgs) -> CommandResult<Guest
     for host in &guest.hosts {
         check_takes_part(hosts, host.name)?;
     }
-    let run = hosts.context.system.random_below(1 << 32) as u32;
+    let run = hosts.random_id();
     let plan = removal::plan(&guest, args.delete_volumes, run)?;
     for disk in &plan.disks {
         dry_run::rehearse_removal(hosts, disk)?;

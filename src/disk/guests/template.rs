@@ -83,10 +83,7 @@ fn new_disk(hosts: &DiskHosts<'_>, name: &str, size: Size) -> CommandResult<Want
 
 fn of_image(hosts: &DiskHosts<'_>, path: &str, args: &CreateArgs) -> CommandResult<Template> {
     // As with `disk add`, the image is looked for on the first host if this one gets no replica.
-    let elsewhere = args
-        .on
-        .first()
-        .filter(|_| args.on.iter().all(|it| !it.same_host(hosts.us())));
+    let elsewhere = args.on.first().filter(|_| !args.on.contains(hosts.us()));
     let source = elsewhere.unwrap_or(hosts.us());
     let image = examine_image(path, source, hosts)?;
     let disk = new_disk(

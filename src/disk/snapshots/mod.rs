@@ -12,6 +12,7 @@ use super::serve::DiskOrder;
 use super::{HostSearch, is_agreed, refused, unchanged};
 use crate::cli::disk::DiskConsent;
 use crate::cli::snapshot::SnapshotArgs;
+use crate::core::disk::plan::refusal;
 use crate::core::disk::snapshots::take::{self, SnapshotPlan, SnapshotWish};
 use crate::core::disk::snapshots::{labeled, no_such_snapshot, of_domu};
 use crate::core::report::exit::{CommandResult, Exit, Failure, failed};
@@ -210,7 +211,7 @@ fn ask_and_delete(
         // Even a lost one stays, because `status` looks for the mark only on disks with a snapshot.
         if snapshot.is_half_written_back(survey) {
             let why = snapshot.unfinished_rollback();
-            return Err(unchanged(Failure::of_note(Exit::Refused, why)));
+            return Err(unchanged(refusal(why)));
         }
         context.out(msg!("Delete the snapshot {} of {}.", label, domu));
     }

@@ -4,7 +4,7 @@ use crate::core::disk::snapshots::rollback::DiskToWrite;
 use crate::core::disk::snapshots::take::NewVolume;
 use crate::core::drbd::Role;
 use crate::core::report::message::Message;
-use crate::core::report::names::{DomuName, ResourceName, has_host, unique};
+use crate::core::report::names::{DomuName, ResourceName, unique};
 use crate::core::start::claim::Proof;
 use crate::core::storage::lvm::tag_of_job;
 use crate::core::stored::guest_snapshot::{
@@ -206,7 +206,7 @@ fn claim(
     let dead = unique(of_resource.flat_map(|it| it.dead_hosts.clone()));
     let declarations = drbd.valid_dead_declarations(system, |it| it == name);
     let mut declared = drbd.dead_peers(system, &declarations, &[name]);
-    declared.retain(|it| has_host(&dead, &it.host));
+    declared.retain(|it| dead.contains(&it.host));
     let proof = if dead.is_empty() {
         Proof::AllPeersSecondary
     } else if declared.len() == dead.len() {

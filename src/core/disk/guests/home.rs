@@ -8,7 +8,7 @@ use crate::core::disk::survey::Survey;
 use crate::core::lifecycle::events::replica_move::{DomuHost, DomuRecords, ReplicaMove};
 use crate::core::report::advice::Note;
 use crate::core::report::command::OwnCommand;
-use crate::core::report::names::{HostName, has_host, join};
+use crate::core::report::names::{HostName, join};
 use crate::msg;
 
 /// The other host that is the home, or that an interrupted change still has traces of.
@@ -34,7 +34,7 @@ fn former_home<'a>(guest: &SurveyedGuest<'a>, new: &HostName) -> Option<&'a Host
             .takeover
             .as_ref()
             .and_then(|it| it.home.as_ref());
-        if let Some(home) = of_visit.or(of_takeover).filter(|it| !it.same_host(new)) {
+        if let Some(home) = of_visit.or(of_takeover).filter(|it| *it != new) {
             return Some(home);
         }
     }
@@ -48,7 +48,7 @@ pub(crate) fn tasks(
     survey: &Survey,
 ) -> Result<Vec<DiskTask>, Note> {
     let (domu, names) = (guest.name, guest.replica_hosts());
-    if !has_host(&names, new) {
+    if !names.contains(new) {
         let what = msg!(
             "{} lacks a disk of {}; these have all: {}",
             new,
@@ -90,8 +90,8 @@ pub(crate) fn tasks(
             .iter()
             .map(|(name, records)| DomuHost { name, records }),
     );
-    let former = staying.iter().copied().find(|it| it.name.same_host(from));
-    staying.retain(|it| !it.name.same_host(from));
+    let former = staying.iter().copied().find(|it| it.name == from);
+    staying.retain(|it| it.name != from);
     staying.sort_by_key(|it| it.name != new);
     let event = ReplicaMove {
         domu,

@@ -20,7 +20,7 @@ use crate::core::protocol::decode_hex;
 use crate::core::report::advice::Note;
 use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::{CommandResult, Exit, Failure};
-use crate::core::report::names::{DomuName, HostName, add_host, unique};
+use crate::core::report::names::{DomuName, HostName, unique};
 use crate::core::report::similar::did_you_mean;
 use crate::msg;
 
@@ -164,10 +164,10 @@ impl<'a> SurveyedGuest<'a> {
                 |disk: &&ResourceLayout| disk.site(&site.host).is_some_and(|it| it.has_disks());
             if disks.iter().all(has_replica) {
                 let answering = self.survey.find(&site.host);
-                add_host(&mut hosts, answering.map_or(&site.host, |it| &it.host));
+                hosts.push(answering.map_or(&site.host, |it| &it.host).clone());
             }
         }
-        hosts
+        unique(hosts)
     }
 
     /// The changes that give it this config, unless a tool would undo them.

@@ -15,7 +15,7 @@ use crate::core::protocol::hex;
 use crate::core::report::advice::Note;
 use crate::core::report::command::OwnCommand;
 use crate::core::report::message::Message;
-use crate::core::report::names::{DomuName, HostName, ResourceName, has_host, join, unique};
+use crate::core::report::names::{DomuName, HostName, ResourceName, join, unique};
 use crate::core::report::size::Size;
 use crate::core::report::xen::{DEFAULT_BRIDGE, DomainDisk};
 use crate::core::stored::domu_list::ListedEntry;
@@ -40,7 +40,7 @@ impl WantedDisk {
         command: &str,
     ) -> DiskRequest {
         let mut hosts = guest.hosts.clone();
-        hosts.sort_by_key(|host| !has_host(sources, host));
+        hosts.sort_by_key(|host| !sources.contains(host));
         let disk = AddedDisk {
             size: self.size,
             image: None,

@@ -3,7 +3,7 @@
 use crate::core::disk::survey::Survey;
 use crate::core::fleet::{HostRoom, MemoryUse, PlannedGuest};
 use crate::core::report::message::Message;
-use crate::core::report::names::{DomuName, HostName, has_host};
+use crate::core::report::names::{DomuName, HostName};
 use crate::msg;
 use std::collections::BTreeMap;
 
@@ -81,7 +81,7 @@ impl Rooms {
         let mut pairs = Vec::new();
         for home in hosts {
             for standby in hosts.iter().filter(|it| *it != home) {
-                if has_host(sources, home) || has_host(sources, standby) {
+                if sources.contains(home) || sources.contains(standby) {
                     let pair = vec![home.clone(), standby.clone()];
                     let fit = self.fit(name, memory_mib, &pair);
                     pairs.push((pair, fit));

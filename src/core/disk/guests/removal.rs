@@ -16,7 +16,7 @@ use crate::core::lifecycle::events::replica_move::{MoveWrite, writes_to_stop_kee
 use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::CommandResult;
 use crate::core::report::message::Message;
-use crate::core::report::names::{DomuName, HostName, ResourceName, add_host};
+use crate::core::report::names::{DomuName, HostName, ResourceName, unique};
 use crate::core::stored::guest_snapshot::GuestSnapshot;
 use crate::msg;
 
@@ -109,9 +109,8 @@ pub(crate) fn plan(
             }
         }
     }
-    for host in hosts.iter().filter(|it| survey.find(it).is_none()) {
-        add_host(&mut plan.dead_hosts, host);
-    }
+    hosts.retain(|it| survey.find(it).is_none());
+    plan.dead_hosts = unique(hosts);
     plan.snapshots = snapshots_of(name, &plan.resources(), survey);
     if deletes_volumes {
         for disk in &mut plan.disks {

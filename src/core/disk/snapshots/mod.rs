@@ -156,16 +156,14 @@ pub(crate) fn no_such_snapshot(domu: &DomuName, label: Option<&Label>) -> Note {
 /// The config that counts, and the host that has it.
 pub(crate) fn present_config<'a>(
     survey: &'a Survey,
-    domu: &DomuName,
+    domu: &'a DomuName,
 ) -> Result<(&'a HostDisks, &'a RecordedConfig), Note> {
-    SurveyedGuest::of(domu, survey).check_has_no_namesake()?;
-    let with_config = |host: &'a HostDisks| Some((host, host.domu(domu)?.records.config.as_ref()?));
-    let mut configs = Vec::from_iter(survey.hosts.iter().filter_map(with_config));
-    prefer(&mut configs, |(host, _)| runs(host, domu));
-    prefer(&mut configs, |(host, _)| host.kept_domus.contains(domu));
-    prefer(&mut configs, |(_, config)| !config.is_copy());
-    let found = configs.first().copied();
-    found.ok_or_else(|| msg!("No host that answers has a config of {}.", domu).into())
+    let guest = SurveyedGuest::of(domu, survey);
+    guest.check_has_no_namesake()?;
+    let Some((keeper, config)) = guest.keeper() else {
+        return Err(msg!("No host that answers has a config of {}.", domu).into());
+    };
+    Ok((survey.host(keeper.name)?, config))
 }
 
 fn runs(host: &HostDisks, domu: &DomuName) -> bool {
@@ -201,7 +199,7 @@ pub(crate) fn effect_of_leaving(
         let copies = found.copies.iter();
         let of_disk = copies.filter(|it| it.disk.resource == *resource);
         let mut others = unique(of_disk.map(|it| &it.host.host));
-        others.retain(|it| !it.same_host(host));
+        others.retain(|it| *it != host);
         let (label, domu) = (&found.saved.label, &found.saved.domu);
         lines.push(if others.is_empty() {
             msg!(

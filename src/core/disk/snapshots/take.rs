@@ -3,12 +3,12 @@
 use super::{check_is_at_rest, of_domu, present_config, runs};
 use crate::core::disk::guests::text_of;
 use crate::core::disk::job::DiskStep;
-use crate::core::disk::plan::unreachable;
+use crate::core::disk::plan::{refusal, unreachable};
 use crate::core::disk::space::check_space;
 use crate::core::disk::survey::{HostDisks, Survey, not_on_lvm, volume_below};
 use crate::core::drbd::ResourceConfig;
 use crate::core::report::advice::{Advice, Note};
-use crate::core::report::exit::{CommandResult, Exit, Failure};
+use crate::core::report::exit::CommandResult;
 use crate::core::report::names::{DomuName, HostName, ResourceName, unique};
 use crate::core::report::size::{MIB, Size};
 use crate::core::storage::lvm::{LvmVolume, VolumeName};
@@ -55,24 +55,23 @@ impl SnapshotPlan {
 }
 
 pub(crate) fn plan(wish: &SnapshotWish<'_>, survey: &Survey) -> CommandResult<SnapshotPlan> {
-    let refused = |why| Failure::of_note(Exit::Refused, why);
-    let (mut plan, resources) = empty_plan(wish, survey).map_err(refused)?;
+    let (mut plan, resources) = empty_plan(wish, survey).map_err(refusal)?;
     for (keeper, configured) in resources {
         let hosts = hosts_with_disks(survey, keeper, configured).map_err(unreachable)?;
         let name = &configured.resource;
-        add_resource(&mut plan, wish, name, &hosts).map_err(refused)?;
+        add_resource(&mut plan, wish, name, &hosts).map_err(refusal)?;
         // A Primary without its domU may be in the middle of a restore.
         if let Some(host) = hosts
             .iter()
             .find(|it| it.is_primary(name) && !runs(it, wish.domu))
         {
-            return Err(refused(host.state_as_obstacle(name)));
+            return Err(refusal(host.state_as_obstacle(name)));
         }
         let absent = peers_with_disks(configured).filter(|it| survey.find(it).is_none());
         let absent = absent.map(|host| (host, configured.resource.clone()));
         plan.left_out.extend(absent);
     }
-    check_room(&plan, survey).map_err(refused)?;
+    check_room(&plan, survey).map_err(refusal)?;
     Ok(plan)
 }
 
@@ -80,7 +79,7 @@ pub(crate) fn plan(wish: &SnapshotWish<'_>, survey: &Survey) -> CommandResult<Sn
 type Resources<'a> = Vec<(&'a HostDisks, &'a ResourceConfig)>;
 
 fn empty_plan<'a>(
-    wish: &SnapshotWish<'_>,
+    wish: &SnapshotWish<'a>,
     survey: &'a Survey,
 ) -> Result<(SnapshotPlan, Resources<'a>), Note> {
     let domu = wish.domu;
