@@ -15,6 +15,7 @@ use crate::host::observe::lvm_reports;
 use crate::host::store::record;
 use crate::msg;
 use crate::system::System;
+use std::io;
 use std::path::Path;
 
 const WARNING_PERCENT: u8 = 80;
@@ -23,11 +24,13 @@ const WARNING_PERCENT: u8 = 80;
 const MAKING_SECONDS: u64 = 120;
 
 /// The snapshot whose rollback has left this device half-written.
-pub(crate) fn mark_on(system: &dyn System, device: &str) -> Option<u32> {
-    snapshot_in_mark(&system.read_part(Path::new(device), 0, FIRST_BLOCK).ok()?)
+pub(crate) fn mark_on(system: &dyn System, device: &str) -> io::Result<Option<u32>> {
+    let block = system.read_part(Path::new(device), 0, FIRST_BLOCK)?;
+    Ok(snapshot_in_mark(&block))
 }
 
-/// The same for the disks of a replica. A Secondary can be read only below DRBD.
+/// The same for the disks of a replica. A Secondary can be read only below DRBD. What cannot be read
+/// there is left to [`check_data_of_peers`].
 pub(crate) fn mark_below(
     system: &dyn System,
     replica: &Replica,
@@ -38,22 +41,30 @@ pub(crate) fn mark_below(
         volumes.any(|it| matches!(it.disk, Disk::UpToDate | Disk::Consistent | Disk::Outdated))
     };
     let mut volumes = configured.volumes.iter().filter(|it| has_data(it.number));
-    volumes.find_map(|volume| mark_on(system, &volume.disk))
+    volumes.find_map(|volume| mark_on(system, &volume.disk).ok()?)
 }
 
-/// For a new Primary that reads from its peers, where [`mark_below`] has seen nothing.
+/// Looks for the mark through DRBD, where [`mark_below`] could not see the data that the guest gets.
 pub(crate) fn check_data_of_peers(
     system: &dyn System,
     replica: &Replica,
     configured: &ResourceConfig,
 ) -> Result<(), Message> {
     // A read that waits in the kernel cannot be ended.
-    if replica.is_up_to_date() || replica.holds_back_io() {
+    if replica.holds_back_io() {
         return Ok(());
     }
     for volume in &configured.volumes {
-        if mark_on(system, &format!("/dev/drbd{}", volume.minor)).is_some() {
-            return Err(half_written(&replica.resource));
+        if replica.is_up_to_date() && mark_on(system, &volume.disk).is_ok() {
+            continue;
+        }
+        let device = format!("/dev/drbd{}", volume.minor);
+        match mark_on(system, &device) {
+            Ok(None) => {}
+            Ok(Some(_)) => return Err(half_written(&replica.resource)),
+            // No guest can use a device that is not there.
+            Err(why) if why.kind() == io::ErrorKind::NotFound => {}
+            Err(why) => return Err(msg!("{}: {}", device, why)),
         }
     }
     Ok(())
@@ -137,4 +148,31 @@ fn problem_of(snapshot: &GuestSnapshot, volumes: &[LvmVolume], now: Moment) -> O
     );
     (fullest.percent >= WARNING_PERCENT)
         .then(|| HostProblem::new(ProblemKind::SnapshotFull, what, Some(fullest.advice())))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::core::drbd::testing::{configured, healthy};
+    use crate::core::stored::guest_snapshot::half_written_mark;
+    use crate::system::real::RealSystem;
+    use std::fs;
+
+    #[test]
+    fn a_first_block_that_cannot_be_read_permits_no_start() {
+        let root = tempfile::tempdir().unwrap();
+        let system = RealSystem::new(Some(root.path().to_path_buf()));
+        let (replica, configured) = (healthy("web", "b"), configured("web", &["b"]));
+        let check = || check_data_of_peers(&system, &replica, &configured);
+        let device = format!("dev/drbd{}", configured.volumes[0].minor);
+        let device = root.path().join(device);
+
+        fs::create_dir_all(&device).unwrap();
+        assert!(check().is_err());
+        fs::remove_dir(&device).unwrap();
+        fs::write(&device, half_written_mark(1)).unwrap();
+        assert_eq!(check(), Err(half_written(&replica.resource)));
+        fs::write(&device, [0; FIRST_BLOCK]).unwrap();
+        assert_eq!(check(), Ok(()));
+    }
 }

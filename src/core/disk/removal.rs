@@ -165,7 +165,8 @@ pub(super) fn check_is_unused(
     let hosts = Vec::from_iter(survey.answering(sites));
     for host in &hosts {
         if host.is_primary(name) && !host.left_promoted.contains(name) {
-            return Err(msg!("{} is in use on {}.", name, host.host).into());
+            let what = msg!("{} is in use on {}.", name, host.host);
+            return Err(Note::new(what, [OwnCommand::StatusOfFleet.as_see()]));
         }
         let last = host
             .data_of_disks

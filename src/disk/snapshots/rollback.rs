@@ -83,6 +83,12 @@ fn print_plan(context: Context<'_>, plan: &RollbackPlan) {
             COPIES_FOLDER
         ));
     }
+    for disk in &plan.later_disks {
+        context.out(msg!(
+            "  {} keeps its data, but is not in the earlier config",
+            disk
+        ));
+    }
     if plan.keeps_other_config {
         context.warn(msg!(
             "Warning: the config has changed since, and stays so without its home. The earlier one is {}.",

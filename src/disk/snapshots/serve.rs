@@ -229,7 +229,7 @@ fn check_is_ours(system: &dyn System, id: u32, disk: &DiskToWrite) -> Result<(),
     let replica = replica.ok_or_else(|| msg!("{} is gone", name))?;
     if replica.role != Role::Primary
         || replica.holds_back_io()
-        || mark_on(system, &device_of(disk)) != Some(id)
+        || mark_on(system, &device_of(disk)).ok() != Some(Some(id))
     {
         return Err(msg!("DRBD has changed meanwhile: {}", replica.describe()));
     }

@@ -166,6 +166,16 @@ pub(crate) fn present_config<'a>(
     Ok((survey.host(keeper.name)?, config))
 }
 
+/// The DRBD resources to which the domU writes, by its config on this host.
+fn written_resources(host: &HostDisks, domu: &DomuName) -> Vec<ResourceName> {
+    let mut names = Vec::new();
+    for summary in host.configs.iter().filter(|it| it.domu == *domu) {
+        let own = summary.resources.iter();
+        names.extend(own.filter(|it| !summary.read_only.contains(it)).cloned());
+    }
+    unique(names)
+}
+
 fn runs(host: &HostDisks, domu: &DomuName) -> bool {
     host.domu(domu).is_some_and(|it| it.records.has_domain)
 }

@@ -1,6 +1,8 @@
 //! Plans a rollback: which host writes each disk back, and what becomes of the config.
 
-use super::{FoundSnapshot, SnapshotCopy, check_is_at_rest, present_config, runs};
+use super::{
+    FoundSnapshot, SnapshotCopy, check_is_at_rest, present_config, runs, written_resources,
+};
 use crate::core::disk::choose::prefer;
 use crate::core::disk::edit::FileChange;
 use crate::core::disk::guests::{SurveyedGuest, text_of};
@@ -27,6 +29,8 @@ pub(crate) struct RollbackPlan {
     pub writers: BTreeMap<HostName, Vec<DiskToWrite>>,
     /// The operator's files that get the text of the snapshot.
     pub config_files: Vec<(HostName, FileChange)>,
+    /// The disks that the domU has got since the snapshot.
+    pub later_disks: Vec<ResourceName>,
     /// The config has changed, and the hosts that answer have only copies of it.
     pub keeps_other_config: bool,
 }
@@ -51,6 +55,7 @@ pub(crate) fn plan(found: &FoundSnapshot<'_>, survey: &Survey) -> Result<Rollbac
         other_primaries: Vec::new(),
         writers: BTreeMap::new(),
         config_files: Vec::new(),
+        later_disks: Vec::new(),
         keeps_other_config: false,
     };
     let resources = unique(snapshot.disks.iter().map(|it| it.resource.clone()));
@@ -76,6 +81,8 @@ pub(crate) fn plan(found: &FoundSnapshot<'_>, survey: &Survey) -> Result<Rollbac
         plan.config_files =
             SurveyedGuest::of(domu, survey).changes_from(config, &keeper.host, &snapshot.config);
         plan.keeps_other_config = plan.config_files.is_empty();
+        plan.later_disks = written_resources(keeper, domu);
+        plan.later_disks.retain(|it| !snapshot.has_resource(it));
     }
     Ok(plan)
 }

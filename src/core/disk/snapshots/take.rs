@@ -1,6 +1,6 @@
 //! Plans a new snapshot: which replicas get it, and which hosts hold the writes meanwhile.
 
-use super::{check_is_at_rest, of_domu, present_config, runs};
+use super::{check_is_at_rest, of_domu, present_config, runs, written_resources};
 use crate::core::disk::guests::text_of;
 use crate::core::disk::job::DiskStep;
 use crate::core::disk::plan::{refusal, unreachable};
@@ -8,8 +8,9 @@ use crate::core::disk::space::check_space;
 use crate::core::disk::survey::{HostDisks, Survey, not_on_lvm, volume_below};
 use crate::core::drbd::ResourceConfig;
 use crate::core::report::advice::{Advice, Note};
+use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::CommandResult;
-use crate::core::report::names::{DomuName, HostName, ResourceName, unique};
+use crate::core::report::names::{DomuName, HostName, ResourceName};
 use crate::core::report::size::{MIB, Size};
 use crate::core::storage::lvm::{LvmVolume, VolumeName};
 use crate::core::stored::guest_snapshot::{
@@ -65,7 +66,8 @@ pub(crate) fn plan(wish: &SnapshotWish<'_>, survey: &Survey) -> CommandResult<Sn
             .iter()
             .find(|it| it.is_primary(name) && !runs(it, wish.domu))
         {
-            return Err(refusal(host.state_as_obstacle(name)));
+            let see = OwnCommand::StatusOfFleet.as_see();
+            return Err(refusal(Note::new(host.state_as_obstacle(name).what, [see])));
         }
         let absent = peers_with_disks(configured).filter(|it| survey.find(it).is_none());
         let absent = absent.map(|host| (host, configured.resource.clone()));
@@ -84,7 +86,6 @@ fn empty_plan<'a>(
 ) -> Result<(SnapshotPlan, Resources<'a>), Note> {
     let domu = wish.domu;
     let (keeper, config) = present_config(survey, domu)?;
-    let mut names = Vec::new();
     for summary in keeper.configs.iter().filter(|it| it.domu == *domu) {
         if let Some(shared) = summary.shared_resources.first() {
             let what = msg!(
@@ -94,15 +95,14 @@ fn empty_plan<'a>(
             );
             return Err(what.into());
         }
-        let own = summary.resources.iter();
-        names.extend(own.filter(|it| !summary.read_only.contains(it)).cloned());
     }
+    let names = written_resources(keeper, domu);
     if names.is_empty() {
         return Err(msg!("{} writes to no DRBD resource.", domu).into());
     }
     check_is_at_rest(survey, domu, &names)?;
     let mut resources = Vec::new();
-    for name in unique(names) {
+    for name in names {
         let configured = keeper.config_of(&name);
         let configured = configured.ok_or_else(|| msg!("DRBD {} is not in drbd.conf", name))?;
         resources.push((keeper, configured));

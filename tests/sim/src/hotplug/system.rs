@@ -253,7 +253,7 @@ impl System for ScriptSystem<'_> {
         let block = self
             .lab
             .with(|f| f.first_block_text(self.host, &path, length));
-        block.ok_or(io::ErrorKind::Unsupported.into())
+        Ok(block.unwrap_or_else(|| vec![0; length]))
     }
 
     fn list(&self, folder: &Path) -> io::Result<Vec<String>> {
