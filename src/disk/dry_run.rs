@@ -28,6 +28,7 @@ use std::path::Path;
 pub(super) fn rehearse_plan(hosts: &DiskHosts<'_>, plan: &DiskPlan) -> CommandResult<()> {
     probe_addresses(hosts, plan)?;
     for planned in &plan.jobs {
+        let mut orders = Vec::new();
         for host in &hosts.survey.hosts {
             let mut steps = Vec::new();
             for (on, step) in &planned.volume_tasks {
@@ -42,9 +43,10 @@ pub(super) fn rehearse_plan(hosts: &DiskHosts<'_>, plan: &DiskPlan) -> CommandRe
             }
             if !steps.is_empty() {
                 let order = DiskOrder::Rehearse(Box::new(planned.job.clone()), steps);
-                hosts.order(&host.host, &order).map_err(refused)?;
+                orders.push((host.host.clone(), order));
             }
         }
+        hosts.order_all(&orders).map_err(refused)?;
     }
     Ok(())
 }
@@ -63,6 +65,7 @@ fn probe_addresses(hosts: &DiskHosts<'_>, plan: &DiskPlan) -> CommandResult<()> 
         if new_sites.is_empty() {
             continue;
         }
+        let mut orders = Vec::new();
         for site in hosts.survey.needed_sites(job) {
             let others = new_sites
                 .iter()
@@ -72,8 +75,9 @@ fn probe_addresses(hosts: &DiskHosts<'_>, plan: &DiskPlan) -> CommandResult<()> 
                 own: site.address.ip(),
                 others: others.collect(),
             };
-            hosts.order(&site.host, &order).map_err(refused)?;
+            orders.push((site.host.clone(), order));
         }
+        hosts.order_all(&orders).map_err(refused)?;
     }
     Ok(())
 }

@@ -64,7 +64,8 @@ pub(super) fn command_line(args: &CreateArgs, on: &[HostName]) -> String {
 
 fn create(hosts: &mut DiskHosts<'_>, args: &CreateArgs) -> CommandResult {
     let (context, domu) = (hosts.context, &args.domu);
-
+    // A small guest takes some sixty orders, and a login costs more than most of them.
+    hosts.share_connections();
     let (mut plan, template) = checked_plan(hosts, args).map_err(unchanged)?;
     let first = plan.jobs.first().map(|it| it.job.clone());
     let Some((job, guest)) = first
