@@ -47,8 +47,8 @@ pub(crate) enum DiskWork {
     Grow(Size),
     Move(Relocation),
     Rebuild(HostName),
-    /// `remove` takes the disk of this domU away. It plans its steps anew each time, so this job has
-    /// no sites: it only tells `status` that the disk is not to be repaired.
+    /// `remove` takes the disk of this domU away. It plans its steps anew each time. The job tells
+    /// `status` that the disk is not to be repaired, and a second run which hosts have had it.
     Remove(DomuName),
 }
 
@@ -342,6 +342,13 @@ impl DiskJob {
             DiskWork::Add(disk) => disk.image.as_ref(),
             _ => None,
         }
+    }
+
+    /// Whether no other work may begin on its disk. DRBD calls a disk UpToDate that has half of its
+    /// image, and a `remove` would take any later disk of that name.
+    pub(crate) fn is_exclusive(&self) -> bool {
+        matches!(self.work, DiskWork::Remove(_))
+            || self.guest_disk().is_some_and(|it| it.image.is_some())
     }
 
     /// A host keeps one job under each name.

@@ -507,10 +507,8 @@ impl<'a> DiskPlanner<'a> {
 
     fn checked(&self, job: DiskJob) -> Result<PlannedJob, Note> {
         let survey = self.survey;
-        // DRBD calls a disk UpToDate that has half of its image, so only that job tells.
-        let is_copying = |other: &&DiskJob| other.guest_disk().is_some_and(|it| it.image.is_some());
-        if let Some(copying) = self.other_jobs_on(&job).find(is_copying) {
-            return Err(unfinished(copying, survey));
+        if let Some(other) = self.other_jobs_on(&job).find(|it| it.is_exclusive()) {
+            return Err(unfinished(other, survey));
         }
         check_hosts(&job, survey)?;
         check_groups(&job, survey)?;

@@ -550,6 +550,26 @@ impl Survey {
         theirs.find(|other| other.is_plain && !other.has_host(host))
     }
 
+    /// Whether `host` has another disk under this name than `keeper`. Two pairs of hosts may each have
+    /// one, and a name may have been used anew while `host` was dead.
+    pub(super) fn are_namesakes(
+        &self,
+        name: &ResourceName,
+        host: &HostName,
+        keeper: &HostName,
+    ) -> bool {
+        let layout_on = |host| self.find(host)?.own_layout(name).filter(|it| it.is_plain);
+        let Some(own) = layout_on(host) else {
+            return false;
+        };
+        let has_moved = self
+            .hosts
+            .iter()
+            .any(|it| it.former_replica(name, host).is_some());
+        !own.has_host(keeper)
+            || (layout_on(keeper).is_some_and(|it| !it.has_host(host)) && !has_moved)
+    }
+
     /// As a host that keeps its replica knows them.
     pub(crate) fn former_replicas(&self, job: &DiskJob) -> Vec<FormerReplica> {
         let host = self.answering(job.staying_sites()).next();

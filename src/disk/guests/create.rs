@@ -276,8 +276,10 @@ fn write_and_start(
     check_has_its_disks(hosts, domu, config, home)?;
     let tasks = home_tasks(domu, config, &guest.hosts, &hosts.survey).map_err(refusal)?;
     do_tasks(hosts, domu, &tasks)?;
-    // The operator may have started it since an earlier run.
-    if args.no_start && SurveyedGuest::of(domu, &hosts.survey).runner().is_some() {
+    // The operator may have started it since an earlier run, or given it another home.
+    let present = SurveyedGuest::of(domu, &hosts.survey);
+    let home = present.keeper().map_or(home, |(keeper, _)| keeper.name);
+    if args.no_start && present.runner().is_some() {
         return Ok(Exit::Done);
     }
     let (verb, is_quiet) = (if args.no_start { "stop" } else { "start" }, false);

@@ -20,7 +20,7 @@ use super::{output, refused};
 use crate::cli::guests::GuestResources;
 use crate::core::config::plain_text::FileText;
 use crate::core::disk::edit::FileChange;
-use crate::core::disk::guests::SurveyedGuest;
+use crate::core::disk::guests::{SurveyedGuest, is_marked_off};
 use crate::core::disk::job::{DiskJob, DiskStep, DiskTask};
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::exit::{CommandResult, Exit, Failure, failed};
@@ -121,13 +121,24 @@ pub(super) fn save_config(
     Ok(())
 }
 
-/// Has a host shut the guest down, and keep it off.
-pub(super) fn stop(hosts: &DiskHosts<'_>, host: &HostName, domu: &DomuName) -> CommandResult<()> {
-    if SurveyedGuest::of(domu, &hosts.survey).runner().is_some() {
-        hosts
-            .context
-            .warn(msg!("Shutting down {} on {} ...", domu, host));
-    }
+/// Has a host shut the guest down if it runs. The mark of that `stop` also keeps it from starting at a
+/// boot, while its disks are changed.
+pub(super) fn keep_off(hosts: &DiskHosts<'_>, domu: &DomuName) -> CommandResult<()> {
+    let guest = SurveyedGuest::of(domu, &hosts.survey);
+    let host = match (guest.runner(), guest.keeper()) {
+        (Some(runner), _) => {
+            hosts
+                .context
+                .warn(msg!("Shutting down {} on {} ...", domu, runner));
+            runner
+        }
+        (None, Some((keeper, _)))
+            if !is_marked_off(keeper.records) && !guest.disks().is_empty() =>
+        {
+            keeper.name
+        }
+        (None, _) => return Ok(()),
+    };
     let is_quiet = true;
     match hosts.run_verb(host, "stop", domu, is_quiet)? {
         Exit::Done => Ok(()),

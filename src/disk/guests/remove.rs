@@ -11,7 +11,7 @@ use crate::core::report::advice::Advice;
 use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::{CommandResult, Exit, failed};
 use crate::core::report::message::{Message, ToMessage};
-use crate::core::report::names::{DomuName, HostName};
+use crate::core::report::names::DomuName;
 use crate::core::stored::history::Operation;
 use crate::disk::hosts::DiskHosts;
 use crate::disk::serve::DiskOrder;
@@ -101,7 +101,7 @@ fn print_plan(hosts: &DiskHosts<'_>, args: &RemoveArgs, plan: &GuestRemoval) {
 
 fn carry_out(hosts: &mut DiskHosts<'_>, args: &RemoveArgs, agreed: &GuestRemoval) -> CommandResult {
     let domu = &args.domu;
-    keep_off(hosts, domu)?;
+    super::keep_off(hosts, domu)?;
     // The question may have been open for long, so the disks may have other users by now.
     let all_hosts = Vec::from_iter(hosts.survey.hosts.iter().map(|it| it.host.clone()));
     hosts.refresh(&all_hosts, true)?;
@@ -114,12 +114,17 @@ fn carry_out(hosts: &mut DiskHosts<'_>, args: &RemoveArgs, agreed: &GuestRemoval
             domu
         )));
     }
-    let mut jobs = plan.jobs(domu);
-    if !jobs.is_empty() {
-        let guest = SurveyedGuest::of(domu, &hosts.survey);
-        let save = |host: &HostName| (host.clone(), DiskOrder::Save(jobs.clone()));
-        let orders = Vec::from_iter(guest.hosts.iter().map(|it| save(it.name)));
-        hosts.order_all(&orders).map_err(failed)?;
+    let mut jobs = plan.jobs.clone();
+    let guest = SurveyedGuest::of(domu, &hosts.survey);
+    let mut savers = Vec::from_iter(guest.hosts.iter().map(|it| it.name));
+    // A job that the keeper lacks counts as that of an earlier domU.
+    savers.sort_by_key(|host| {
+        guest
+            .keeper()
+            .is_none_or(|(keeper, _)| keeper.name != *host)
+    });
+    for host in savers.into_iter().filter(|_| !jobs.is_empty()) {
+        hosts.tell(host, &DiskOrder::Save(jobs.clone()))?;
     }
     jobs.extend(removal::saved_jobs(domu, &hosts.survey));
 
@@ -160,17 +165,4 @@ fn forget(
         hosts.order_all(&orders)?;
     }
     Ok(())
-}
-
-/// The mark of a `stop` also keeps a guest from starting at a boot, while its disks are taken away.
-fn keep_off(hosts: &DiskHosts<'_>, domu: &DomuName) -> CommandResult<()> {
-    let guest = SurveyedGuest::of(domu, &hosts.survey);
-    let unmarked = guest
-        .keeper()
-        .filter(|(host, _)| !host.records.mark.as_ref().is_some_and(|it| it.off));
-    let unmarked = unmarked.filter(|_| !guest.disks().is_empty());
-    match guest.runner().or(unmarked.map(|(host, _)| host.name)) {
-        Some(host) => super::stop(hosts, host, domu),
-        None => Ok(()),
-    }
 }

@@ -13,7 +13,7 @@ use crate::core::report::exit::{CommandResult, Exit, Failure};
 use crate::core::report::message::Message;
 use crate::core::report::names::HostName;
 use crate::core::report::size::describe_kib;
-use crate::core::stored::guest_snapshot::FIRST_BLOCK;
+use crate::core::stored::guest_snapshot::{FIRST_BLOCK, half_written};
 use crate::core::stored::history::Operation;
 use crate::disk::guests;
 use crate::disk::hosts::DiskHosts;
@@ -89,9 +89,12 @@ fn print_plan(context: Context<'_>, plan: &RollbackPlan) {
             disk
         ));
     }
+    for disk in &plan.half_written {
+        context.warn(msg!("Warning: {}", half_written(disk)));
+    }
     if plan.keeps_other_config {
         context.warn(msg!(
-            "Warning: the config has changed since, and stays so without its home. The earlier one is {}.",
+            "Warning: the config has changed since, and cannot be written back now. The earlier one is {}.",
             snapshot.config_path()
         ));
     }
@@ -104,9 +107,7 @@ fn print_plan(context: Context<'_>, plan: &RollbackPlan) {
 fn carry_out(hosts: &DiskHosts<'_>, plan: &RollbackPlan) -> Result<(), Message> {
     let snapshot = &plan.snapshot;
     let order = |host, order| hosts.order(host, &DiskOrder::Snapshot(order));
-    if let Some(host) = &plan.runs_on {
-        guests::stop(hosts, host, &snapshot.domu).map_err(|why| why.text())?;
-    }
+    guests::keep_off(hosts, &snapshot.domu).map_err(|why| why.text())?;
     for (host, resource) in &plan.other_primaries {
         order(host, SnapshotOrder::Demote(vec![resource.clone()]))?;
     }

@@ -3,6 +3,7 @@
 use super::SurveyedGuest;
 use super::new_guest::known_cards;
 use crate::core::disk::checks::unfinished;
+use crate::core::disk::job::DiskJob;
 use crate::core::domu_config::{DomuConfig, resolve_resource};
 use crate::core::report::advice::Note;
 use crate::core::report::message::Message;
@@ -69,11 +70,18 @@ pub(crate) fn check_edit(
         if let Some(other) = other.filter(|_| disk.writable) {
             return Err(msg!("{} is a disk of {}.", layout.name, other).into());
         }
-        if let Some(job) = survey
-            .jobs()
-            .iter()
-            .find(|it| it.resource == layout.name && it.image().is_some())
-        {
+        let place = guest.runner().unwrap_or(keeper.name);
+        let mut others = survey
+            .answering(&layout.sites)
+            .filter(|it| it.host != *place);
+        if let Some(user) = others.find(|it| it.is_primary(&layout.name)) {
+            return Err(msg!("{} is in use on {}.", layout.name, user.host).into());
+        }
+        let is_not_ready = |job: &&DiskJob| {
+            job.image().is_some() || job.guest_disk().is_some_and(|it| it.domu != *domu)
+        };
+        let mut jobs = survey.jobs().into_iter().filter(is_not_ready);
+        if let Some(job) = jobs.find(|it| it.resource == layout.name) {
             return Err(unfinished(job, survey));
         }
         for host in guest
@@ -82,6 +90,15 @@ pub(crate) fn check_edit(
             .filter(|it| !layout.has_host(it))
         {
             warnings.push(msg!("DRBD {} has no disk on {}", layout.name, host));
+        }
+    }
+    let is_kept = |target: &&String| edited.disks.iter().any(|it| it.target == **target);
+    for target in present.targets.iter().filter(|it| !is_kept(it)) {
+        if guest.runner().is_some() {
+            warnings.push(msg!(
+                "until it is restarted without {}, it may not fail over",
+                target
+            ));
         }
     }
     Ok(warnings)

@@ -52,10 +52,10 @@ impl<'a> SurveyedGuest<'a> {
         if guest.hosts.is_empty() {
             return Err(unknown_guest(name, survey));
         }
-        for disk in guest.disks() {
-            survey
-                .check_answer_unless_dead(&disk.sites)
-                .map_err(unreachable)?;
+        for host in guest.possible_runners() {
+            if !survey.counts_as_dead(host) {
+                survey.host(host).map_err(unreachable)?;
+            }
         }
         guest.check_has_no_namesake().map_err(refusal)?;
         if let Some(host) = survey.hosts.iter().find(|it| it.busy_domus.contains(name)) {
@@ -63,6 +63,21 @@ impl<'a> SurveyedGuest<'a> {
             return Err(refusal(Note::new(busy_domu(name, &host.host), [recover])));
         }
         Ok(guest)
+    }
+
+    /// The hosts of its disks, shared ones too, and those to which it has gone.
+    fn possible_runners(&self) -> Vec<&'a HostName> {
+        let (mut disks, mut gone_to) = (self.disks(), Vec::new());
+        for host in &self.hosts {
+            gone_to.extend(host.records.state_entry.iter().map(|it| &it.host));
+            if let Some(there) = self.survey.find(host.name) {
+                let configs = there.configs.iter().filter(|it| it.domu == *self.name);
+                let shared = configs.flat_map(|it| &it.shared_resources);
+                disks.extend(shared.filter_map(|name| there.own_layout(name)));
+            }
+        }
+        let sites = disks.into_iter().flat_map(|disk| &disk.sites);
+        unique(sites.map(|site| &site.host).chain(gone_to))
     }
 
     pub(crate) fn check_has_no_namesake(&self) -> Result<(), Note> {
@@ -75,14 +90,7 @@ impl<'a> SurveyedGuest<'a> {
             let Some(config) = config.filter(|it| !it.is_copy() || host.records.has_domain) else {
                 continue;
             };
-            // Two pairs of hosts may each have a resource of the same name.
-            let is_elsewhere = |name| {
-                let layout = self
-                    .survey
-                    .find(host.name)
-                    .and_then(|it| it.own_layout(name));
-                layout.is_some_and(|it| it.is_plain && !it.has_host(keeper.name))
-            };
+            let is_elsewhere = |name| self.survey.are_namesakes(name, host.name, keeper.name);
             let has_other_disks =
                 config.targets != kept.targets && !config.shares_a_disk_with(kept);
             if has_other_disks
@@ -207,7 +215,7 @@ impl<'a> SurveyedGuest<'a> {
 
     /// One change for each host on which the operator has a file with the text of `kept`. The keeper
     /// comes last, so that a second run still finds the others by that text.
-    pub(crate) fn changes_from(
+    fn changes_from(
         &self,
         kept: &RecordedConfig,
         keeper: &HostName,
@@ -234,6 +242,10 @@ impl<'a> SurveyedGuest<'a> {
 
 pub(crate) fn text_of(config: &RecordedConfig) -> FileText {
     FileText::of_bytes(&decode_hex(&config.text).unwrap_or_default())
+}
+
+pub(crate) fn is_marked_off(records: &DomuRecords) -> bool {
+    records.mark.as_ref().is_some_and(|it| it.off)
 }
 
 /// A stop mark alone does not count: it outlasts a removal for the sake of dead hosts.

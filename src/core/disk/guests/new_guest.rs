@@ -97,7 +97,7 @@ pub(crate) fn check_name_is_free(name: &DomuName, survey: &Survey) -> Result<(),
     }
     // `remove` leaves the mark of its stop as long as a dead host has the domU.
     let mut hosts = survey.hosts.iter().filter_map(|host| host.domu(name));
-    if let Some(host) = hosts.find(|it| it.records.mark.as_ref().is_some_and(|mark| mark.off)) {
+    if let Some(host) = hosts.find(|it| super::is_marked_off(it.records)) {
         let what = msg!(
             "An earlier domU {} may come back with a dead host. Choose another name.",
             name
@@ -231,6 +231,11 @@ pub(crate) fn home_tasks(
     survey: &Survey,
 ) -> Result<Vec<DiskTask>, Note> {
     let (home, standbys) = (&hosts[0], &hosts[1..]);
+    // It may have got another home since an earlier run.
+    let guest = SurveyedGuest::of(domu, survey);
+    if guest.hosts.iter().any(|it| it.name != home && it.is_home()) {
+        return Ok(Vec::new());
+    }
     let present = survey.host(home)?.domu(domu).map(|it| it.records);
     let mut writes = Vec::new();
     if present.is_none_or(|it| it.config.is_none()) {

@@ -6,13 +6,14 @@ use super::new_guest::{jobs_for, label_for};
 use crate::core::disk::cancel;
 use crate::core::disk::domus::task_for;
 use crate::core::disk::job::{DiskJob, DiskStep, DiskTask, DiskWork};
-use crate::core::disk::plan::refusal;
+use crate::core::disk::plan::{refusal, unreachable};
 use crate::core::disk::removal::{self, Removal};
 use crate::core::disk::snapshots;
 use crate::core::disk::survey::Survey;
 use crate::core::domu_config::is_drbd_device;
 use crate::core::drbd::layout::ResourceLayout;
 use crate::core::lifecycle::events::replica_move::{MoveWrite, writes_to_stop_keeping};
+use crate::core::report::advice::Note;
 use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::CommandResult;
 use crate::core::report::message::Message;
@@ -24,6 +25,8 @@ use crate::msg;
 pub(crate) struct GuestRemoval {
     pub snapshots: Vec<GuestSnapshot>,
     pub disks: Vec<Removal>,
+    /// What the hosts save while its disks go.
+    pub jobs: Vec<DiskJob>,
     /// Why its other disks stay.
     pub kept: Vec<Message>,
     /// These remove its configs and its entries.
@@ -36,22 +39,45 @@ impl GuestRemoval {
     pub(crate) fn resources(&self) -> Vec<&ResourceName> {
         self.disks.iter().map(|it| &it.job.resource).collect()
     }
+}
 
-    /// What the hosts save while its disks go. Whoever finishes it may not have seen the plan, so
-    /// their command deletes no volume.
-    pub(crate) fn jobs(&self, domu: &DomuName) -> Vec<DiskJob> {
-        let mut jobs = Vec::new();
-        for disk in self.disks.iter().filter(|it| it.cancelled.is_none()) {
-            jobs.push(DiskJob {
-                // Volumes with the id of a saved job do not count as left behind.
-                id: !disk.job.id,
-                command: OwnCommand::Remove(domu).to_string(),
-                domus: vec![domu.clone()],
-                work: DiskWork::Remove(domu.clone()),
-                ..disk.job.clone()
-            });
-        }
-        jobs
+/// Whoever finishes it may not have seen the plan, so its command deletes no volume.
+fn job_to_save(domu: &DomuName, disk: &ResourceLayout, removal: &Removal) -> DiskJob {
+    DiskJob {
+        // Volumes with the id of a saved job do not count as left behind.
+        id: !removal.job.id,
+        command: OwnCommand::Remove(domu).to_string(),
+        sites: disk.sites.clone(),
+        domus: vec![domu.clone()],
+        work: DiskWork::Remove(domu.clone()),
+        ..removal.job.clone()
+    }
+}
+
+/// A host that was away may have the work on an earlier domU of the name. To end that must not take
+/// the present one, whose keeper knows nothing of it.
+fn check_work_is_its_own(guest: &SurveyedGuest<'_>) -> Result<(), Note> {
+    let (domu, survey) = (guest.name, guest.survey);
+    let Some((keeper, _)) = guest.keeper().filter(|_| !guest.disks().is_empty()) else {
+        return Ok(());
+    };
+    let own = &survey.host(keeper.name)?.jobs;
+    let mut jobs = saved_jobs(domu, survey);
+    let begun = jobs_for(domu, survey).into_iter();
+    jobs.extend(begun.filter(|it| survey.is_cancelled(it)).cloned());
+    match jobs
+        .iter()
+        .find(|job| own.iter().all(|it| it.name() != job.name()))
+    {
+        None => Ok(()),
+        Some(job) => Err(Note::new(
+            msg!(
+                "The unfinished work on the disk {} is that of an earlier domU {}.",
+                job.resource,
+                domu
+            ),
+            [OwnCommand::CancelDiskJob(&job.resource).as_fix()],
+        )),
     }
 }
 
@@ -65,15 +91,21 @@ pub(crate) fn saved_jobs(domu: &DomuName, survey: &Survey) -> Vec<DiskJob> {
 /// Its own, those of its disks under an earlier name, and the one that an unfinished clone is made of.
 pub(crate) fn snapshots_of(
     domu: &DomuName,
-    disks: &[&ResourceName],
+    disks: &[DiskJob],
     survey: &Survey,
 ) -> Vec<GuestSnapshot> {
     let mut found = Vec::new();
     for snapshot in snapshots::all(survey).into_iter().map(|it| it.saved) {
-        let is_of_its_disks = snapshot
-            .disks
-            .iter()
-            .all(|it| disks.contains(&&it.resource));
+        // Other hosts may have a resource of the same name.
+        let is_its_disk = |name: &ResourceName| {
+            let sites = disks
+                .iter()
+                .filter(|it| it.resource == *name)
+                .flat_map(|it| &it.sites);
+            let mut held = survey.answering(sites).flat_map(|host| &host.snapshots);
+            held.any(|it| it.id == snapshot.id)
+        };
+        let is_of_its_disks = snapshot.disks.iter().all(|it| is_its_disk(&it.resource));
         if snapshot.domu == *domu || is_of_its_disks || snapshot.label == label_for(domu) {
             found.push(snapshot.clone());
         }
@@ -88,6 +120,7 @@ pub(crate) fn plan(
     run: u32,
 ) -> CommandResult<GuestRemoval> {
     let (name, survey) = (guest.name, guest.survey);
+    check_work_is_its_own(guest).map_err(refusal)?;
     let without_it = without_guest(guest);
     let begun = jobs_for(name, survey);
     let mut plan = GuestRemoval {
@@ -96,6 +129,12 @@ pub(crate) fn plan(
         ..GuestRemoval::default()
     };
     let mut hosts = Vec::from_iter(begun.iter().flat_map(|job| job.hosts()));
+    for job in saved_jobs(name, survey) {
+        survey
+            .check_answer_unless_dead(&job.sites)
+            .map_err(unreachable)?;
+        hosts.extend(job.hosts());
+    }
     for disk in guest.disks() {
         hosts.extend(disk.hosts());
         if begun.iter().any(|job| job.resource == disk.name) {
@@ -105,13 +144,15 @@ pub(crate) fn plan(
             Some(why) => plan.kept.push(why),
             None => {
                 let id = run.wrapping_add(plan.disks.len() as u32);
-                plan.disks.push(removal::plan(disk, &without_it, id)?);
+                let removal = removal::plan(disk, &without_it, id)?;
+                plan.jobs.push(job_to_save(name, disk, &removal));
+                plan.disks.push(removal);
             }
         }
     }
     hosts.retain(|it| survey.find(it).is_none());
     plan.dead_hosts = unique(hosts);
-    plan.snapshots = snapshots_of(name, &plan.resources(), survey);
+    plan.snapshots = snapshots_of(name, &plan.jobs, survey);
     if deletes_volumes {
         for disk in &mut plan.disks {
             delete_volumes(disk, &begun, survey);
@@ -156,6 +197,8 @@ fn without_guest(guest: &SurveyedGuest<'_>) -> Survey {
         }
         let half_written = host.half_written.iter().map(|(name, _)| name.clone());
         host.left_promoted.extend(half_written);
+        host.jobs
+            .retain(|job| job.work != DiskWork::Remove(guest.name.clone()));
         host.configs.retain(|config| config.domu != *guest.name);
         if let Some(domus) = &mut host.domus {
             domus.remove(guest.name);

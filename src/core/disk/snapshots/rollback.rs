@@ -1,7 +1,7 @@
 //! Plans a rollback: which host writes each disk back, and what becomes of the config.
 
 use super::{
-    FoundSnapshot, SnapshotCopy, check_is_at_rest, present_config, runs, written_resources,
+    FoundSnapshot, SnapshotCopy, check_is_at_rest, of_domu, present_config, runs, written_resources,
 };
 use crate::core::disk::choose::prefer;
 use crate::core::disk::edit::FileChange;
@@ -9,7 +9,7 @@ use crate::core::disk::guests::{SurveyedGuest, text_of};
 use crate::core::disk::survey::{HostDisks, Survey};
 use crate::core::drbd::ConfiguredVolume;
 use crate::core::report::advice::{Advice, Note};
-use crate::core::report::names::{DomuName, HostName, ResourceName, unique};
+use crate::core::report::names::{DomuName, HostName, ResourceName, add_missing, unique};
 use crate::core::storage::lvm::{Fullness, VolumeName};
 use crate::core::stored::guest_snapshot::{GuestSnapshot, SnapshotDisk};
 use crate::msg;
@@ -29,9 +29,11 @@ pub(crate) struct RollbackPlan {
     pub writers: BTreeMap<HostName, Vec<DiskToWrite>>,
     /// The operator's files that get the text of the snapshot.
     pub config_files: Vec<(HostName, FileChange)>,
-    /// The disks that the domU has got since the snapshot.
+    /// The sound disks that the domU has got since the snapshot.
     pub later_disks: Vec<ResourceName>,
-    /// The config has changed, and the hosts that answer have only copies of it.
+    /// The later disks that a rollback to a snapshot which is lost has spoilt.
+    pub half_written: Vec<ResourceName>,
+    /// The config has changed, and its home does not answer, or a tool writes it.
     pub keeps_other_config: bool,
 }
 
@@ -56,6 +58,7 @@ pub(crate) fn plan(found: &FoundSnapshot<'_>, survey: &Survey) -> Result<Rollbac
         writers: BTreeMap::new(),
         config_files: Vec::new(),
         later_disks: Vec::new(),
+        half_written: Vec::new(),
         keeps_other_config: false,
     };
     let resources = unique(snapshot.disks.iter().map(|it| it.resource.clone()));
@@ -78,12 +81,25 @@ pub(crate) fn plan(found: &FoundSnapshot<'_>, survey: &Survey) -> Result<Rollbac
         }
     }
     if text_of(config) != snapshot.config {
-        plan.config_files =
-            SurveyedGuest::of(domu, survey).changes_from(config, &keeper.host, &snapshot.config);
-        plan.keeps_other_config = plan.config_files.is_empty();
-        plan.later_disks = written_resources(keeper, domu);
-        plan.later_disks.retain(|it| !snapshot.has_resource(it));
+        match SurveyedGuest::of(domu, survey).config_changes(&snapshot.config) {
+            Ok(changes) => plan.config_files = changes,
+            Err(_) => plan.keeps_other_config = true,
+        }
     }
+    for other in of_domu(survey, domu) {
+        let marks = survey.hosts.iter().flat_map(|host| &host.half_written);
+        for (name, _) in
+            marks.filter(|(name, id)| *id == other.saved.id && !snapshot.has_resource(name))
+        {
+            if other.is_usable() {
+                return Err(other.unfinished_rollback());
+            }
+            add_missing(&mut plan.half_written, [name.clone()]);
+        }
+    }
+    plan.later_disks = written_resources(keeper, domu);
+    plan.later_disks
+        .retain(|it| !snapshot.has_resource(it) && !plan.half_written.contains(it));
     Ok(plan)
 }
 
