@@ -28,6 +28,9 @@ use std::fmt::Display;
 pub(crate) fn print(context: Context<'_>) -> CommandResult<i32> {
     let system = context.system;
     let status = local_status(context);
+    let status = status.as_ref();
+    let fleet = status.map(|it| &it.fleet);
+    let rehearsal = fleet.map(|it| Rehearsal::of_standby(it, &it.domus()));
     let input = MetricsInput {
         boot_state: autostart_files::try_boot_state(system).ok(),
         daemon: system.lock_holder(autostart_files::DAEMON),
@@ -35,12 +38,10 @@ pub(crate) fn print(context: Context<'_>) -> CommandResult<i32> {
             .ok()
             .and_then(|us| state_file::read(system, &us).ok()),
         latest_migration: boot_record::read(system).last_migration.clone(),
-        domus: status.as_ref().map(domus),
-        missing_domus: status.as_ref().map(missing_domus).unwrap_or_default(),
-        rehearsal: status.as_ref().map(rehearse).unwrap_or_default(),
-        is_cluster_ready: status
-            .as_ref()
-            .map(|it| &it.fleet)
+        domus: status.map(|it| it.domus().iter().map(DomuLabels::of).collect()),
+        missing_domus: status.map(missing_domus).unwrap_or_default(),
+        rehearsal: rehearsal.unwrap_or_default(),
+        is_cluster_ready: fleet
             .filter(|it| it.has_cluster())
             .map(Fleet::is_cluster_ready),
         now: Moment::from(system.now()),
@@ -59,11 +60,6 @@ fn local_status(context: Context<'_>) -> Option<LocalStatus> {
     Some(status)
 }
 
-/// The labels of each domU that `xen-migrate status` lists.
-fn domus(status: &LocalStatus) -> Vec<DomuLabels> {
-    status.domus().iter().map(DomuLabels::of).collect()
-}
-
 /// The guests of other hosts that are down, for all that this standby sees. A dead host has no
 /// metrics that could tell of them. An unknown guest goes by the name of its disk.
 fn missing_domus(status: &LocalStatus) -> BTreeSet<String> {
@@ -78,11 +74,6 @@ fn missing_domus(status: &LocalStatus) -> BTreeSet<String> {
         names.remove(own.name.as_str());
     }
     names
-}
-
-/// What this host would start if one of its peers died.
-fn rehearse(status: &LocalStatus) -> Rehearsal {
-    Rehearsal::of_standby(&status.fleet, &status.fleet.domus())
 }
 
 /// The labels of one domU in the metrics.
@@ -124,6 +115,7 @@ struct MetricsInput {
     /// `None` if Xen does not answer.
     domus: Option<Vec<DomuLabels>>,
     missing_domus: BTreeSet<String>,
+    /// What this host would start if one of its peers died.
     rehearsal: Rehearsal,
     /// `None` without a cluster.
     is_cluster_ready: Option<bool>,
@@ -348,34 +340,22 @@ mod tests {
     use super::*;
     use crate::core::autostart::boot_state::StartOutcome;
     use crate::core::migration::testing::pair;
+    use crate::core::report::message::Message;
     use crate::core::start::Decision;
     use crate::core::stored::state_file::StateEntry;
-    use std::collections::BTreeSet;
 
     fn input() -> MetricsInput {
         let mut boot_state = BootState {
             version: 1,
             ..BootState::default()
         };
-        let wait = |why: &str| {
-            StartOutcome::Decided(Decision::wait(
-                crate::core::report::message::Message::plain(why),
-            ))
-        };
-        boot_state.record_outcome(
-            "mail.cfg",
-            Some("mail"),
-            Moment(100),
-            StartOutcome::Started(crate::msg!("all well")),
-        );
+        let wait = |why: &str| StartOutcome::Decided(Decision::wait(Message::plain(why)));
+        let started = StartOutcome::Started(Message::plain("all well"));
+        let rolled_back = StartOutcome::RolledBack(Message::plain("lost").into());
+        boot_state.record_outcome("mail.cfg", Some("mail"), Moment(100), started);
         boot_state.record_outcome("web.cfg", Some("web"), Moment(100), wait("not connected"));
         boot_state.record_outcome("web.cfg", Some("web"), Moment(160), wait("a resync"));
-        boot_state.record_outcome(
-            "a\"b\\c",
-            None,
-            Moment(170),
-            StartOutcome::RolledBack(crate::msg!("lost").into()),
-        );
+        boot_state.record_outcome("a\"b\\c", None, Moment(170), rolled_back);
         let beta = "dom0-beta".parse().unwrap();
         let state_entry = |domu: &str, state, open: &[&str]| StateEntry {
             resources_to_restore: open.iter().map(|r| r.parse().unwrap()).collect(),

@@ -137,7 +137,7 @@ fn obstacle_to_next_start(context: Context<'_>, domu: &Domu<'_>) -> Option<Note>
     let wanted = WantedStart::new(&planned, StartCause::Operator);
     let mut inquiry = PeerQuery::new(system, &host_state).with_answered_hosts(domu);
     let boot_state = autostart_files::try_boot_state(system).unwrap_or_default();
-    match inquiry.first_decision(system, &host_state, wanted, &boot_state) {
+    match inquiry.first_decision(wanted, &boot_state) {
         Decision::Wait(why) => Some(why),
         Decision::LeftAlone(why) if !why.is_healthy && !why.is_stopped_on_purpose => {
             Some(why.evidence)

@@ -33,12 +33,13 @@ const CLOSED_DISK_TIMEOUT: Duration = Duration::from_secs(30);
 pub(crate) struct Creation<'a> {
     pub call: Call,
     toolstack: Toolstack,
-    planned: &'a PlannedStart,
+    domu: &'a DomuName,
     /// The domains on this host before the creation.
     domains_before: Vec<Domain>,
 }
 
 /// Why a domU was not created, and what the attempt has left.
+#[derive(Debug)]
 pub(crate) struct CreateFailure {
     pub why: Message,
     /// Another process has created a domU with this name, which now uses the disks.
@@ -93,7 +94,7 @@ pub(crate) fn prepare<'a>(
     Ok(Creation {
         call: xen::create_call(toolstack, &path, memory, &lock)?,
         toolstack,
-        planned,
+        domu,
         domains_before,
     })
 }
@@ -121,8 +122,7 @@ impl Creation<'_> {
             }
         };
         let is_new = |d: &Domain| {
-            d.name == self.planned.domu.as_str()
-                && !self.domains_before.iter().any(|b| b.id == d.id)
+            d.name == self.domu.as_str() && !self.domains_before.iter().any(|b| b.id == d.id)
         };
         match (reported, domains.into_iter().find(is_new)) {
             (Ok(_), Some(domain)) => Ok((Some(domain), None)),
@@ -226,7 +226,7 @@ pub(crate) fn list_domains_with_retries(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::core::domu_config::DomuConfig;
+
     use crate::system::ExitStatus;
     use crate::system::fake::FakeSystem;
 
@@ -239,25 +239,13 @@ mod tests {
         line: &str,
     ) -> Result<(Option<Domain>, Option<Message>), CreateFailure> {
         let system = FakeSystem::new().answers("xl list", 0, &format!("{HEADER}{line}"), "");
-        let planned = PlannedStart {
-            path: "/etc/xen/web.cfg".to_string(),
-            domu: "web".parse().unwrap(),
-            disks: vec![],
-            config: DomuConfig {
-                name: "web".to_string(),
-                disks: vec![],
-                settings: Default::default(),
-                bridges: vec![],
-                needs: Default::default(),
-            },
-            bytes: vec![],
-        };
+
         let call =
             xen::create_call(Toolstack::Xl, "/run/xen-drbd-auto/web.cfg", 512, "domu-web").unwrap();
         Creation {
             call,
             toolstack: Toolstack::Xl,
-            planned: &planned,
+            domu: &"web".parse().unwrap(),
             domains_before: vec![],
         }
         .result(&system, answer)
@@ -279,23 +267,12 @@ mod tests {
     #[test]
     fn after_an_error_the_domain_belongs_to_another_process() {
         for line in [RUNS, NEVER_RAN] {
-            let Err(failure) = result(ended(3), line) else {
-                panic!("{line}")
-            };
-            assert!(
-                failure.name_taken
-                    && failure
-                        .why
-                        .english()
-                        .contains("already started by another process (id 7)"),
-                "{}",
-                failure.why.english()
-            );
+            let failure = result(ended(3), line).unwrap_err();
+            let why = failure.why.english();
+            assert!(failure.name_taken, "{why}");
+            assert!(why.contains("already started by another process (id 7)"));
         }
-        let Err(failure) = result(ended(3), "") else {
-            panic!()
-        };
-        assert!(!failure.name_taken);
+        assert!(!result(ended(3), "").unwrap_err().name_taken);
     }
 
     #[test]
@@ -318,9 +295,7 @@ mod tests {
             );
         }
         for answer in [ended(137), late()] {
-            let unfinished = result(answer, NEVER_RAN)
-                .err()
-                .and_then(|it| it.unfinished_domain);
+            let unfinished = result(answer, NEVER_RAN).unwrap_err().unfinished_domain;
             assert!(unfinished.is_some_and(|domain| domain.id == 7));
         }
     }
@@ -328,9 +303,7 @@ mod tests {
     #[test]
     fn after_success_the_domain_must_exist() {
         assert!(matches!(result(ended(0), RUNS), Ok((Some(_), None))));
-        let Err(failure) = result(ended(0), "") else {
-            panic!()
-        };
+        let failure = result(ended(0), "").unwrap_err();
         assert!(failure.why.english().contains("created, but gone at once") && !failure.name_taken);
     }
 }

@@ -145,12 +145,8 @@ impl<'a> OtherSurvivors<'a> {
             // The resync may have rewritten the peers' bitmap UUIDs for the absent host. This host
             // tells them its own, so that they can save their notes.
             let now = self.drbd.clone().with_current_replicas(system);
-            survivors::renew_absence_proofs(
-                system,
-                &hostname::host(system)?,
-                &now,
-                &[&file.resource],
-            );
+            let us = hostname::host(system)?;
+            survivors::renew_absence_proofs(system, &us, &now, &[&file.resource]);
         }
         Ok(())
     }

@@ -50,23 +50,25 @@ impl StartCheck<'_> {
 /// Asks the other hosts, inspects this one again, and has the gate decide. The caller holds the
 /// domU's lock.
 ///
-/// `before` is an earlier inspection of this host. A failover must have made it under the domU's
-/// lock, because the gate usually decides on that very one. For other starts it can be older.
-pub(crate) fn check<'a>(
+/// `before` is an earlier inspection of this host, which `inquiry` goes by from now on. A failover must
+/// have made it under the domU's lock, because the gate usually decides on that very one. For other
+/// starts it can be older.
+pub(crate) fn check<'a, 'h>(
     system: &dyn System,
-    before: &HostState,
+    before: &'h HostState,
     wanted: WantedStart<'a>,
     boot_state: &BootState,
-    inquiry: &mut PeerQuery,
+    inquiry: &mut PeerQuery<'h>,
 ) -> Result<StartCheck<'a>, InspectError> {
     let (planned, cause) = (wanted.planned, wanted.cause);
+    inquiry.host_state = before;
     // A failover asks the other hosts itself. The gate needs their answers only for a domU on
     // a shared resource, whose roles do not show where the domU runs.
     let must_ask = !cause.is_failover() || start_needs_all_sharing_hosts(&planned.disks);
     let (answers, host_state) = if must_ask {
         // Asking can take long, so it comes before the inspection that the claim relies on. The
         // cache saves detecting again what does not change, such as the host's name.
-        let answers = inquiry.ask_under_lock(system, before, planned, cause);
+        let answers = inquiry.ask_under_lock(planned, cause);
         (answers, before.to_cache().inspect(system)?)
     } else {
         // No time has passed, so `before` is still fresh.
@@ -117,19 +119,14 @@ impl<'a> Starter<'a> {
     }
 
     /// See [`check`].
-    pub(crate) fn check<'p>(
+    pub(crate) fn check<'p, 'h>(
         &self,
-        before: &HostState,
+        before: &'h HostState,
         wanted: WantedStart<'p>,
-        inquiry: &mut PeerQuery,
+        inquiry: &mut PeerQuery<'h>,
     ) -> Result<StartCheck<'p>, InspectError> {
-        check(
-            self.context.system,
-            before,
-            wanted,
-            &self.boot_state,
-            inquiry,
-        )
+        let system = self.context.system;
+        check(system, before, wanted, &self.boot_state, inquiry)
     }
 
     /// Promotes the disks, if the gate has permitted it. An error is the outcome of a start that
@@ -175,20 +172,17 @@ impl<'a> Starter<'a> {
             }
             Err(outcome) => outcome,
         };
-        let resources_to_restore = boot_state.resources_to_restore_for(domu);
+        let to_restore = boot_state.resources_to_restore_for(domu);
         let saved = match &kept_lock {
             // Nobody else has saved the boot state since `begin`, so ours is saved as a whole.
             Some(_) => note_and_save(context, wanted, &outcome, boot_state),
             // Other starts may have saved the boot state meanwhile, so ours must not replace it.
             // Only the outcome is carried over, and which options the claim has restored.
-            None => {
-                let restored = restored_resources(wanted, &resources_to_restore);
-                relock_and_save(context, &self.purpose, wanted, &outcome, &restored)
-            }
+            None => relock_and_save(context, &self.purpose, wanted, &outcome, &to_restore),
         };
         StartResult {
             outcome,
-            resources_to_restore,
+            resources_to_restore: to_restore,
             save_error: saved.err(),
         }
     }
@@ -205,29 +199,21 @@ impl<'a> Starter<'a> {
     }
 }
 
-/// The domU's own resources whose options need no restoring any more: all but `still_to_restore`.
-fn restored_resources(
-    wanted: WantedStart<'_>,
-    still_to_restore: &[ResourceName],
-) -> Vec<ResourceName> {
-    let mut restored = wanted.own_resources();
-    restored.retain(|name| !still_to_restore.contains(name));
-    restored
-}
-
 /// Takes the lock again, and adds the outcome to what other starts have saved meanwhile.
-/// `restored` has the resources whose options no longer need to be restored.
+/// Of the domU's own resources, only those in `to_restore` still need their options restored.
 fn relock_and_save(
     context: Context<'_>,
     purpose: &str,
     wanted: WantedStart<'_>,
     outcome: &StartOutcome,
-    restored: &[ResourceName],
+    to_restore: &[ResourceName],
 ) -> Result<(), Message> {
     let _lock = lock_starts(context, purpose).map_err(|failure| failure.text())?;
     let mut boot_state = autostart_files::boot_state(context.system, context.console);
-    for name in restored {
-        boot_state.record_options_restored(name);
+    for name in wanted.own_resources() {
+        if !to_restore.contains(&name) {
+            boot_state.record_options_restored(&name);
+        }
     }
     note_and_save(context, wanted, outcome, boot_state)
 }

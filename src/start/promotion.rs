@@ -51,8 +51,13 @@ pub(crate) fn set_fencing(
 ) -> Result<(), Message> {
     let version = drbd.major_version;
     let version = version.ok_or_else(|| msg!("cannot read the version of DRBD"))?;
-    let Some(proof) = proof_for_options(system, drbd, name, proof) else {
-        return Ok(());
+    let proof = match proof {
+        // Fencing may refuse the promotion without the dead peers, and force must be avoided. So
+        // this failover gets the options of a later start, which lift the fencing towards them.
+        Proof::DeadPeers if force_does_harm(system, drbd, name) => Proof::DeclaredDeadEarlier,
+        // Any other failover changes no option. If DRBD then refuses, `make_primary` uses force.
+        Proof::DeadPeers => return Ok(()),
+        other => other,
     };
     // DRBD 8.3 cannot change its fencing at run time, so its drbd.conf must have it.
     if !has_runtime_options(version) {
@@ -72,23 +77,6 @@ pub(crate) fn set_fencing(
     match changes_left.as_deref() {
         Some([]) => Ok(()),
         _ => Err(msg!("setting the fencing of DRBD {} had no effect", name)),
-    }
-}
-
-/// The proof whose options [`set_fencing`] sets. `None`: no option is to be changed.
-fn proof_for_options(
-    system: &dyn System,
-    drbd: &DrbdState,
-    name: &ResourceName,
-    proof: Proof,
-) -> Option<Proof> {
-    match proof {
-        // Fencing may refuse the promotion without the dead peers, and force must be avoided. So
-        // this failover gets the options of a later start, which lift the fencing towards them.
-        Proof::DeadPeers if force_does_harm(system, drbd, name) => Some(Proof::DeclaredDeadEarlier),
-        // Any other failover changes no option. If DRBD then refuses, `make_primary` uses force.
-        Proof::DeadPeers => None,
-        other => Some(other),
     }
 }
 

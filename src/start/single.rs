@@ -14,7 +14,7 @@ use crate::core::report::advice::Note;
 use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::report::message::Message;
-use crate::core::report::names::{DomuName, HostName, add_host};
+use crate::core::report::names::{DomuName, HostName, add_missing};
 use crate::core::report::xen::Toolstack;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::{Decision, StartCause};
@@ -33,7 +33,7 @@ use crate::start::better_replica;
 use crate::start::claim::Claim;
 use crate::start::inquiry::PeerQuery;
 use crate::start::memory;
-use crate::start::procedure::{StartResult, Starter};
+use crate::start::procedure::Starter;
 use crate::system::{SleepEnd, System};
 use crate::xen::ConfigError;
 use std::time::Duration;
@@ -91,31 +91,22 @@ pub(crate) fn start_with_answered_hosts(
     if let Some(in_fleet) = in_fleet {
         inquiry = inquiry.with_answered_hosts(in_fleet);
     }
-    let inquiry = &mut inquiry;
+
     let wanted = WantedStart {
         planned,
         cause,
         trust_quorum,
     };
-    let claim = claim_after_possible_reboot(
-        context,
-        &host_state,
-        wanted,
-        &mut starter.boot_state,
-        inquiry,
-    )?;
+    let claim =
+        claim_after_possible_reboot(context, wanted, &mut starter.boot_state, &mut inquiry)?;
     // Only a start that has claimed its disks goes into the history.
     let history_entry = claim
         .as_ref()
         .ok()
         .map(|claim| claim.begin_history_entry(context));
     // This creates the domain if the claim has succeeded, and saves the boot state.
-    let StartResult {
-        outcome,
-        save_error,
-        ..
-    } = starter.finish(wanted, claim);
-    let is_started = matches!(outcome, StartOutcome::Started(_));
+    let result = starter.finish(wanted, claim);
+    let is_started = matches!(result.outcome, StartOutcome::Started(_));
     if let Some(history_entry) = history_entry {
         history_entry.end(if is_started { Exit::Done } else { Exit::Failed });
     }
@@ -123,10 +114,10 @@ pub(crate) fn start_with_answered_hosts(
     if is_started && !cause.is_for_cluster() {
         record_start(context, &host_state, planned, &inquiry.last_snapshots);
     }
-    if let Some(why) = save_error {
+    if let Some(why) = result.save_error {
         return Err(failed(why));
     }
-    report_outcome(context, &host_state.host, domu, outcome)
+    report_outcome(context, &host_state.host, domu, result.outcome)
 }
 
 /// Prints that the domU runs on `host`, or returns why it was not started.
@@ -201,13 +192,12 @@ pub(crate) fn find_config(
 /// waits a minute and decides again. It fails only if that wait is cancelled.
 fn claim_after_possible_reboot<'a>(
     context: Context<'a>,
-    host_state: &HostState,
     wanted: WantedStart<'a>,
     boot_state: &mut BootState,
-    inquiry: &mut PeerQuery,
+    inquiry: &mut PeerQuery<'a>,
 ) -> Result<ClaimResult<'a>, Failure> {
-    let (system, planned) = (context.system, wanted.planned);
-    let first_try = decide_and_claim(system, host_state, wanted, boot_state, inquiry);
+    let planned = wanted.planned;
+    let first_try = decide_and_claim(wanted, boot_state, inquiry);
     let Err(StartOutcome::Decided(Decision::Wait(why))) = &first_try else {
         return Ok(first_try);
     };
@@ -224,9 +214,7 @@ fn claim_after_possible_reboot<'a>(
         return Err(not_started(&planned.domu, Exit::Failed, why));
     }
     // This asks the gate again under the domU's lock, without another delay.
-    Ok(Claim::begin(
-        system, host_state, wanted, boot_state, inquiry,
-    ))
+    Ok(Claim::begin(wanted, boot_state, inquiry))
 }
 
 /// Asks the gate about one domU, and claims its disks if it may be started now. The daemon uses
@@ -236,23 +224,16 @@ fn claim_after_possible_reboot<'a>(
 /// may be the case, the result is `Decision::Wait`, and `boot_state.maybe_rebooting` has the
 /// config.
 pub(crate) fn decide_and_claim<'a>(
-    system: &'a dyn System,
-    host_state: &HostState,
     wanted: WantedStart<'a>,
     boot_state: &mut BootState,
-    inquiry: &mut PeerQuery,
+    inquiry: &mut PeerQuery<'a>,
 ) -> ClaimResult<'a> {
-    let planned = wanted.planned;
-    let decided = inquiry.first_decision(system, host_state, wanted, boot_state);
-    let could_miss_reboot = could_miss_reboot(host_state, planned);
-    let now = Moment::from(system.now());
-    match boot_state.delay_claim_if_maybe_rebooting(
-        planned.boot_state_key(),
-        now,
-        decided,
-        could_miss_reboot,
-    ) {
-        Decision::MayStart(_) => Claim::begin(system, host_state, wanted, boot_state, inquiry),
+    let file = wanted.planned.boot_state_key();
+    let decided = inquiry.first_decision(wanted, boot_state);
+    let could_miss_reboot = could_miss_reboot(inquiry.host_state, wanted.planned);
+    let now = Moment::from(inquiry.system.now());
+    match boot_state.delay_claim_if_maybe_rebooting(file, now, decided, could_miss_reboot) {
+        Decision::MayStart(_) => Claim::begin(wanted, boot_state, inquiry),
         decision => Err(StartOutcome::Decided(decision)),
     }
 }
@@ -307,10 +288,10 @@ fn absent_hosts_not_declared_dead(
         let links = host_state.drbd.absent_links(name);
         for host in links.iter().filter_map(DrbdLink::host) {
             let declares_it_dead =
-                |dead: &DeadHost| dead.host.same_host(host) && dead.disks.contains_key(name);
-            let has_answered = others.iter().any(|there| there.host.same_host(host));
+                |dead: &DeadHost| dead.host == *host && dead.disks.contains_key(name);
+            let has_answered = others.iter().any(|there| there.host == *host);
             if !has_answered && !declared_dead.iter().any(declares_it_dead) {
-                add_host(&mut hosts, host);
+                add_missing(&mut hosts, [host.clone()]);
             }
         }
     }

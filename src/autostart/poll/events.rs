@@ -168,13 +168,8 @@ mod tests {
             let past = events.iter().filter(|(at, _)| *at <= began);
             past.for_each(|(_, line)| snapshot.apply(line));
             system.sleep(ms(30));
-            wait(
-                &system,
-                ms(100_000),
-                &names(&["r0"]),
-                Some(snapshot.replicas()),
-                &mut None,
-            );
+            let seen = Some(snapshot.replicas());
+            wait(&system, ms(100_000), &names(&["r0"]), seen, &mut None);
             limit_turn_rate(&system, began);
         }
         assert_eq!(turns, [0, 60_000, 61_000, 62_000, 90_000]);
@@ -211,13 +206,8 @@ mod tests {
         while system.clock() < until {
             let began = system.clock();
             turns += 1;
-            wait(
-                &system,
-                until,
-                &watched,
-                Some(observed.clone()),
-                &mut previous_views,
-            );
+            let seen = Some(observed.clone());
+            wait(&system, until, &watched, seen, &mut previous_views);
             limit_turn_rate(&system, began);
         }
         turns
@@ -283,17 +273,14 @@ mod tests {
             "destroy resource name:r0",
             "create device name:r0 volume:1 minor:7",
             "rename resource name:r0 new_name:r7",
-            "rename resource name:r2 new_name:r1",
         ] {
-            let brought = format!("{line}\n").starts_with("rename resource name:r2");
-            let first = if brought {
-                vec!["exists resource name:r2 role:Secondary"]
-            } else {
-                vec![]
-            };
-            let lines: Vec<&str> = first.into_iter().chain([line]).collect();
-            assert!(is_change(&["r0", "r1"], &observed, &lines), "{line}");
+            assert!(is_change(&["r0", "r1"], &observed, &[line]), "{line}");
         }
+        let renamed_to_watched = [
+            "exists resource name:r2 role:Secondary",
+            "rename resource name:r2 new_name:r1",
+        ];
+        assert!(is_change(&["r0", "r1"], &observed, &renamed_to_watched));
     }
 
     #[test]

@@ -21,14 +21,9 @@ const LATE_DISK_PAUSE: Duration = Duration::from_secs(60);
 /// What the choice of a pause keeps for the next one.
 #[derive(Default)]
 pub(super) struct TurnPauses {
-    /// `None` until a backoff has begun.
-    backoff: Option<NextBackoff>,
-}
-
-/// How the backoff goes on.
-struct NextBackoff {
-    pause: Duration,
-    /// The state of the watched resources when the pause was chosen.
+    /// The last pause of the backoff. `None` until one has begun.
+    backoff: Option<Duration>,
+    /// The state of the watched resources when that pause was chosen.
     replicas: Option<Vec<Replica>>,
 }
 
@@ -40,7 +35,6 @@ impl TurnPauses {
         system: &dyn System,
         round: &Round,
         replicas: Option<&[Replica]>,
-        has_checked_all: bool,
     ) -> Duration {
         let mut pause = random_pause(system);
         let has_late_disk = !round.boot_state.late_disks.is_empty();
@@ -49,7 +43,7 @@ impl TurnPauses {
         }
         // A domU on a shared resource may wait for its volume, or for another host's sshd.
         if round.waits_without_event || has_late_disk {
-            pause = pause.min(self.next_backoff_pause(replicas, has_checked_all));
+            pause = pause.min(self.next_backoff_pause(round, replicas));
         }
         if round.waits_for_a_lock {
             pause = pause.min(FIRST_BACKOFF_PAUSE);
@@ -65,23 +59,18 @@ impl TurnPauses {
         pause
     }
 
-    /// Returns the next pause of the backoff, and doubles it for the next call.
+    /// The next pause of the backoff.
     ///
     /// The backoff begins anew when the domUs may wait for something else than before: after a
     /// change in DRBD, and after a check of all domUs, as for a `reload`.
-    fn next_backoff_pause(
-        &mut self,
-        replicas: Option<&[Replica]>,
-        has_checked_all: bool,
-    ) -> Duration {
-        let pause = match self.backoff.take() {
-            Some(next) if next.replicas.as_deref() == replicas && !has_checked_all => next.pause,
+    fn next_backoff_pause(&mut self, round: &Round, replicas: Option<&[Replica]>) -> Duration {
+        let is_same_wait = self.replicas.as_deref() == replicas && !round.checks_all;
+        let pause = match self.backoff {
+            Some(last) if is_same_wait => last.saturating_mul(2),
             _ => FIRST_BACKOFF_PAUSE,
         };
-        self.backoff = Some(NextBackoff {
-            pause: pause.saturating_mul(2),
-            replicas: replicas.map(<[Replica]>::to_vec),
-        });
+        self.backoff = Some(pause);
+        self.replicas = replicas.map(<[Replica]>::to_vec);
         pause
     }
 }

@@ -59,8 +59,11 @@ pub fn run(context: Context<'_>, service_options: Option<StartOptions>) -> Comma
             notify_of_end(system);
             return Ok(0);
         };
-        notify_of_wait(system);
-        let seen_by_turn = daemon.take_replicas_of_turn();
+        // The service is ready after the first turn. Each notice also resets its watchdog.
+        system.notify_service_manager(&format!(
+            "READY=1\nWATCHDOG=1\nSTATUS=waiting; {SHOW_STATUS}"
+        ));
+        let seen_by_turn = daemon.replicas_of_turn.take();
         events::wait(system, until, &watched, seen_by_turn, &mut previous_views);
         events::limit_turn_rate(system, turn_began);
     }
@@ -79,24 +82,13 @@ fn first_trigger(
     // If a daemon should have been running and none was, it has crashed, and the service manager
     // has restarted it.
     let has_crashed = !has_replaced_daemon && boot_state.wants_a_daemon();
-    if !has_crashed {
-        return RoundTrigger::Start(options);
-    }
-    // A round over all domUs was interrupted, so some may have no decision yet.
-    if boot_state.has_unfinished_round {
+    // If it was in a round over all domUs, some may have no decision yet.
+    if !has_crashed || boot_state.has_unfinished_round {
         return RoundTrigger::Start(options);
     }
     // The earlier decisions stay valid. A check of all domUs would start one again that an admin
     // has shut down since.
     RoundTrigger::Resume(options)
-}
-
-/// Tells the service manager that the service is ready, which it is after the first turn. Each call
-/// also resets its watchdog.
-fn notify_of_wait(system: &dyn System) {
-    system.notify_service_manager(&format!(
-        "READY=1\nWATCHDOG=1\nSTATUS=waiting; {SHOW_STATUS}"
-    ));
 }
 
 /// Tells the service manager why the daemon exits.

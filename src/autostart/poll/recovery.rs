@@ -115,8 +115,7 @@ fn marked_domus(
 /// its own recovery.
 fn is_left_to_home(entry: &StateEntry, host_state: &HostState, boot_state: &BootState) -> bool {
     // The `host` of an entry `Leaving` is the target.
-    let is_target = |home: &HostName| home.same_host(&entry.host);
     let is_going_home =
-        entry.state == MigrationState::Leaving && entry.home.as_ref().is_some_and(is_target);
+        entry.state == MigrationState::Leaving && entry.home.as_ref() == Some(&entry.host);
     is_going_home && boot_state.has_run_here(&entry.domu) && !host_state.has_domain(&entry.domu)
 }

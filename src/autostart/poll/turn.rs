@@ -14,7 +14,7 @@ use crate::core::report::names::ResourceName;
 use crate::core::stored::state_file::Moment;
 use crate::host::context::Context;
 use crate::host::observe::inspect::{HostState, HostStateCache};
-use crate::host::store::autostart_files;
+use crate::host::store::autostart_files::{self, DAEMON, ROUND_LOCK};
 use crate::start::lock::lock;
 use crate::system::{LockGuard, System};
 use std::time::Duration;
@@ -52,7 +52,7 @@ pub struct Daemon {
     // What earlier turns have found.
     /// The state of the watched resources as the last turn saw it, for the wait to compare with.
     /// `None` if that turn ran no round, or could not read DRBD.
-    replicas_of_turn: Option<Vec<Replica>>,
+    pub(super) replicas_of_turn: Option<Vec<Replica>>,
     this_host: Option<DetectedHost>,
     pauses: TurnPauses,
 }
@@ -76,7 +76,7 @@ impl Daemon {
         system: &dyn System,
         trigger: RoundTrigger,
     ) -> Result<Daemon, Failure> {
-        let lock = lock(system, autostart_files::DAEMON, "xen-drbd-auto daemon")?;
+        let lock = lock(system, DAEMON, "xen-drbd-auto daemon")?;
         Ok(Daemon {
             lock: Some(lock),
             checks_all: matches!(trigger, RoundTrigger::Start(_)),
@@ -93,7 +93,7 @@ impl Daemon {
     pub fn run_turn(&mut self, context: Context<'_>) -> AfterTurn {
         let system = context.system;
         if system.is_stop_requested() {
-            let round_lock = lock(system, autostart_files::ROUND_LOCK, "xen-drbd-auto ending");
+            let round_lock = lock(system, ROUND_LOCK, "xen-drbd-auto ending");
             return self.end(context, round_lock.is_ok());
         }
         // If this turn ends early, the next wait must not compare with an older turn's replicas.
@@ -105,23 +105,18 @@ impl Daemon {
         let checks_all = std::mem::take(&mut self.checks_all) || is_reload;
         // This lock is held until the turn has decided whether the daemon ends. Otherwise a `start`
         // could leave its waiting domUs to a daemon that is about to exit.
-        let round_lock = lock(
-            system,
-            autostart_files::ROUND_LOCK,
-            "xen-drbd-auto looking again",
-        );
+        let round_lock = lock(system, ROUND_LOCK, "xen-drbd-auto looking again");
         let (cache, detected_at) = self.take_host_cache(system.clock());
         let result = match &round_lock {
             Ok(_) => round::run(context, self.trigger, checks_all, cache),
             Err(failure) => Err(failure.clone()),
         };
-        let mut round = match result {
+        let round = match result {
             Ok(round) => round,
             Err(failure) => return self.postpone(system, checks_all, &failure),
         };
         self.trigger = RoundTrigger::Recheck;
-        let host_state = round.host_state.take();
-        self.this_host = host_state.as_ref().map(|state| DetectedHost {
+        self.this_host = round.host_state.as_ref().map(|state| DetectedHost {
             cache: state.to_cache(),
             detected_at,
         });
@@ -131,13 +126,32 @@ impl Daemon {
         if !round.boot_state.has_pending_work() || system.is_stop_requested() {
             return self.end(context, round_lock.is_ok());
         }
-        let pause = self.plan_next_turn(system, &mut round, host_state.as_ref(), checks_all);
-        schedule_next_turn(system, round, pause)
+        self.schedule_next_turn(system, round)
     }
 
-    /// Hands [`Daemon::replicas_of_turn`] to the wait that follows the turn.
-    pub(super) fn take_replicas_of_turn(&mut self) -> Option<Vec<Replica>> {
-        self.replicas_of_turn.take()
+    /// Notes what the wait compares with and what the next turn recovers, and saves the time of that
+    /// turn in the boot state.
+    fn schedule_next_turn(&mut self, system: &dyn System, mut round: Round) -> AfterTurn {
+        // `watched_replicas` and `wait` need them sorted.
+        round.watched_resources.sort_unstable();
+        round.watched_resources.dedup();
+        let host_state = round.host_state.as_ref();
+        self.replicas_of_turn = host_state
+            .and_then(replicas_if_readable)
+            .map(|replicas| watched_replicas(replicas, &round.watched_resources));
+
+        let replicas = self.replicas_of_turn.as_deref();
+        let usual_pause = self.pauses.choose(system, &round, replicas);
+        let pause = match self.recoveries.plan(system, host_state, &round.boot_state) {
+            RecoveryTiming::AtOnce => Duration::ZERO,
+            RecoveryTiming::AfterUsualPause => usual_pause,
+        };
+        round.boot_state.next_check = Some(Moment::from(system.now() + pause));
+        system.log_error(autostart_files::save_boot_state(system, &round.boot_state));
+        AfterTurn::Wait {
+            until: system.clock() + pause,
+            watched: round.watched_resources,
+        }
     }
 
     /// Takes what an earlier turn has detected of this host, with the time of that. If it is too
@@ -147,30 +161,6 @@ impl Daemon {
         match self.this_host.take() {
             Some(host) if now < host.detected_at + max_age => (Some(host.cache), host.detected_at),
             _ => (None, now),
-        }
-    }
-
-    /// Notes what the wait compares with and what the next turn recovers, and returns the pause
-    /// before that turn. `host_state` is `None` if the round could not read this host.
-    fn plan_next_turn(
-        &mut self,
-        system: &dyn System,
-        round: &mut Round,
-        host_state: Option<&HostState>,
-        has_checked_all: bool,
-    ) -> Duration {
-        // `watched_replicas` and `wait` need them sorted.
-        round.watched_resources.sort_unstable();
-        round.watched_resources.dedup();
-        self.replicas_of_turn = host_state
-            .and_then(replicas_if_readable)
-            .map(|replicas| watched_replicas(replicas, &round.watched_resources));
-
-        let replicas = self.replicas_of_turn.as_deref();
-        let usual_pause = self.pauses.choose(system, round, replicas, has_checked_all);
-        match self.recoveries.plan(system, host_state, &round.boot_state) {
-            RecoveryTiming::AtOnce => Duration::ZERO,
-            RecoveryTiming::AfterUsualPause => usual_pause,
         }
     }
 
@@ -226,16 +216,6 @@ impl Daemon {
             "nothing waits any more: the daemon goes"
         });
         AfterTurn::Done
-    }
-}
-
-/// Saves the time of the next turn in the boot state, and returns the wait until then.
-fn schedule_next_turn(system: &dyn System, mut round: Round, pause: Duration) -> AfterTurn {
-    round.boot_state.next_check = Some(Moment::from(system.now() + pause));
-    system.log_error(autostart_files::save_boot_state(system, &round.boot_state));
-    AfterTurn::Wait {
-        until: system.clock() + pause,
-        watched: round.watched_resources,
     }
 }
 

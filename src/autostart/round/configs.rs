@@ -4,7 +4,7 @@
 //! one domU after the other. When there are as many claims as `--jobs` allows, their domUs are
 //! *created* in parallel.
 
-use super::{Round, RoundScope};
+use super::Round;
 use crate::autostart::pause::StartPause;
 use crate::core::autostart::boot_state::StartOutcome;
 use crate::core::report::advice::{Advice, Note};
@@ -35,16 +35,17 @@ pub(super) fn check_and_start(
     context: Context<'_>,
     host_state: &HostState,
     configs: &[NamedConfig],
-    scope: RoundScope,
+
     round: &mut Round,
 ) -> Vec<DomuName> {
     let system = context.system;
     let mut checker = ConfigChecker {
         context,
         host_state,
-        cause: match scope {
-            RoundScope::AllDomus => StartCause::Boot,
-            RoundScope::WaitingDomus => StartCause::DaemonRetry,
+        cause: if round.checks_all {
+            StartCause::Boot
+        } else {
+            StartCause::DaemonRetry
         },
         inquiry: PeerQuery::new(system, host_state),
         pause: StartPause::read(context),
@@ -53,7 +54,7 @@ pub(super) fn check_and_start(
         round,
     };
     for (file, planned) in configs {
-        if !scope.includes(&checker.round.boot_state, file) {
+        if !checker.round.includes(file) {
             continue;
         }
         // The pause between two starts comes before the claim. After it, the disks would be Primary
@@ -79,8 +80,11 @@ pub(super) fn check_and_start(
         }
     }
     checker.create_claimed_domus();
-    if scope == RoundScope::AllDomus && !system.is_stop_requested() {
-        checker.fetch_stop_marks_of_other_domus(configs);
+    // A domU that does not start here at boot may have been stopped or started while this host was
+    // down, and a later failover has to know that.
+    if checker.round.checks_all && !system.is_stop_requested() {
+        let started_at_boot = Vec::from_iter(configs.iter().flat_map(|(_, planned)| planned));
+        checker.inquiry.learn_missed_marks(&started_at_boot);
     }
     checker.with_takeover_elsewhere
 }
@@ -92,7 +96,7 @@ struct ConfigChecker<'a> {
     host_state: &'a HostState,
     cause: StartCause,
     /// Asks the other hosts, and remembers which of them do not answer.
-    inquiry: PeerQuery,
+    inquiry: PeerQuery<'a>,
     /// The pause between two starts.
     pause: StartPause,
     /// The claims whose domUs are still to be created.
@@ -136,23 +140,14 @@ impl<'a> ConfigChecker<'a> {
             let fault = Decision::Fault(Note::new(what, [fix]).to_message());
             return Err(StartOutcome::Decided(fault));
         }
-        let is_locked = || {
-            system
-                .lock_holder(&domu_lock::lock_name(&planned.domu))
-                .is_some()
-        };
+        let lock = domu_lock::lock_name(&planned.domu);
+        let is_locked = || system.lock_holder(&lock).is_some();
         let was_locked = is_locked();
         let boot_state = &mut self.round.boot_state;
         let wanted = WantedStart::with_saved_trust_quorum(planned, self.cause, boot_state);
-        let claim = decide_and_claim(
-            system,
-            self.host_state,
-            wanted,
-            boot_state,
-            &mut self.inquiry,
-        );
+        let claim = decide_and_claim(wanted, boot_state, &mut self.inquiry);
         // The next round finds what has come of it.
-        if matches!(claim, Err(StartOutcome::Decided(Decision::Wait(_)))) {
+        if claim.as_ref().is_err_and(StartOutcome::is_wait) {
             self.round.waits_for_a_lock |= was_locked || is_locked();
             stuck::end_of_domu(self.context, self.host_state, &planned.domu);
         }
@@ -211,12 +206,14 @@ impl<'a> ConfigChecker<'a> {
             self.round.exit = Exit::Usage;
         }
         // No change in DRBD mends a fault, or matters to a domU that is here already.
-        let needs_no_watching = is_fault
-            || matches!(
-                result,
-                StartOutcome::Started(_) | StartOutcome::Decided(Decision::Exists(_))
-            );
-        if !needs_no_watching && let Some(planned) = planned {
+        let is_here = matches!(
+            result,
+            StartOutcome::Started(_) | StartOutcome::Decided(Decision::Exists(_))
+        );
+        if !is_fault
+            && !is_here
+            && let Some(planned) = planned
+        {
             self.watch_disks(planned);
         }
         let was_claimed = !matches!(result, StartOutcome::Decided(_));
@@ -244,17 +241,5 @@ impl<'a> ConfigChecker<'a> {
             .iter()
             .any(|disk| disk.is_missing() || disk.stack.is_some());
         self.round.waits_without_event |= may_use_shared;
-    }
-
-    /// Asks the other hosts for the stop marks of the domUs that do not start here at boot. Such a
-    /// domU may have been stopped or started while this host was down, and a later failover has to
-    /// know that.
-    fn fetch_stop_marks_of_other_domus(&mut self, configs: &[NamedConfig]) {
-        let started_at_boot: Vec<_> = configs
-            .iter()
-            .filter_map(|(_, planned)| planned.as_ref().ok())
-            .collect();
-        self.inquiry
-            .learn_missed_marks(self.context.system, self.host_state, &started_at_boot);
     }
 }

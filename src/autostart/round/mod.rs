@@ -3,8 +3,8 @@
 //!
 //! The boot state is the file with all decisions since the boot. [`run`] takes these steps:
 //!
-//! 1. Inspect this host,  attach its [`late_disks`], and read the
-//!    configs. If the host or the configs cannot be read, the domUs wait ([`unreadable`]).
+//! 1. Inspect this host, attach its [`late_disks`], and read the configs. If the host or the
+//!    configs cannot be read, the domUs wait ([`unreadable`]).
 //! 2. Keep the declarations of dead hosts valid after a resync ([`Round::renew_absence_proofs`]).
 //! 3. Decide about each domU. For one that may start, claim its disks and create it ([`configs`]).
 //! 4. Correct the takeovers of the domUs that now run on another host than before.
@@ -40,28 +40,13 @@ pub(crate) enum RoundTrigger {
     Recheck,
 }
 
-/// Which domUs a round checks.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum RoundScope {
-    /// All that start at boot. That is done at the boot, and for a `start` or a `reload`.
-    AllDomus,
-    /// Only those without a *final* result, such as "started" or "its config has an error". This is
-    /// the daemon's usual round.
-    WaitingDomus,
-}
-
-impl RoundScope {
-    /// Whether the round checks the domU of this config.
-    fn includes(self, boot_state: &BootState, file: &str) -> bool {
-        let last = boot_state.last_entry(file);
-        self == RoundScope::AllDomus || !last.is_some_and(DecisionEntry::is_final)
-    }
-}
-
 /// The result of a round.
 #[derive(Debug)]
 pub(crate) struct Round {
     pub boot_state: BootState,
+    /// It checks all domUs that start at boot, as at the boot, and for a `start` or a `reload`. The
+    /// daemon's usual round checks only those without a *final* result, such as "started".
+    pub checks_all: bool,
     /// The DRBD resources of the waiting domUs. If one changes, the daemon checks again.
     pub watched_resources: Vec<ResourceName>,
     /// A domU on a shared resource waits. It may be waiting for its volume or for another host's
@@ -77,7 +62,7 @@ pub(crate) struct Round {
     pub save_error: Option<Message>,
 }
 
-/// Runs a round. The caller holds the lock for rounds. `checks_all` chooses the [`RoundScope`].
+/// Runs a round. The caller holds the lock for rounds. See [`Round::checks_all`].
 /// `cache` has the name and the toolstack of this host, if an earlier round has detected them.
 pub(crate) fn run(
     context: Context<'_>,
@@ -86,22 +71,30 @@ pub(crate) fn run(
     cache: Option<HostStateCache>,
 ) -> Result<Round, Failure> {
     let system = context.system;
-    let scope = if checks_all {
-        RoundScope::AllDomus
-    } else {
-        RoundScope::WaitingDomus
+    let mut round = Round {
+        boot_state: begin_boot_state(context, trigger, checks_all),
+        checks_all,
+        watched_resources: vec![],
+        waits_without_event: false,
+        waits_for_a_lock: false,
+        host_state: None,
+        exit: Exit::Done,
+        save_error: None,
     };
-    let mut round = Round::new(begin_boot_state(context, trigger, scope));
 
-    let mut host_state = match inspect_this_host(context, cache) {
+    // The cache fails if the toolstack has been replaced. So after any error with it, this host is
+    // inspected from scratch.
+    let inspected = match cache.map(|cache| cache.inspect(system)) {
+        Some(Ok(host_state)) => Ok(host_state),
+        Some(Err(_)) | None => inspect::host_state(system, context.toolstack),
+    };
+    let mut host_state = match inspected {
         Ok(host_state) => host_state,
         Err(error) => {
             if matches!(error, InspectError::FaultyFile(_)) {
                 round.exit = Exit::Usage;
             }
-            unreadable::let_all_wait(context, &mut round.boot_state, scope, error.into());
-            round.save(system);
-            return Ok(round);
+            return Ok(unreadable::let_all_wait(context, round, error.into()));
         }
     };
     if late_disks::attach(system, &host_state.drbd, &mut round.boot_state) {
@@ -111,17 +104,13 @@ pub(crate) fn run(
         Ok(configs) => configs,
         // A `start` fails to its caller. The daemon goes on, and checks again later.
         Err(why) if matches!(trigger, RoundTrigger::Start(_)) => return Err(failed(why)),
-        Err(why) => {
-            unreadable::let_all_wait(context, &mut round.boot_state, scope, why);
-            round.save(system);
-            return Ok(round);
-        }
+        Err(why) => return Ok(unreadable::let_all_wait(context, round, why)),
     };
     unreadable::forget_missing_configs(context, &mut round.boot_state, &configs, trigger);
 
-    round.renew_absence_proofs(system, &host_state, scope);
+    round.renew_absence_proofs(system, &host_state);
     let claimed_with_takeover_elsewhere =
-        configs::check_and_start(context, &host_state, &configs, scope, &mut round);
+        configs::check_and_start(context, &host_state, &configs, &mut round);
     // A takeover belongs on the host that runs the domU, and ends if that is the domU's home. Two
     // kinds may be out of place now: one on this host whose domU runs elsewhere, and one on another
     // host whose domU this round has started here.
@@ -129,7 +118,7 @@ pub(crate) fn run(
         placement::relocate_takeovers(context, &host_state, &claimed_with_takeover_elsewhere);
     }
     // A round over all domUs is finished now, unless a signal has cut it short.
-    if scope == RoundScope::AllDomus && !system.is_stop_requested() {
+    if checks_all && !system.is_stop_requested() {
         round.boot_state.has_unfinished_round = false;
     }
     interrupted_claims::undo_all(context, &mut round.boot_state);
@@ -142,7 +131,7 @@ pub(crate) fn run(
 
 /// Reads the boot state and notes the options of this round. Before a round over all domUs it is
 /// saved as unfinished, so that a crash leaves a trace.
-fn begin_boot_state(context: Context<'_>, trigger: RoundTrigger, scope: RoundScope) -> BootState {
+fn begin_boot_state(context: Context<'_>, trigger: RoundTrigger, checks_all: bool) -> BootState {
     let system = context.system;
     let mut boot_state = autostart_files::boot_state_for_update(system, context.console);
     match trigger {
@@ -161,7 +150,7 @@ fn begin_boot_state(context: Context<'_>, trigger: RoundTrigger, scope: RoundSco
     record::take_in_older_files(system);
     boot_state.begin_starts();
     boot_state.daemon_stopped_at = None;
-    if scope == RoundScope::AllDomus {
+    if checks_all {
         boot_state.has_unfinished_round = true;
         // An error can wait: a claim fails if it cannot save the boot state, and the last save of
         // the round reports the error.
@@ -170,30 +159,11 @@ fn begin_boot_state(context: Context<'_>, trigger: RoundTrigger, scope: RoundSco
     boot_state
 }
 
-/// Inspects this host, with the help of the cache if there is one.
-fn inspect_this_host(
-    context: Context<'_>,
-    cache: Option<HostStateCache>,
-) -> Result<HostState, InspectError> {
-    // The cache fails if the toolstack has been replaced. So after any error with it, this host is
-    // inspected from scratch.
-    match cache.and_then(|cache| cache.inspect(context.system).ok()) {
-        Some(host_state) => Ok(host_state),
-        None => inspect::host_state(context.system, context.toolstack),
-    }
-}
-
 impl Round {
-    fn new(boot_state: BootState) -> Round {
-        Round {
-            boot_state,
-            watched_resources: vec![],
-            waits_without_event: false,
-            waits_for_a_lock: false,
-            host_state: None,
-            exit: Exit::Done,
-            save_error: None,
-        }
+    /// Whether the round checks the domU of this config.
+    fn includes(&self, file: &str) -> bool {
+        let last = self.boot_state.last_entry(file);
+        self.checks_all || !last.is_some_and(DecisionEntry::is_final)
     }
 
     /// Saves the boot state. An error does not stop the round, and the daemon goes on waiting.
@@ -208,20 +178,11 @@ impl Round {
     /// its target, so the target has to get the proof back from the others (see
     /// [`crate::core::stored::absence`]). That must be repeated when a running resync has ended. Such
     /// resources are kept in `resyncing`, and watched.
-    fn renew_absence_proofs(
-        &mut self,
-        system: &dyn System,
-        host_state: &HostState,
-        scope: RoundScope,
-    ) {
+    fn renew_absence_proofs(&mut self, system: &dyn System, host_state: &HostState) {
         let drbd = &host_state.drbd;
-        let mut resources: Vec<_> = drbd
-            .replicas
-            .iter()
-            .map(|replica| &replica.resource)
-            .collect();
+        let mut resources = Vec::from_iter(drbd.replicas.iter().map(|it| &it.resource));
         // The daemon's usual round only follows the resyncs that an earlier round has found.
-        if scope == RoundScope::WaitingDomus {
+        if !self.checks_all {
             resources.retain(|resource| self.boot_state.resyncing.contains(resource));
         }
         let still_resyncing =

@@ -1,7 +1,7 @@
 //! What a round does if it cannot inspect this host or read the configs, or if a config is gone.
 //! The domUs concerned wait, so that the daemon checks them again.
 
-use super::{RoundScope, RoundTrigger};
+use super::{Round, RoundTrigger};
 use crate::core::autostart::boot_state::{BootState, StartOutcome};
 use crate::core::report::advice::Note;
 use crate::core::report::command::OwnCommand;
@@ -14,32 +14,29 @@ use crate::msg;
 use crate::system::System;
 use std::collections::BTreeSet;
 
-/// Records that all domUs of the round wait, because no decision is possible, and prints `why`.
-pub(super) fn let_all_wait(
-    context: Context<'_>,
-    boot_state: &mut BootState,
-    scope: RoundScope,
-    why: Message,
-) {
+/// Ends a round in which no decision is possible: all its domUs wait. Prints `why`.
+pub(super) fn let_all_wait(context: Context<'_>, mut round: Round, why: Message) -> Round {
     let system = context.system;
     let files = match autostart_files::config_file_names(system) {
         // Each of these gets a decision below. The daemon checks waiting domUs again, so a round
         // over all of them counts as finished.
         Ok(files) => {
-            if scope == RoundScope::AllDomus {
-                boot_state.has_unfinished_round = false;
+            if round.checks_all {
+                round.boot_state.has_unfinished_round = false;
             }
             files
         }
         // Only the domUs of earlier rounds are known, so an unfinished round stays unfinished.
-        Err(_) => boot_state.domus.keys().cloned().collect(),
+        Err(_) => round.boot_state.domus.keys().cloned().collect(),
     };
     for file in files {
-        if scope.includes(boot_state, &file) {
-            record_wait(system, boot_state, &file, why.clone());
+        if round.includes(&file) {
+            record_wait(system, &mut round.boot_state, &file, why.clone());
         }
     }
     context.err(msg!("no domU can be started: {}", why));
+    round.save(system);
+    round
 }
 
 /// Removes the domUs from the boot state whose config is no longer among `configs`.
@@ -70,10 +67,8 @@ pub(super) fn forget_missing_configs(
 /// Records that the domU of a config waits. The config has not been read in this round, so the
 /// domU's name is the one from earlier rounds, if there is one.
 fn record_wait(system: &dyn System, boot_state: &mut BootState, file: &str, why: impl Into<Note>) {
-    let domu = boot_state
-        .domus
-        .get(file)
-        .and_then(|domu| domu.domu.clone());
+    let known = boot_state.domus.get(file);
+    let domu = known.and_then(|it| it.domu.clone());
     let result = StartOutcome::Decided(Decision::Wait(why.into()));
     boot_state.record_outcome(file, domu.as_deref(), Moment::from(system.now()), result);
 }

@@ -3,25 +3,18 @@
 //! The daemon stops checking a domU once its result is *final*: for example, it was started, has
 //! run on a peer for a while, is off, or has a faulty config. The domU may be migrated, shut down
 //! or started afterwards. So [`find_changes`] asks the gate again, without acting on its
-//! [`Decision`], which is one of these:
-//!
-//! * `Claim`: the domU is down, and may be started. `Wait`: that is not certain.
-//! * `Exists`: it is on this host. `Migrated`: the state file has it on another.
-//! * `LeftAlone`: it is left alone, because another host uses it, or it was stopped on purpose.
-//! * `Fault`: its config cannot be used.
+//! [`Decision`].
 
 use super::input::StatusInput;
-use crate::core::autostart::boot_state::{DecisionEntry, StartOutcome};
-use crate::core::fleet::DomuState;
+use crate::core::autostart::boot_state::{DecisionEntry, DomuDecisions, StartOutcome};
+use crate::core::fleet::{Domu, DomuState};
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::message::Message;
-use crate::core::report::names::DomuName;
 use crate::core::report::table_cell::TableCell;
 use crate::core::start::{Decision, PeerAnswers, StartCause};
 use crate::core::storage::{DiskSnapshot, is_shared_only};
 use crate::fleet::LocalStatus;
 use crate::host::context::Context;
-use crate::host::observe::inspect::HostState;
 use crate::host::remember::inspect_host;
 use crate::host::start_facts::WantedStart;
 use crate::host::store::autostart_files::{self, PlannedStart};
@@ -29,26 +22,9 @@ use crate::msg;
 use crate::start::inquiry::PeerQuery;
 use std::collections::BTreeMap;
 
-/// A domU that nobody checks any more, and that was migrated, shut down or started since its last
-/// check.
-pub(super) struct ChangedDomu {
-    domu: DomuName,
-    /// What the gate decides now.
-    pub decision: Decision,
-    /// The domU's state, as in `xen-migrate status`.
-    state: DomuState,
-    runs_here: bool,
-}
-
-/// The changed domUs, by config file, like those of the boot state.
-pub(super) type ChangesByFile = BTreeMap<String, ChangedDomu>;
-
-/// A decision that differs from the last one in the boot state.
-struct DifferingDecision {
-    file: String,
-    domu: DomuName,
-    decision: Decision,
-}
+/// The domUs that nobody checks any more, and that were migrated, shut down or started since their
+/// last check. They go by config file, like those of the boot state.
+pub(super) type ChangesByFile = BTreeMap<String, CurrentStatus>;
 
 /// The domUs whose state has changed since their last check. `is_wanted` selects among the config
 /// files. `None`: this host could not be inspected.
@@ -64,7 +40,7 @@ pub(super) fn find_changes(
     let is_somebody_checking = input.daemon.is_some() || input.round_holder.is_some();
     let host_state = inspect_host(context).ok()?;
     let mut inquiry = PeerQuery::new(system, &host_state);
-    let mut differing = Vec::new();
+    let (mut names, mut differing) = (Vec::new(), Vec::new());
     for (file, parsed) in autostart_files::configs(system, &host_state).ok()? {
         // A comparison needs a saved decision, and a valid config from which to decide again.
         let (Some(last), Ok(planned)) = (boot_state.last_entry(&file), parsed) else {
@@ -79,43 +55,22 @@ pub(super) fn find_changes(
         let mut decision =
             start.preview_decision(system, &host_state, boot_state, &PeerAnswers::default());
         if needs_other_hosts(&planned, last, &decision) {
-            let answers = inquiry.ask(system, &host_state, &planned);
+            let answers = inquiry.ask(&planned);
             decision = start.preview_decision(system, &host_state, boot_state, &answers);
         }
         if !still_holds(last, &decision) {
-            differing.push(DifferingDecision {
-                file,
-                domu: planned.domu,
-                decision,
-            });
+            names.push(planned.domu);
+            differing.push((file, decision));
         }
     }
-    with_present_states(context, host_state, differing)
-}
-
-/// Adds to each decision what `xen-migrate status` shows of its domU. `None`: the domUs could not
-/// be inspected.
-fn with_present_states(
-    context: Context<'_>,
-    host_state: HostState,
-    differing: Vec<DifferingDecision>,
-) -> Option<ChangesByFile> {
-    // Without any name, `LocalStatus` would inspect all domUs.
-    if differing.is_empty() {
-        return Some(BTreeMap::new());
-    }
-    let names: Vec<DomuName> = differing.iter().map(|found| found.domu.clone()).collect();
-    let status = LocalStatus::from_host_state(context, host_state, &names).ok()?;
     let mut changes = BTreeMap::new();
-    // `status` has the domUs in the order of `names`.
-    for (found, domu) in differing.into_iter().zip(status.domus()) {
-        let change = ChangedDomu {
-            domu: domu.name.clone(),
-            decision: found.decision,
-            state: domu.state(),
-            runs_here: domu.here().running_domain().is_some(),
-        };
-        changes.insert(found.file, change);
+    // Without any name, `LocalStatus` would inspect all domUs.
+    if !names.is_empty() {
+        let status = LocalStatus::from_host_state(context, host_state, &names).ok()?;
+        // `status` has the domUs in the order of `names`.
+        for ((file, decision), domu) in differing.into_iter().zip(status.domus()) {
+            changes.insert(file, CurrentStatus::of_changed(decision, &domu));
+        }
     }
     Some(changes)
 }
@@ -145,11 +100,9 @@ fn needs_other_hosts(planned: &PlannedStart, last: &DecisionEntry, alone: &Decis
 /// Whether a decision that is made now says the same as the last one in the boot state.
 fn still_holds(last: &DecisionEntry, now: &Decision) -> bool {
     // The domU was started here, and is still here. Nothing has changed if it runs.
-    let was_started = matches!(
-        last.outcome,
-        StartOutcome::Started(_) | StartOutcome::Forced(_)
-    );
-    if was_started && let Decision::Exists(found) = now {
+    if last.outcome.is_start()
+        && let Decision::Exists(found) = now
+    {
         return found.is_healthy;
     }
     // The reason for a decision counts too if it may name the host that has the domU, or if it says
@@ -165,14 +118,30 @@ fn still_holds(last: &DecisionEntry, now: &Decision) -> bool {
 }
 
 /// The present state of a domU and the reason for it, for `status` and `explain`.
+#[derive(Clone)]
 pub(super) struct CurrentStatus {
     /// The column STATE.
     pub state: TableCell,
     /// The column REASON, and the advice.
     pub note: Note,
+    pub needs_an_admin: bool,
 }
 
 impl CurrentStatus {
+    /// The status of the domU of this config file: by its change if it has one, and else by its last check.
+    pub(super) fn of(
+        file: &str,
+        decisions: &DomuDecisions,
+        changes: &ChangesByFile,
+    ) -> Option<CurrentStatus> {
+        let by_last_check = || {
+            Some(CurrentStatus::of_outcome(
+                &decisions.entries.last()?.outcome,
+            ))
+        };
+        changes.get(file).cloned().or_else(by_last_check)
+    }
+
     /// The status according to the outcome of a check. No reason is shown for a domU that runs
     /// here, unless a failover has started it.
     pub(super) fn of_outcome(outcome: &StartOutcome) -> CurrentStatus {
@@ -183,36 +152,36 @@ impl CurrentStatus {
         CurrentStatus {
             state: outcome.state_cell(),
             note,
+            needs_an_admin: !outcome.is_healthy(),
         }
     }
 
-    /// The status of a domU that has changed since its last check.
-    pub(super) fn of_changed(change: &ChangedDomu) -> CurrentStatus {
-        let outcome = StartOutcome::Decided(change.decision.clone());
-        let mut status = CurrentStatus::of_outcome(&outcome);
-        // For `Claim` and `Wait` that status is "waiting". But nobody is going to start this domU,
+    /// The status of a domU that has changed since its last check. `domu` is what `xen-migrate
+    /// status` shows of it.
+    fn of_changed(decision: Decision, domu: &Domu<'_>) -> CurrentStatus {
+        let mut status = CurrentStatus::of_outcome(&StartOutcome::Decided(decision.clone()));
+        // For `MayStart` and `Wait` that status is "waiting". But nobody is going to start this domU,
         // so they get the state that `xen-migrate status` shows.
-        match &change.decision {
+        match decision {
             // It is down and could be started, so say how.
             Decision::MayStart(_) => {
-                let start = Advice::start_if_wanted(&change.domu);
+                let start = Advice::start_if_wanted(&domu.name);
                 status.note = Note::new(Message::default(), [start]);
-                status.state = change.state.cell();
+                status.state = domu.state().cell();
             }
             // This table is about this host, so "unknown" and "running" are replaced by words that
             // say that the domU is not here. Those keep the colour of "waiting".
-            Decision::Wait(_) => match &change.state {
+            Decision::Wait(_) => match domu.state() {
                 DomuState::Unknown => status.state.text = msg!("not here"),
-                DomuState::Running if !change.runs_here => {
+                DomuState::Running if domu.here().running_domain().is_none() => {
                     status.state.text = msg!("running on peer");
                 }
                 state => status.state = state.cell(),
             },
-            Decision::Fault(_)
-            | Decision::Exists(_)
-            | Decision::Migrated(_)
-            | Decision::LeftAlone(_) => {}
+            _ => return status,
         }
+        // Somebody may have shut it down on purpose, after the daemon had finished with it.
+        status.needs_an_admin = false;
         status
     }
 }

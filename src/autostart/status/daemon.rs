@@ -3,13 +3,12 @@
 //! The daemon exists only while it has work, such as a domU that waits. So it is no error if there
 //! is none, unless the boot state has work left.
 
-use super::changes::{ChangedDomu, ChangesByFile};
+use super::changes::{ChangesByFile, CurrentStatus};
 use super::input::{StatusInput, has_run_since_boot};
-use crate::core::autostart::boot_state::{BootState, DomuDecisions};
+use crate::core::autostart::boot_state::BootState;
 use crate::core::report::command::OwnCommand;
 use crate::core::report::message::Message;
 use crate::core::report::names::join;
-use crate::core::start::Decision;
 use crate::host::context::Context;
 use crate::host::store::autostart_files::{self, FOLDER};
 use crate::msg;
@@ -79,17 +78,17 @@ fn report_with_daemon(
         let restart = OwnCommand::Autostart("restart").to_string();
         return DaemonReport::new(EXIT_DEAD, text, Some(restart));
     }
-    let text = match boot_state.next_check {
-        None => msg!(
-            "daemon: waiting for {} (pid {}), checking now",
-            boot_state.describe_pending_work(),
-            pid
-        ),
+    let work = boot_state.describe_pending_work();
+    let text = match boot_state
+        .next_check
+        .map(|at| context.console.format_time(at))
+    {
+        None => msg!("daemon: waiting for {} (pid {}), checking now", work, pid),
         Some(at) => msg!(
             "daemon: waiting for {} (pid {}), next check {}",
-            boot_state.describe_pending_work(),
+            work,
             pid,
-            context.console.format_time(at)
+            at
         ),
     };
     DaemonReport::new(EXIT_OK, text, None)
@@ -144,7 +143,7 @@ fn report_without_daemon(
 fn finished_message(boot_state: &BootState, changes: &ChangesByFile) -> Message {
     let mut names = Vec::new();
     for (file, decisions) in &boot_state.domus {
-        if needs_an_admin(decisions, changes.get(file)) {
+        if CurrentStatus::of(file, decisions, changes).is_some_and(|it| it.needs_an_admin) {
             names.push(decisions.name(file));
         }
     }
@@ -153,19 +152,5 @@ fn finished_message(boot_state: &BootState, changes: &ChangesByFile) -> Message 
         msg!("daemon: finished (daemon gone, nothing left to wait for)")
     } else {
         msg!("daemon: finished; manual action needed for: {}", domus)
-    }
-}
-
-/// Whether a domU needs an admin. Its `change` decides if it has one, and else its last check.
-fn needs_an_admin(decisions: &DomuDecisions, change: Option<&ChangedDomu>) -> bool {
-    let Some(change) = change else {
-        let last = decisions.entries.last();
-        return last.is_some_and(|last| !last.outcome.is_healthy());
-    };
-    match &change.decision {
-        // The daemon had finished with this domU, and now a start would be allowed (`Claim`) or
-        // would have to wait. Somebody may have shut it down on purpose in between.
-        Decision::MayStart(_) | Decision::Wait(_) => false,
-        decision => !decision.is_healthy(),
     }
 }

@@ -43,12 +43,8 @@ pub(crate) fn explain(context: Context<'_>, domu: &DomuName) -> CommandResult<i3
         let at = context.console.format_time(at);
         context.out(msg!("Next check: {}, or when DRBD changes", at));
     }
-    warn_of_other_starters_of(
-        context,
-        file,
-        decisions,
-        &ConflictingServices::inspect(system),
-    );
+    let other_starters = ConflictingServices::inspect(system);
+    warn_of_other_starters_of(context, file, decisions, &other_starters);
     Ok(0)
 }
 
@@ -57,12 +53,8 @@ fn print_present_advice(context: Context<'_>, file: &str, decisions: &DomuDecisi
     // This reads the boot state again, together with the locks that `find_changes` needs.
     let input = StatusInput::inspect(context.system);
     let changes = find_changes(context, &input, |other| other == file).unwrap_or_default();
-    let status = match (changes.get(file), decisions.entries.last()) {
-        (Some(change), _) => CurrentStatus::of_changed(change),
-        (None, Some(last)) => CurrentStatus::of_outcome(&last.outcome),
-        (None, None) => return,
-    };
-    for advice in status.note.advice {
+    let status = CurrentStatus::of(file, decisions, &changes);
+    for advice in status.into_iter().flat_map(|it| it.note.advice) {
         let advice = context.console.language().text(&advice.to_message());
         context.console.say(To::Out, &format!("  {advice}"));
     }
@@ -86,11 +78,11 @@ fn find_decisions<'a>(
 
 /// The error of `explain` for a domU that the boot state does not have.
 fn no_decisions_failure(context: Context<'_>, boot_state: &BootState, domu: &DomuName) -> Failure {
+    let start = OwnCommand::Autostart("start").as_fix();
     // Its config is in the folder, but no round has checked it.
     let files = context.system.list(Path::new(FOLDER)).unwrap_or_default();
     if has_run_since_boot(boot_state) && files.iter().any(|file| *file == format!("{domu}.cfg")) {
         let text = msg!("{} has not been looked at since boot", domu);
-        let start = OwnCommand::Autostart("start").as_fix();
         return Failure::new(Exit::Usage, text).with_advice(start);
     }
     // The other hosts may know where the domU is, and so where to type this command.
@@ -100,10 +92,7 @@ fn no_decisions_failure(context: Context<'_>, boot_state: &BootState, domu: &Dom
     let note: Note = if has_run_since_boot(boot_state) {
         msg!("no config for {} in {}", domu, FOLDER).into()
     } else {
-        Note::new(
-            msg!("not run since boot"),
-            [OwnCommand::Autostart("start").as_fix()],
-        )
+        Note::new(msg!("not run since boot"), [start])
     };
     let names: Vec<&str> = boot_state
         .domus

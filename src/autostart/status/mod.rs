@@ -16,7 +16,7 @@ mod input;
 
 pub(crate) use explain::explain;
 
-use crate::core::autostart::boot_state::{BootState, DecisionEntry, DomuDecisions, StartOutcome};
+use crate::core::autostart::boot_state::{BootState, DecisionEntry, DomuDecisions};
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::exit::CommandResult;
 use crate::core::report::message::{Message, ToMessage};
@@ -32,7 +32,6 @@ use changes::{ChangesByFile, CurrentStatus, find_changes};
 use daemon::{DaemonReport, daemon_report};
 use input::StatusInput;
 use serde_json::json;
-use std::collections::BTreeMap;
 
 /// Shows one line for each domU, and one for the daemon. Returns the exit code of an init script.
 pub(crate) fn status(context: Context<'_>, as_json: bool, colors: bool) -> CommandResult<i32> {
@@ -40,20 +39,15 @@ pub(crate) fn status(context: Context<'_>, as_json: bool, colors: bool) -> Comma
     let mut input = StatusInput::inspect(system);
     drop_returned_takeovers(context, &mut input.boot_state);
     let other_starters = ConflictingServices::inspect(system);
-    // The JSON has only the saved decisions.
-    let changes = if as_json {
-        BTreeMap::new()
-    } else {
-        find_changes(context, &input, |_| true).unwrap_or_default()
-    };
-    let DaemonReport { code, text, fix } = daemon_report(context, &input, &changes);
     if as_json {
-        console.say(
-            To::Machine,
-            &status_as_json(system, &input, &other_starters).to_string(),
-        );
+        // The JSON has only the saved decisions.
+        let code = daemon_report(context, &input, &ChangesByFile::new()).code;
+        let json = status_as_json(system, &input, &other_starters);
+        console.say(To::Machine, &json.to_string());
         return Ok(code);
     }
+    let changes = find_changes(context, &input, |_| true).unwrap_or_default();
+    let DaemonReport { code, text, fix } = daemon_report(context, &input, &changes);
     let mut advice = print_domus(context, &input.boot_state, &changes, colors);
     if let Some(mark) = maintenance::description(system) {
         console.print_message(To::Err, &msg!("This host is {}.", mark));
@@ -101,7 +95,7 @@ fn print_domus(
         let name = domu.name(file);
         let (status, since) = match changes.get(file) {
             // It is not known since when a changed domU has its present state.
-            Some(change) => (CurrentStatus::of_changed(change), "-".to_string()),
+            Some(change) => (change.clone(), "-".to_string()),
             None => (
                 CurrentStatus::of_outcome(&last.outcome),
                 context.console.format_time(result_began_at(last)),
@@ -128,9 +122,10 @@ fn print_domus(
 /// When an entry's result began. For a start this is the last time in the entry, because an entry
 /// that an older release wrote may cover two consecutive starts.
 fn result_began_at(entry: &DecisionEntry) -> Moment {
-    match entry.outcome {
-        StartOutcome::Started(_) | StartOutcome::Forced(_) => entry.until,
-        _ => entry.since,
+    if entry.outcome.is_start() {
+        entry.until
+    } else {
+        entry.since
     }
 }
 

@@ -1,64 +1,43 @@
-//! The file format of one entry of the boot state, and the conversions to and from it.
+//! For `#[serde(with)]`: how an entry of the boot state stores its outcome.
 //!
 //! An entry has an outcome, such as "wait", and its *evidence*: the message that gives the reason,
 //! with advice. The file has the evidence twice: as English text, which every release reads, and
 //! split into its parts, from which it can be translated.
 
-use super::boot_state::{DecisionEntry, StartOutcome};
+use super::boot_state::StartOutcome;
 use crate::core::report::stored_note::StoredNote;
-use crate::core::stored::state_file::Moment;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// A [`DecisionEntry`] as it is stored. The first four fields are the same as there.
 #[derive(Serialize, Deserialize)]
-pub(super) struct StoredEntry {
-    since: Moment,
-    until: Moment,
-    times: u32,
-    #[serde(default, rename = "stood")]
-    unchanged_seconds: u64,
+struct StoredOutcome {
     /// The outcome, with its evidence as English text.
     outcome: StartOutcome,
     /// The parts of that evidence. A file of a release before 0.4.0 lacks them.
-    #[serde(default)]
     note: Option<StoredNote>,
 }
 
-impl From<DecisionEntry> for StoredEntry {
-    fn from(entry: DecisionEntry) -> StoredEntry {
-        StoredEntry {
-            since: entry.since,
-            until: entry.until,
-            times: entry.times,
-            unchanged_seconds: entry.unchanged_seconds,
-            note: Some(StoredNote::of(&entry.outcome.evidence())),
-            outcome: entry.outcome,
-        }
-    }
+pub(super) fn serialize<S: Serializer>(outcome: &StartOutcome, to: S) -> Result<S::Ok, S::Error> {
+    let note = Some(StoredNote::of(&outcome.evidence()));
+    let outcome = outcome.clone();
+    StoredOutcome { outcome, note }.serialize(to)
 }
 
-impl From<StoredEntry> for DecisionEntry {
-    fn from(stored: StoredEntry) -> DecisionEntry {
-        let mut outcome = stored.outcome;
-        if let Some(note) = stored.note {
-            outcome.set_evidence(note.to_note());
-        }
-        DecisionEntry {
-            since: stored.since,
-            until: stored.until,
-            times: stored.times,
-            unchanged_seconds: stored.unchanged_seconds,
-            outcome,
-        }
+pub(super) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<StartOutcome, D::Error> {
+    let StoredOutcome { mut outcome, note } = StoredOutcome::deserialize(from)?;
+    if let Some(note) = note {
+        outcome.set_evidence(note.to_note());
     }
+    Ok(outcome)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::core::autostart::boot_state::DecisionEntry;
     use crate::core::report::advice::{Advice, Note};
     use crate::core::report::message::MessagePart;
     use crate::core::start::Decision;
+    use crate::core::stored::state_file::Moment;
     use crate::msg;
 
     #[test]

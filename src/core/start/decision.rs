@@ -58,6 +58,29 @@ pub struct NoStartReason {
     pub is_stopped_on_purpose: bool,
 }
 
+impl NoStartReason {
+    pub(crate) fn healthy(evidence: impl Into<Note>) -> NoStartReason {
+        NoStartReason {
+            evidence: evidence.into(),
+            is_healthy: true,
+            is_stopped_on_purpose: false,
+        }
+    }
+
+    pub(crate) fn unhealthy(evidence: impl Into<Note>) -> NoStartReason {
+        NoStartReason {
+            is_healthy: false,
+            ..NoStartReason::healthy(evidence)
+        }
+    }
+
+    /// The decision to leave the domU alone for this reason, even if it runs nowhere.
+    pub(super) fn keep_stopped(mut self) -> Decision {
+        self.is_stopped_on_purpose = true;
+        Decision::LeftAlone(self)
+    }
+}
+
 impl Decision {
     /// The decision to wait, without advice.
     pub fn wait(reason: Message) -> Decision {

@@ -313,11 +313,8 @@ impl DiskDoubt {
 pub(super) fn check_disks_can_be_used(facts: &StartFacts<'_>) -> Result<(), Decision> {
     for doubt in facts.doubts {
         if matches!(doubt, DiskDoubt::OldCopy(_) | DiskDoubt::HalfWritten(_)) {
-            return Err(Decision::LeftAlone(NoStartReason {
-                evidence: doubt.note(facts.domu),
-                is_healthy: false,
-                is_stopped_on_purpose: false,
-            }));
+            let reason = NoStartReason::unhealthy(doubt.note(facts.domu));
+            return Err(Decision::LeftAlone(reason));
         }
     }
     Ok(())

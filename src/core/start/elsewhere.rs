@@ -68,10 +68,8 @@ fn name_taken(facts: &StartFacts<'_>, host: &HostName) -> Decision {
         host
     );
     if facts.cause == StartCause::Operator {
-        return Decision::Wait(Note::new(
-            what,
-            [Advice::failover_despite_namesake(host, domu)],
-        ));
+        let failover = Advice::failover_despite_namesake(host, domu);
+        return Decision::Wait(Note::new(what, [failover]));
     }
     let advice = [
         Advice::Do(msg!(
@@ -140,12 +138,9 @@ fn start_on_other_host(
 /// may have shut it down on purpose, so the daemon must not start it here.
 fn shut_down_at_home(others: &[DomuSnapshot]) -> Option<Decision> {
     let home = others.iter().find(|there| there.was_shut_down)?;
-    Some(Decision::LeftAlone(NoStartReason {
-        evidence: note_with_start_advice(msg!("shut down on {}", home.host), &home.domu),
-        // Without a stop mark, nothing says that it is meant to be down.
-        is_healthy: false,
-        is_stopped_on_purpose: true,
-    }))
+    let note = note_with_start_advice(msg!("shut down on {}", home.host), &home.domu);
+    // Without a stop mark, nothing says that it is meant to be down.
+    Some(NoStartReason::unhealthy(note).keep_stopped())
 }
 
 /// Whether the guest runs, or may run again. Only a domain that is powered off or is being
@@ -171,18 +166,14 @@ pub(super) fn stopped_on_purpose(facts: &StartFacts<'_>) -> Option<Decision> {
     if !facts.cause.is_automatic() {
         return None;
     }
+    let note = |what| note_with_start_advice(what, facts.domu);
     match &facts.placement.desired_state {
-        DesiredState::Off(mark) => Some(Decision::LeftAlone(NoStartReason {
-            evidence: note_with_start_advice(mark.describe(), facts.domu),
-            // It is meant to be down, so nothing needs to be repaired.
-            is_healthy: true,
-            is_stopped_on_purpose: true,
-        })),
+        // It is meant to be down, so nothing needs to be repaired.
+        DesiredState::Off(mark) => {
+            Some(NoStartReason::healthy(note(mark.describe())).keep_stopped())
+        }
         DesiredState::Running => None,
-        DesiredState::Unknown { why, .. } => Some(Decision::Wait(note_with_start_advice(
-            why.clone(),
-            facts.domu,
-        ))),
+        DesiredState::Unknown { why, .. } => Some(Decision::Wait(note(why.clone()))),
     }
 }
 

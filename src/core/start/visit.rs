@@ -30,10 +30,10 @@ pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Decision> {
         (None, _) => return Some(Decision::wait(msg!("its home is unknown"))),
     };
     let mut answers = facts.answers.snapshots.iter();
-    let Some(at_home) = answers.find(|there| there.host.same_host(home)) else {
+    let Some(at_home) = answers.find(|there| there.host == *home) else {
         let mut not_sent = facts.answers.not_sent_to.iter();
         return Some(Decision::wait(
-            match not_sent.find(|(host, _)| host.same_host(home)) {
+            match not_sent.find(|(host, _)| host == home) {
                 Some((_, why)) => msg!("its home {} cannot be asked: {}", home, why),
                 None => msg!("its home {} does not answer", home),
             },
@@ -48,11 +48,7 @@ pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Decision> {
     };
     // The home's answer shows that the domU is not to run here. That is treated like a `stop`: the
     // daemon does not check it again, and no admin is needed.
-    Some(Decision::LeftAlone(NoStartReason {
-        evidence: why.into(),
-        is_healthy: true,
-        is_stopped_on_purpose: true,
-    }))
+    Some(NoStartReason::healthy(why).keep_stopped())
 }
 
 /// The decision if the domU's config at its home has disks that the one here lacks. The home may

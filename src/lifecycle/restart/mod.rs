@@ -211,8 +211,8 @@ fn foreseen_refusal(
         }
     }
     let answers = PeerQuery::new(system, &after)
-        .keeping_answers_of_bystanders(&after, planned, fleet)
-        .ask_under_lock(system, &after, planned, wanted.cause);
+        .keeping_answers_of_bystanders(planned, fleet)
+        .ask_under_lock(planned, wanted.cause);
     let boot_state = autostart_files::try_boot_state(system).unwrap_or_default();
     let receiver = None;
     let refusal = wanted
@@ -303,11 +303,8 @@ fn start_again(
     }
     let mut starter =
         Starter::begin(context, "xen-migrate restart").map_err(|failure| failure.text())?;
-    let inquiry = &mut PeerQuery::new(system, &locked.host_state).keeping_answers_of_bystanders(
-        &locked.host_state,
-        wanted.planned,
-        fleet,
-    );
+    let inquiry = &mut PeerQuery::new(system, &locked.host_state)
+        .keeping_answers_of_bystanders(wanted.planned, fleet);
     let check = starter.check(&locked.host_state, wanted, inquiry)?;
     let claim = starter.claim(check);
     let result = starter.finish(wanted, claim);

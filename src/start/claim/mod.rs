@@ -72,23 +72,20 @@ pub(crate) struct Claim<'a> {
 
 impl<'a> Claim<'a> {
     /// Takes the domU's lock, asks the gate, and does the steps before the creation. `Err` is the
-    /// outcome of a start that has ended before the creation. `before` is this host as it was
-    /// inspected before the lock was taken.
+    /// outcome of a start that has ended before the creation.
     pub(crate) fn begin(
-        system: &'a dyn System,
-        before: &HostState,
         wanted: WantedStart<'a>,
         boot_state: &mut BootState,
-        inquiry: &mut PeerQuery,
+        inquiry: &mut PeerQuery<'a>,
     ) -> Result<Claim<'a>, StartOutcome> {
-        let domu = &wanted.planned.domu;
+        let (system, domu) = (inquiry.system, &wanted.planned.domu);
         let purpose = format!("xen-drbd-auto starting {domu}");
         let lock = system.lock(&domu_lock::lock_name(domu), &purpose);
         let lock = lock.map_err(|error| match error {
             LockError::Held(holder) => wait_outcome(msg!("locked by {}", holder)),
             LockError::Io(why) => wait_outcome(msg!("its lock: {}", why)),
         })?;
-        let check = procedure::check(system, before, wanted, boot_state, inquiry);
+        let check = procedure::check(system, inquiry.host_state, wanted, boot_state, inquiry);
         let check = check.map_err(|error| wait_outcome(error.into()))?;
         let mut claim = Claim::begin_after_check(system, check, boot_state)?;
         claim._lock = Some(lock);
@@ -158,10 +155,7 @@ impl<'a> Claim<'a> {
     pub(super) fn give_up(mut self, boot_state: &mut BootState) -> Result<(), Message> {
         self.next_step = Some(ClaimStep::Demote);
         self.run_steps(boot_state);
-        if self.errors.is_empty() {
-            return Ok(());
-        }
-        Err(Message::join(self.errors, "; "))
+        fail_if_any(self.errors)
     }
 
     /// Does the next steps, up to the creation or to the end of the claim.
@@ -209,6 +203,14 @@ impl<'a> Claim<'a> {
         let texts = texts.filter(|text| !text.is_empty());
         Message::join(texts, "; ")
     }
+}
+
+/// Fails with all these errors in one text, if there are any.
+fn fail_if_any(errors: Vec<Message>) -> Result<(), Message> {
+    if errors.is_empty() {
+        return Ok(());
+    }
+    Err(Message::join(errors, "; "))
 }
 
 fn wait_outcome(why: Message) -> StartOutcome {

@@ -1,15 +1,9 @@
 //! What each step of a claim does, apart from the creation of the domU.
-//!
-//! [`ClaimStep::next`] gives the order:
-//!
-//! * A start is `SaveBootState`, `SetFencing`, `Promote`, `CheckDrbd`, `Create`, `CheckDomu` and
-//!   `RestoreOptions`.
-//! * If a step before `RestoreOptions` fails, the rollback follows: `Destroy`, `Demote` and
-//!   `RestoreOptions`. All three are done, even if one of them fails.
+//! [`ClaimStep::next`] gives their order.
 
-use super::{Claim, StepResult};
+use super::{Claim, StepResult, fail_if_any};
 use crate::core::autostart::boot_state::BootState;
-use crate::core::drbd::Role;
+use crate::core::drbd::{Replica, Role};
 use crate::core::report::message::Message;
 use crate::core::report::names::ResourceName;
 use crate::core::start::claim::{ClaimStep, Proof, replica_for_start};
@@ -20,6 +14,7 @@ use crate::host::store::autostart_files;
 use crate::msg;
 use crate::start::promotion::{check_promoted, promote, set_fencing};
 use crate::start::{create, dead_hosts};
+use crate::system::poll::Poll;
 use crate::xen;
 use std::time::Duration;
 
@@ -49,7 +44,7 @@ impl Claim<'_> {
                 }
             }
             ClaimStep::CheckDrbd => {
-                self.check_drbd(system.clock() + BLOCKED_DISK_TIMEOUT)?;
+                self.check_drbd_until_it_takes_writes()?;
                 self.outdate_absent_peers(step)?;
             }
             // `run_steps` stops before this step, which `create_in_turn` does.
@@ -84,12 +79,10 @@ impl Claim<'_> {
 
     fn promote_one(&self, name: &ResourceName, proof: Proof) -> Result<(), Message> {
         let (system, drbd) = (self.system, &self.host_state.drbd);
+        let replica = drbd.kernel_replica(name);
         // If an interrupted start has left the resource Primary, it is demoted first, as a test:
         // DRBD refuses that while another program uses the disk, whereas a promotion would succeed.
-        if drbd
-            .kernel_replica(name)
-            .is_some_and(|r| r.role == Role::Primary)
-        {
+        if replica.is_some_and(|it| it.role == Role::Primary) {
             // A cold move that is rolled back skips this test: whatever holds the disk open did so
             // while the guest ran, too.
             if self.permit.cause() == StartCause::ColdRollback {
@@ -97,13 +90,29 @@ impl Claim<'_> {
             }
             actions::demote(system, name)?;
         }
-        let may_force = proof.allows_force_on(drbd.kernel_replica(name), self.permit.cause());
+        let may_force = proof.allows_force_on(replica, self.permit.cause());
         promote(system, drbd, name, may_force)
     }
 
+    /// A guest would hang on a disk that takes no writes. But DRBD may only be beginning a resync,
+    /// or asking its handler, so it gets some time.
+    fn check_drbd_until_it_takes_writes(&self) -> Result<(), Message> {
+        let poll = Poll::new(self.system, BLOCKED_DISK_TIMEOUT, Duration::from_secs(1));
+        while let Some(blocked) = self.check_drbd()? {
+            if !poll.pause() {
+                let mut state = blocked.describe();
+                for reason in &blocked.suspended {
+                    state += &format!(" suspended:{reason}");
+                }
+                return Err(msg!("DRBD takes no writes: {}", state));
+            }
+        }
+        Ok(())
+    }
+
     /// Reads DRBD again after the promotion, and checks that what the permit rests on still holds.
-    /// The disks have time `until` then to take writes.
-    fn check_drbd(&self, until: Duration) -> Result<(), Message> {
+    /// Returns a replica of the domU that takes no writes, if there is one.
+    fn check_drbd(&self) -> Result<Option<Replica>, Message> {
         let drbd = &self.host_state.drbd;
         let replicas = drbd.query_replicas(self.system)?;
         // A shared resource is always Primary and was not promoted. It must not have changed.
@@ -129,77 +138,42 @@ impl Claim<'_> {
         }
         // A cold move that is rolled back only puts the guest back as it was.
         if self.permit.cause() == StartCause::ColdRollback {
-            return Ok(());
+            return Ok(None);
         }
         let shared = self.permit.shared_proofs().iter().map(|(name, _)| name);
         let names = Vec::from_iter(self.resources().chain(shared));
-        let mut blocked = replicas.iter().filter(|it| it.holds_back_io());
-        let Some(replica) = blocked.find(|it| names.contains(&&it.resource)) else {
-            return Ok(());
-        };
-        // The guest would hang. But DRBD may only be beginning a resync, or asking its handler.
-        if self.system.clock() >= until {
-            let mut state = replica.describe();
-            state.extend(
-                replica
-                    .suspended
-                    .iter()
-                    .map(|it| format!(" suspended:{it}")),
-            );
-            return Err(msg!("DRBD takes no writes: {}", state));
-        }
-        self.system.sleep_uninterrupted(Duration::from_secs(1));
-        self.check_drbd(until)
+        let is_blocked = |it: &Replica| it.holds_back_io() && names.contains(&&it.resource);
+        Ok(replicas.into_iter().find(is_blocked))
     }
 
     /// Demotes every resource, and notes those that stay Primary.
     fn demote_all(&mut self) -> Result<(), Message> {
-        let system = self.system;
-        let mut still_primary = Vec::new();
-        let result = self.for_each_resource(|name| {
-            let result = actions::demote(system, name);
-            if result.is_err() {
-                still_primary.push(name.clone());
+        let mut errors = Vec::new();
+        for (name, _) in self.permit.proofs() {
+            if let Err(why) = actions::demote(self.system, name) {
+                self.still_primary.push(name.clone());
+                errors.push(why);
             }
-            result
-        });
-        self.still_primary = still_primary;
-        result
+        }
+        fail_if_any(errors)
     }
 
     /// Restores the options of drbd.conf. A resource that fails stays in the boot state, and every
     /// round tries it again. Until then fencing stays on, which is safe.
     fn restore_options(&self, boot_state: &mut BootState) -> Result<(), Message> {
-        let system = self.system;
-        let result = self.for_each_resource(|name| {
-            actions::restore_configured_options(system, name)?;
-            // A resource that is still Primary stays in the boot state too, to be demoted later.
-            if !self.still_primary.contains(name) {
-                boot_state.record_options_restored(name);
+        let mut errors = Vec::new();
+        for name in self.resources() {
+            match actions::restore_configured_options(self.system, name) {
+                // A resource that is still Primary stays in the boot state too, to be demoted later.
+                Ok(()) if self.still_primary.contains(name) => {}
+                Ok(()) => boot_state.record_options_restored(name),
+                Err(why) => errors.push(why),
             }
-            Ok(())
-        });
-        if let Err(why) = &result {
-            system.log(&format!(
-                "{}: fencing stays on for now: {}",
-                self.planned.domu,
-                why.english()
-            ));
         }
-        result
-    }
-
-    /// Does this for every resource, also after an error, and returns all errors in one text.
-    fn for_each_resource(
-        &self,
-        mut action: impl FnMut(&ResourceName) -> Result<(), Message>,
-    ) -> Result<(), Message> {
-        let names = self.resources();
-        let errors = Message::join(names.filter_map(|name| action(name).err()), "; ");
-        if errors.is_empty() {
-            Ok(())
-        } else {
-            Err(errors)
-        }
+        fail_if_any(errors).inspect_err(|why| {
+            let (domu, why) = (&self.planned.domu, why.english());
+            self.system
+                .log(&format!("{domu}: fencing stays on for now: {why}"));
+        })
     }
 }

@@ -2,25 +2,20 @@
 //! without such a host, whether it was declared dead here or on a peer.
 
 use super::PeerQuery;
-use crate::core::report::names::{ResourceName, add_host, has_host};
+use crate::core::report::names::{ResourceName, add_missing};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::stored::dead_host::DeadHost;
 use crate::fleet::{namesakes, survivors};
-use crate::host::observe::inspect::HostState;
 use crate::host::observe::inventory;
 use crate::host::peers::{PeerState, signs_of_life};
 use crate::host::store::dead_hosts;
 use crate::start::dead_hosts::wait_for_drbd;
-use crate::system::System;
 
-impl PeerQuery {
+impl PeerQuery<'_> {
     /// While this host was down, a dead one may have been back and have gone on without it. DRBD
     /// here shows nothing of that, but other hosts remember.
-    pub(super) fn end_overtaken_declarations(
-        &mut self,
-        system: &dyn System,
-        host_state: &HostState,
-    ) {
+    pub(super) fn end_overtaken_declarations(&mut self) {
+        let (system, host_state) = (self.system, self.host_state);
         for dead in dead_hosts::read(system) {
             let fleet = self
                 .fleet
@@ -32,42 +27,32 @@ impl PeerQuery {
     }
 
     /// Brings the declarations on this host up to date, for a start on these resources.
-    pub(super) fn check_own_declarations(
-        &mut self,
-        system: &dyn System,
-        host_state: &HostState,
-        resources: &[&ResourceName],
-    ) {
+    pub(super) fn check_own_declarations(&mut self, resources: &[&ResourceName]) {
+        let (system, host_state) = (self.system, self.host_state);
         // The bitmap UUID that DRBD keeps for a dead host proves that it has not been back. A
         // resync between two survivors rewrites that UUID on its target. So the survivors first
         // compare what they know, and the target saves what its new UUID stands for.
         survivors::renew_absence_proofs(system, &host_state.host, &host_state.drbd, resources);
         let still_declared = signs_of_life::declarations_in_force(system, &host_state.drbd);
-        self.probe_dead_hosts(system, host_state, &still_declared, resources);
+        self.probe_dead_hosts(&still_declared, resources);
     }
 
     /// Returns the declarations in the other hosts' `snapshots` that still hold, because they count
     /// here too. If a host that was declared dead responds, the host that has declared it is told.
     pub(super) fn check_peer_declarations(
         &mut self,
-        system: &dyn System,
-        host_state: &HostState,
         snapshots: &[DomuSnapshot],
         resources: &[&ResourceName],
     ) -> Vec<DeadHost> {
         let declared_by_peers = snapshots.iter().flat_map(|there| there.dead_hosts.clone());
         let mut declared: Vec<DeadHost> = declared_by_peers.collect();
-        self.probe_dead_hosts(system, host_state, &declared, resources);
+        self.probe_dead_hosts(&declared, resources);
         declared.retain(|dead| !self.peers.has_responded(&dead.host));
+        let us = &self.host_state.host;
         for there in snapshots {
             for dead in &there.dead_hosts {
                 if self.peers.has_responded(&dead.host) {
-                    signs_of_life::report_to_peer(
-                        system,
-                        &host_state.host,
-                        &there.host,
-                        &dead.host,
-                    );
+                    signs_of_life::report_to_peer(self.system, us, &there.host, &dead.host);
                 }
             }
         }
@@ -76,13 +61,7 @@ impl PeerQuery {
 
     /// Probes the hosts that were declared dead for one of these resources. A host that has been
     /// probed before is left out.
-    fn probe_dead_hosts(
-        &mut self,
-        system: &dyn System,
-        host_state: &HostState,
-        declared: &[DeadHost],
-        resources: &[&ResourceName],
-    ) {
+    fn probe_dead_hosts(&mut self, declared: &[DeadHost], resources: &[&ResourceName]) {
         let mut hosts = Vec::new();
         for dead in declared {
             let is_relied_on = resources.iter().any(|name| dead.disks.contains_key(name));
@@ -91,16 +70,16 @@ impl PeerQuery {
                 PeerState::ReachedByProbe | PeerState::NotReachedByProbe
             );
             if is_relied_on && !was_probed {
-                add_host(&mut hosts, &dead.host);
+                add_missing(&mut hosts, [dead.host.clone()]);
             }
         }
         if hosts.is_empty() {
             return;
         }
         // One of them may be up again, so DRBD first gets some time to connect.
-        wait_for_drbd(system, &host_state.drbd, resources);
-        let mut witnesses = inventory::peers(host_state);
-        witnesses.retain(|host| !has_host(&hosts, host) && self.is_worth_asking(host));
-        self.peers.probe(system, &hosts, &witnesses);
+        wait_for_drbd(self.system, &self.host_state.drbd, resources);
+        let mut witnesses = inventory::peers(self.host_state);
+        witnesses.retain(|host| !hosts.contains(host) && self.is_worth_asking(host));
+        self.peers.probe(self.system, &hosts, &witnesses);
     }
 }

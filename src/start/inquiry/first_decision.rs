@@ -17,7 +17,7 @@ use crate::core::report::names::{DomuName, HostName, unique};
 use crate::core::start::{Decision, PeerAnswers, StartCause};
 use crate::core::storage::{all_resources_of, is_shared_only, own_resources_of};
 use crate::core::stored::state_file::Moment;
-use crate::host::observe::inspect::{HostState, SnapshotPurpose};
+use crate::host::observe::inspect::{DrbdState, HostState, SnapshotPurpose};
 use crate::host::peers::PeerState;
 use crate::host::start_facts::WantedStart;
 use crate::host::store::autostart_files::PlannedStart;
@@ -27,60 +27,57 @@ use crate::system::System;
 /// How long a boot waits for DRBD to connect, before it has the absent hosts outdate their replicas.
 const DRBD_PATIENCE_SECONDS: u64 = 180;
 
-impl PeerQuery {
+impl PeerQuery<'_> {
     /// The decision before the domU's lock is taken. The other hosts are asked only if their
     /// answers may change it.
     pub(crate) fn first_decision(
         &mut self,
-        system: &dyn System,
-        host_state: &HostState,
         wanted: WantedStart<'_>,
         boot_state: &BootState,
     ) -> Decision {
+        let (system, host_state, planned) = (self.system, self.host_state, wanted.planned);
+        let decide = |answers: &PeerAnswers| {
+            wanted.preview_decision(system, host_state, boot_state, answers)
+        };
         let not_asked = PeerAnswers::default();
-        let mut decision = wanted.preview_decision(system, host_state, boot_state, &not_asked);
+        let mut decision = decide(&not_asked);
         if matches!(decision, Decision::Wait(_))
             && wanted.cause == StartCause::Boot
-            && self.ask_about_moves(system, host_state, wanted.planned)
+            && self.ask_about_moves(planned)
         {
-            decision = wanted.preview_decision(system, host_state, boot_state, &not_asked);
+            decision = decide(&not_asked);
         }
-        let has_waited = has_waited_for_drbd(system, host_state, wanted, boot_state);
+        let has_waited = self.has_waited_for_drbd(wanted, boot_state);
         if matches!(decision, Decision::Wait(_))
-            && (has_waited || self.may_answers_end_wait(system, host_state, wanted))
+            && (has_waited || self.may_answers_end_wait(wanted))
         {
-            let mut answers = self.ask(system, host_state, wanted.planned);
+            let mut answers = self.ask(planned);
             if wanted.cause.is_automatic() && !has_waited {
                 answers.own_generations.clear();
             }
-            return wanted.preview_decision(system, host_state, boot_state, &answers);
+            return decide(&answers);
         }
-        let is_shared_only_and_away =
-            is_shared_only(&wanted.planned.disks) && matches!(decision, Decision::Migrated(_));
-        let must_ask =
-            may_have_missed_mark(system, host_state, wanted, &decision) || is_shared_only_and_away;
+        let is_shared_only = is_shared_only(&planned.disks);
+        let must_ask = self.may_have_missed_mark(wanted, &decision)
+            || (is_shared_only && matches!(decision, Decision::Migrated(_)));
         if !must_ask {
             return decision;
         }
-        let decision = self.ask_and_decide_again(system, host_state, wanted, boot_state);
+        let answers = self.ask(planned);
+        // Only the answers show where a shared-only domU runs. For any other DRBD does, so the hosts
+        // were asked only for their marks, which the decision reads from this host's files.
+        let decision = decide(if is_shared_only { &answers } else { &not_asked });
         if matches!(&decision, Decision::LeftAlone(reason) if reason.is_stopped_on_purpose) {
-            record_end(system, host_state, &wanted.planned.domu);
+            record_end(system, host_state, &planned.domu);
         }
         decision
     }
 
     /// A peer may be absent from DRBD because it has replaced the replica here. Returns whether one
     /// tells of that.
-    fn ask_about_moves(
-        &mut self,
-        system: &dyn System,
-        host_state: &HostState,
-        planned: &PlannedStart,
-    ) -> bool {
-        let (us, drbd) = (&host_state.host, &host_state.drbd);
-        let resources = own_resources_of(&planned.disks).into_iter();
-        let links = resources.flat_map(|name| drbd.absent_links(name));
-        let mut hosts = unique(links.flat_map(|link| link.hosts));
+    fn ask_about_moves(&mut self, planned: &PlannedStart) -> bool {
+        let (system, us, drbd) = (self.system, &self.host_state.host, &self.host_state.drbd);
+        let mut hosts = absent_hosts(drbd, planned);
         hosts.retain(|host| {
             self.peers.has_key() && matches!(self.peers.state(host), PeerState::NotAsked)
         });
@@ -93,109 +90,72 @@ impl PeerQuery {
         !old_copies::all(system, us, drbd).is_empty()
     }
 
-    /// Asks the other hosts, which saves their marks here, and then decides again.
-    fn ask_and_decide_again(
-        &mut self,
-        system: &dyn System,
-        host_state: &HostState,
-        wanted: WantedStart<'_>,
-        boot_state: &BootState,
-    ) -> Decision {
-        let answers = self.ask(system, host_state, wanted.planned);
-        if is_shared_only(&wanted.planned.disks) {
-            // Only the answers show where the domU runs.
-            wanted.preview_decision(system, host_state, boot_state, &answers)
-        } else {
-            // DRBD shows where it runs, so the hosts were asked only for their marks, which the
-            // decision reads from this host's files.
-            wanted.preview_decision(system, host_state, boot_state, &PeerAnswers::default())
-        }
-    }
-
     /// Whether another host may know more, when what this host sees is not enough for a start.
-    fn may_answers_end_wait(
-        &self,
-        system: &dyn System,
-        host_state: &HostState,
-        wanted: WantedStart<'_>,
-    ) -> bool {
+    fn may_answers_end_wait(&self, wanted: WantedStart<'_>) -> bool {
+        let (drbd, planned) = (&self.host_state.drbd, wanted.planned);
         // The holder of an old copy may be back, although it counts as dead here.
-        let mut resources = own_resources_of(&wanted.planned.disks).into_iter();
-        if resources.any(|name| old_copies::may_have_been_needed(system, name)) {
+        let mut resources = own_resources_of(&planned.disks).into_iter();
+        if resources.any(|name| old_copies::may_have_been_needed(self.system, name)) {
             return true;
         }
         // Only the other hosts can say that they do not run a shared-only domU.
-        if is_shared_only(&wanted.planned.disks) {
+        if is_shared_only(&planned.disks) {
             return true;
         }
         // A connected host may know more about an absent one, and a blank one speaks for itself.
-        if self.has_blank_peer || has_absent_and_connected_peer(host_state, wanted.planned) {
+        if self.has_blank_peer || has_absent_and_connected_peer(drbd, planned) {
             return true;
         }
-        // An operator should be told that the absent host is up, and not be advised to fail over.
-        wanted.cause == StartCause::Operator
-            && self.has_absent_host_answered(host_state, wanted.planned)
+        // If an absent host has answered earlier in this command, an operator should be told that it
+        // is up, and not be advised to fail over. Its answer about the domU tells why it is absent.
+        let has_answered = |host: &HostName| matches!(self.peers.state(host), PeerState::Answered);
+        wanted.cause == StartCause::Operator && absent_hosts(drbd, planned).iter().any(has_answered)
     }
 
-    /// Whether a host that is absent from one of the domU's own resources has answered earlier in
-    /// this command. Its answer about the domU tells why it is absent.
-    fn has_absent_host_answered(&self, host_state: &HostState, planned: &PlannedStart) -> bool {
-        let resources = own_resources_of(&planned.disks).into_iter();
-        let mut absent = resources.flat_map(|name| host_state.drbd.absent_links(name));
-        let has_answered = |host: &HostName| matches!(self.peers.state(host), PeerState::Answered);
-        absent.any(|link| link.hosts.iter().any(has_answered))
+    /// Whether an automatic start has waited long enough, and a peer is still absent.
+    fn has_waited_for_drbd(&self, wanted: WantedStart<'_>, boot_state: &BootState) -> bool {
+        let decisions = boot_state.domus.get(wanted.planned.boot_state_key());
+        let waiting_since = decisions.and_then(|it| it.waiting_since());
+        let now = Moment::from(self.system.now());
+        let mut resources = own_resources_of(&wanted.planned.disks).into_iter();
+        wanted.cause.is_automatic()
+            && waiting_since.is_some_and(|since| now.0.abs_diff(since.0) >= DRBD_PATIENCE_SECONDS)
+            && resources.any(|name| !self.host_state.drbd.absent_links(name).is_empty())
+    }
+
+    /// Whether the start may depend on a `stop` or `start` that this host has missed while it was down.
+    fn may_have_missed_mark(&self, wanted: WantedStart<'_>, decision: &Decision) -> bool {
+        // Only the automatic starts heed a mark.
+        if !wanted.cause.is_automatic() {
+            return false;
+        }
+        // The domU has migrated away and does not seem to run there. It may have been turned off.
+        if matches!(decision, Decision::Migrated(reason) if !reason.is_healthy) {
+            return true;
+        }
+        // The mark here keeps the domU from starting, but a `start` may have followed. Which config
+        // would boot has no bearing on that.
+        let (domu, config_path) = (&wanted.planned.domu, None);
+        let placement = self.host_state.placement(self.system, domu, config_path);
+        placement.desired_state != DesiredState::Running
     }
 }
 
-/// Whether an automatic start has waited long enough, and a peer is still absent.
-fn has_waited_for_drbd(
-    system: &dyn System,
-    host_state: &HostState,
-    wanted: WantedStart<'_>,
-    boot_state: &BootState,
-) -> bool {
-    let decisions = boot_state.domus.get(wanted.planned.boot_state_key());
-    let now = Moment::from(system.now());
-    let is_long_ago = |since: Moment| now.0.abs_diff(since.0) >= DRBD_PATIENCE_SECONDS;
-    let mut resources = own_resources_of(&wanted.planned.disks).into_iter();
-    wanted.cause.is_automatic()
-        && decisions
-            .and_then(|it| it.waiting_since())
-            .is_some_and(is_long_ago)
-        && resources.any(|name| !host_state.drbd.absent_links(name).is_empty())
+/// The hosts that are absent from one of the domU's own resources.
+fn absent_hosts(drbd: &DrbdState, planned: &PlannedStart) -> Vec<HostName> {
+    let resources = own_resources_of(&planned.disks).into_iter();
+    let links = resources.flat_map(|name| drbd.absent_links(name));
+    unique(links.flat_map(|link| link.hosts))
 }
 
 /// Whether one of the domU's resources, its own or a shared one, has both an absent and a connected
 /// peer.
-fn has_absent_and_connected_peer(host_state: &HostState, planned: &PlannedStart) -> bool {
-    let drbd = &host_state.drbd;
+fn has_absent_and_connected_peer(drbd: &DrbdState, planned: &PlannedStart) -> bool {
     all_resources_of(&planned.disks).into_iter().any(|name| {
         drbd.kernel_replica(name)
             .is_some_and(|replica| replica.has_connected_peer())
             && !drbd.absent_links(name).is_empty()
     })
-}
-
-/// Whether the start may depend on a `stop` or `start` that this host has missed while it was down.
-fn may_have_missed_mark(
-    system: &dyn System,
-    host_state: &HostState,
-    wanted: WantedStart<'_>,
-    decision: &Decision,
-) -> bool {
-    // Only the automatic starts heed a mark.
-    if !wanted.cause.is_automatic() {
-        return false;
-    }
-    // The domU has migrated away and does not seem to run there. It may have been turned off.
-    if matches!(decision, Decision::Migrated(reason) if !reason.is_healthy) {
-        return true;
-    }
-    // The mark here keeps the domU from starting, but a `start` may have followed. Which config
-    // would boot has no bearing on that.
-    let config_path = None;
-    let placement = host_state.placement(system, &wanted.planned.domu, config_path);
-    placement.desired_state != DesiredState::Running
 }
 
 /// Records that a domU that is off has ended. If it was away and now runs nowhere, that removes its

@@ -13,20 +13,15 @@ use crate::host::observe::inspect::HostState;
 use crate::host::observe::inventory;
 use crate::host::placement;
 use crate::host::store::autostart_files::PlannedStart;
-use crate::system::System;
 
-impl PeerQuery {
+impl PeerQuery<'_> {
     /// Fetches and saves the marks that this host has missed, for the domUs that it does not start
     /// at boot but might start in a failover. `planned` are those that it starts at boot.
     ///
     /// It asks about a domU that is off here, which may have been started since, and about one with
     /// a disk that no host uses, which may have been turned off.
-    pub(crate) fn learn_missed_marks(
-        &mut self,
-        system: &dyn System,
-        host_state: &HostState,
-        planned: &[&PlannedStart],
-    ) {
+    pub(crate) fn learn_missed_marks(&mut self, planned: &[&PlannedStart]) {
+        let (system, host_state) = (self.system, self.host_state);
         let starts_at_boot = |domu: &DomuName| planned.iter().any(|start| start.domu == *domu);
         let marks = placement::marks(system);
         let is_other_off = marks
@@ -46,40 +41,31 @@ impl PeerQuery {
         }
         // `owners` has a domU's resources in a row. The domU is asked about once, with the first.
         domus.dedup_by_key(|(domu, _)| *domu);
-        self.ask_hosts(
-            system,
-            host_state,
-            &inventory::peers(host_state),
-            &domus,
-            &[],
-        );
+        self.ask_hosts(inventory::peers(host_state), &domus, &[]);
     }
-}
 
-/// Saves the mark in another host's snapshot, if drbd.conf gives that host one of the resources
-/// that `domus` has for the domU. A host without its disks must not turn a domU off or on, nor
-/// may the mark of another guest of that name.
-pub(super) fn save_trusted_mark(
-    system: &dyn System,
-    host_state: &HostState,
-    there: &DomuSnapshot,
-    domus: &[(&DomuName, Vec<&ResourceName>)],
-) {
-    let Some(mark) = there.mark() else { return };
-    let of_domu = domus.iter().filter(|(domu, _)| **domu == there.domu);
-    let has_a_disk = of_domu
-        .flat_map(|(_, resources)| resources)
-        .filter_map(|name| host_state.drbd.configured_resource(name))
-        .any(|resource| resource.has_host(&there.host));
-    let is_of_namesake = host_state.has_own_namesake(
-        system,
-        &there.domu,
-        &all_resources_of(there.disks.iter().as_slice()),
-    );
-    if has_a_disk && !is_of_namesake {
-        let write = PlacementWrite::Mark(mark.clone());
-        let saved = placement::save_here(system, &there.domu, &write);
-        log_error(system, &there.domu, saved);
+    /// Saves the mark in another host's snapshot, if drbd.conf gives that host one of the resources
+    /// that `domus` has for the domU. A host without its disks must not turn a domU off or on, nor
+    /// may the mark of another guest of that name.
+    pub(super) fn save_trusted_mark(
+        &self,
+        there: &DomuSnapshot,
+        domus: &[(&DomuName, Vec<&ResourceName>)],
+    ) {
+        let (system, host_state) = (self.system, self.host_state);
+        let Some(mark) = there.mark() else { return };
+        let of_domu = domus.iter().filter(|(domu, _)| **domu == there.domu);
+        let has_a_disk = of_domu
+            .flat_map(|(_, resources)| resources)
+            .filter_map(|name| host_state.drbd.configured_resource(name))
+            .any(|resource| resource.has_host(&there.host));
+        let resources_there = all_resources_of(there.disks.iter().as_slice());
+        let is_of_namesake = host_state.has_own_namesake(system, &there.domu, &resources_there);
+        if has_a_disk && !is_of_namesake {
+            let write = PlacementWrite::Mark(mark.clone());
+            let saved = placement::save_here(system, &there.domu, &write);
+            log_error(system, &there.domu, saved);
+        }
     }
 }
 

@@ -16,11 +16,10 @@ mod under_lock;
 
 use crate::core::fleet::{Domu, Fleet};
 use crate::core::report::message::Message;
-use crate::core::report::names::{DomuName, HostName, ResourceName, add_host};
-use crate::core::snapshot::DomuSnapshot;
+use crate::core::report::names::{DomuName, HostName, ResourceName, add_missing};
+use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::core::start::PeerAnswers;
 use crate::core::storage::{all_resources_of, own_resources_of, shared_resources_of};
-use crate::core::stored::former_replica::FormerReplica;
 use crate::core::stored::remembered_fleet::RememberedFleet;
 use crate::host::observe::inspect::HostState;
 use crate::host::observe::inventory;
@@ -33,8 +32,10 @@ use crate::system::System;
 
 /// Asks the other hosts before each start of one command, or of one round of the daemon. A host
 /// that has not answered is not asked again, so that only the first domU waits for a dead one.
-#[derive(Debug)]
-pub(crate) struct PeerQuery {
+pub(crate) struct PeerQuery<'a> {
+    pub(super) system: &'a dyn System,
+    /// This host, as the caller has inspected it before it asks.
+    pub(super) host_state: &'a HostState,
     peers: Peers,
     /// Hosts that are asked even if they are no peers of this one.
     further_hosts: Vec<HostName>,
@@ -50,9 +51,11 @@ pub(crate) struct PeerQuery {
     pub last_snapshots: Vec<DomuSnapshot>,
 }
 
-impl PeerQuery {
-    pub(crate) fn new(system: &dyn System, host_state: &HostState) -> PeerQuery {
+impl<'a> PeerQuery<'a> {
+    pub(crate) fn new(system: &'a dyn System, host_state: &'a HostState) -> Self {
         PeerQuery {
+            system,
+            host_state,
             peers: Peers::new(system, &host_state.host),
             further_hosts: Vec::new(),
             disconnected_for_move: Vec::new(),
@@ -64,7 +67,7 @@ impl PeerQuery {
     }
 
     /// Notes the hosts that have answered the same command before, about this domU.
-    pub(crate) fn with_answered_hosts(mut self, domu: &Domu<'_>) -> PeerQuery {
+    pub(crate) fn with_answered_hosts(mut self, domu: &Domu<'_>) -> Self {
         for on_host in domu.on_other_answering_hosts() {
             self.peers.set_state(on_host.host, PeerState::Answered);
         }
@@ -81,7 +84,7 @@ impl PeerQuery {
         mut self,
         host_state: &HostState,
         resources: &[ResourceName],
-    ) -> PeerQuery {
+    ) -> Self {
         for name in resources {
             let absent = host_state.drbd.absent_links(name).into_iter();
             for link in absent.filter(|link| link.is_standalone()) {
@@ -99,18 +102,17 @@ impl PeerQuery {
     /// a domU of this name from other disks asks this one, and gives way to that lock.
     pub(crate) fn keeping_answers_of_bystanders(
         mut self,
-        host_state: &HostState,
         planned: &PlannedStart,
         fleet: &Fleet,
-    ) -> PeerQuery {
+    ) -> Self {
         // On a shared resource the answers are all the proof there is.
         if !shared_resources_of(&planned.disks).is_empty() {
             return self;
         }
-        let resources = all_resources_of(&planned.disks);
+        let (drbd, resources) = (&self.host_state.drbd, all_resources_of(&planned.disks));
         let may_have_disk = |host: &HostName| {
             resources.iter().any(|name| {
-                let configured = host_state.drbd.configured_resource(name);
+                let configured = drbd.configured_resource(name);
                 configured.is_none_or(|configured| configured.may_have_host(host))
             })
         };
@@ -134,7 +136,7 @@ impl PeerQuery {
     }
 
     /// Neither asks nor probes these hosts, which the same command has just found silent.
-    pub(crate) fn with_silent_hosts(mut self, hosts: &[HostName]) -> PeerQuery {
+    pub(crate) fn with_silent_hosts(mut self, hosts: &[HostName]) -> Self {
         for host in hosts {
             self.peers.set_state(host, PeerState::NotReachedByProbe);
         }
@@ -146,7 +148,7 @@ impl PeerQuery {
         mut self,
         host_state: &HostState,
         planned: &PlannedStart,
-    ) -> PeerQuery {
+    ) -> Self {
         for name in all_resources_of(&planned.disks) {
             for link in host_state.drbd.absent_links(name) {
                 for host in &link.hosts {
@@ -160,32 +162,26 @@ impl PeerQuery {
 
     /// Asks the other hosts about the domU. On the way it saves their marks, and brings the
     /// declarations of dead hosts up to date.
-    pub(crate) fn ask(
-        &mut self,
-        system: &dyn System,
-        host_state: &HostState,
-        planned: &PlannedStart,
-    ) -> PeerAnswers {
+    pub(crate) fn ask(&mut self, planned: &PlannedStart) -> PeerAnswers {
+        let drbd = &self.host_state.drbd;
         let resources = all_resources_of(&planned.disks);
-        let former = old_copies::possible_runners(system, &host_state.host);
-        let mut hosts = hosts_to_ask(host_state, planned, &former);
-        for host in &self.further_hosts {
-            add_host(&mut hosts, host);
-        }
-        self.check_own_declarations(system, host_state, &resources);
+        let hosts = self.hosts_to_ask(planned);
+        self.check_own_declarations(&resources);
         // An absent host may have no config that names these.
         let mut cut_off = Vec::from_iter(own_resources_of(&planned.disks).into_iter().cloned());
-        cut_off.retain(|name| !host_state.drbd.absent_links(name).is_empty());
+        cut_off.retain(|name| !drbd.absent_links(name).is_empty());
         let domus = [(&planned.domu, resources.clone())];
-        let mut snapshots = self.ask_hosts(system, host_state, &hosts, &domus, &cut_off);
+        let mut snapshots = self.ask_hosts(hosts.clone(), &domus, &cut_off);
         cut_off.retain(|name| {
             let mut answered = snapshots.iter().map(|there| &there.host);
-            answered.any(|host| host_state.drbd.is_cut_off_from(name, host))
+            answered.any(|host| drbd.is_cut_off_from(name, host))
         });
         snapshots.extend_from_slice(&self.kept_snapshots);
-        let declared_dead =
-            self.check_peer_declarations(system, host_state, &snapshots, &resources);
-        let unanswered_hosts = self.unanswered_hosts(hosts, &snapshots);
+        let declared_dead = self.check_peer_declarations(&snapshots, &resources);
+        let mut unanswered_hosts = hosts;
+        // Without a migration key no host could be asked, so none has failed to answer.
+        let has_answered = |host: &HostName| snapshots.iter().any(|there| there.host == *host);
+        unanswered_hosts.retain(|host| self.peers.has_key() && !has_answered(host));
         self.last_snapshots.clone_from(&snapshots);
         PeerAnswers {
             were_asked: true,
@@ -197,24 +193,32 @@ impl PeerQuery {
             unsupported_hosts: self.unsupported_hosts(),
             unanswered_hosts,
             declared_dead,
-            own_generations: host_state.drbd.generations(system, &cut_off),
+            own_generations: drbd.generations(self.system, &cut_off),
             disconnected_for_move: self.disconnected_for_move.clone(),
             // Only `ask_under_lock` looks for that.
             name_taken_by: None,
         }
     }
 
-    /// Those of `hosts` from which there is no snapshot, for whatever reason.
-    fn unanswered_hosts(
-        &self,
-        mut hosts: Vec<HostName>,
-        snapshots: &[DomuSnapshot],
-    ) -> Vec<HostName> {
-        // Without a migration key no host could be asked, so none has failed to answer.
-        if !self.peers.has_key() {
-            return Vec::new();
+    /// The peers of this host, the hosts that may run the domU on an old copy, those without a disk
+    /// that may run it on a shared resource, and the `further_hosts`.
+    fn hosts_to_ask(&self, planned: &PlannedStart) -> Vec<HostName> {
+        let mut hosts = inventory::peers(self.host_state);
+        for former in old_copies::possible_runners(self.system, &self.host_state.host) {
+            if all_resources_of(&planned.disks).contains(&&former.resource) {
+                add_missing(&mut hosts, [former.host]);
+            }
         }
-        hosts.retain(|host| !snapshots.iter().any(|there| there.host.same_host(host)));
+        for name in shared_resources_of(&planned.disks) {
+            let resource = self.host_state.drbd.resource_without_options(name);
+            for link in resource.iter().flat_map(ResourceSnapshot::links) {
+                // A host that DRBD shows as Secondary cannot run the domU.
+                if link.is_diskless && !link.is_secondary() {
+                    add_missing(&mut hosts, link.hosts);
+                }
+            }
+        }
+        add_missing(&mut hosts, self.further_hosts.iter().cloned());
         hosts
     }
 
@@ -249,16 +253,14 @@ impl PeerQuery {
     /// snapshots have the `named` ones in any case.
     fn ask_hosts(
         &mut self,
-        system: &dyn System,
-        host_state: &HostState,
-        hosts: &[HostName],
+        mut hosts: Vec<HostName>,
         domus: &[(&DomuName, Vec<&ResourceName>)],
         named: &[ResourceName],
     ) -> Vec<DomuSnapshot> {
         let Some((first, _)) = domus.first() else {
             return Vec::new();
         };
-        let mut hosts = hosts.to_vec();
+        let system = self.system;
         hosts.retain(|host| self.is_worth_asking(host));
         let wanted: Vec<_> = domus
             .iter()
@@ -273,7 +275,7 @@ impl PeerQuery {
             }
         }
         for there in &snapshots {
-            marks::save_trusted_mark(system, host_state, there, domus);
+            self.save_trusted_mark(there, domus);
         }
         snapshots
     }
@@ -296,35 +298,6 @@ impl PeerQuery {
             PeerState::Skipped | PeerState::Silent(_) | PeerState::NotReachedByProbe => false,
         }
     }
-}
-
-/// The peers of this host, the hosts that may run the domU on an old copy, and those without a disk
-/// that may run it on a shared resource.
-fn hosts_to_ask(
-    host_state: &HostState,
-    planned: &PlannedStart,
-    old_copies: &[FormerReplica],
-) -> Vec<HostName> {
-    let mut hosts = inventory::peers(host_state);
-    for former in old_copies {
-        if all_resources_of(&planned.disks).contains(&&former.resource) {
-            add_host(&mut hosts, &former.host);
-        }
-    }
-    for name in shared_resources_of(&planned.disks) {
-        let Some(resource) = host_state.drbd.resource_without_options(name) else {
-            continue;
-        };
-        for link in resource.links() {
-            // A host that DRBD shows as Secondary cannot run the domU.
-            if link.is_diskless && !link.is_secondary() {
-                for host in &link.hosts {
-                    add_host(&mut hosts, host);
-                }
-            }
-        }
-    }
-    hosts
 }
 
 fn log_error(system: &dyn System, domu: &DomuName, result: Result<(), Message>) {

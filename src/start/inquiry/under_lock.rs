@@ -15,26 +15,23 @@ use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::{PeerAnswers, StartCause, shared};
 use crate::core::storage::{all_resources_of, start_needs_all_sharing_hosts};
 use crate::fleet::namesakes;
-use crate::host::observe::inspect::HostState;
 use crate::host::store::autostart_files::PlannedStart;
-use crate::system::System;
 use crate::system::poll::Poll;
 use std::time::Duration;
 
 /// How long a host that starts a domU waits for another one to give up.
 const RIVAL_TIMEOUT: Duration = Duration::from_secs(45);
 
-impl PeerQuery {
+impl PeerQuery<'_> {
     /// Like `ask`, for a caller that holds the domU's lock, and starts it on these answers.
     pub(crate) fn ask_under_lock(
         &mut self,
-        system: &dyn System,
-        host_state: &HostState,
         planned: &PlannedStart,
         cause: StartCause,
     ) -> PeerAnswers {
+        let (system, host_state) = (self.system, self.host_state);
         if cause.is_automatic() || cause == StartCause::Operator {
-            self.end_overtaken_declarations(system, host_state);
+            self.end_overtaken_declarations();
         }
         let mut name_taken_by = None;
         let resources = Vec::from_iter(all_resources_of(&planned.disks).into_iter().cloned());
@@ -52,33 +49,29 @@ impl PeerQuery {
         }
         PeerAnswers {
             name_taken_by,
-            ..self.ask_about_domu(system, host_state, planned, cause)
+            ..self.ask_about_domu(planned, cause)
         }
     }
 
-    fn ask_about_domu(
-        &mut self,
-        system: &dyn System,
-        host_state: &HostState,
-        planned: &PlannedStart,
-        cause: StartCause,
-    ) -> PeerAnswers {
-        let mut first = self.ask(system, host_state, planned);
+    fn ask_about_domu(&mut self, planned: &PlannedStart, cause: StartCause) -> PeerAnswers {
+        let mut first = self.ask(planned);
         // One answer is enough unless the domU writes to a shared resource, or is on one and writes
         // to no resource of its own.
         if !start_needs_all_sharing_hosts(&planned.disks) {
             return first;
         }
-        let here = host_state.minimal_snapshot(system, &planned.domu, &[]);
-        let poll = Poll::new(system, RIVAL_TIMEOUT, Duration::from_secs(1)).interruptible(None);
+        let here = self
+            .host_state
+            .minimal_snapshot(self.system, &planned.domu, &[]);
+        let poll =
+            Poll::new(self.system, RIVAL_TIMEOUT, Duration::from_secs(1)).interruptible(None);
         loop {
-            let answers = self.complete_answers(system, host_state, planned, cause, &here, first);
-            if let Some(answers) = answers {
+            if let Some(answers) = self.complete_answers(planned, cause, &here, first) {
                 return answers;
             }
             // A rival is expected to give up. After a pause, both answers are needed anew.
             let is_wait_over = !poll.pause();
-            first = self.ask(system, host_state, planned);
+            first = self.ask(planned);
             if is_wait_over {
                 // The gate gets the latest state, but only one answer from each host. That is not
                 // enough for it to permit the start.
@@ -91,8 +84,6 @@ impl PeerQuery {
     /// either show a rival for which this host should wait.
     fn complete_answers(
         &mut self,
-        system: &dyn System,
-        host_state: &HostState,
         planned: &PlannedStart,
         cause: StartCause,
         here: &DomuSnapshot,
@@ -104,7 +95,7 @@ impl PeerQuery {
         if shared::first_answers_forbid_start(here, &first.snapshots, cause) {
             return Some(first);
         }
-        let second = self.ask(system, host_state, planned);
+        let second = self.ask(planned);
         if shared::should_wait_for_rivals(here, &second.snapshots, cause) {
             return None;
         }

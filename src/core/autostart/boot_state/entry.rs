@@ -1,7 +1,7 @@
 //! One entry of the boot state, and when it is *final*: the daemon then stops checking the domU.
 
 use super::StartOutcome;
-use crate::core::autostart::stored_entry::StoredEntry;
+use crate::core::autostart::stored_entry;
 use crate::core::start::Decision;
 use crate::core::stored::state_file::Moment;
 use serde::{Deserialize, Serialize};
@@ -23,7 +23,6 @@ pub(crate) const MAX_CHECK_INTERVAL_SECONDS: u64 = 360;
 
 /// A decision, and how long it has stayed the same.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(from = "StoredEntry", into = "StoredEntry")]
 pub struct DecisionEntry {
     /// When the decision was made first.
     pub since: Moment,
@@ -33,7 +32,9 @@ pub struct DecisionEntry {
     pub times: u32,
     /// How many seconds the decision has stayed the same. A pause between two checks counts for at
     /// most [`MAX_CHECK_INTERVAL_SECONDS`], because the clock may have been set forward.
+    #[serde(default, rename = "stood")]
     pub unchanged_seconds: u64,
+    #[serde(flatten, with = "stored_entry")]
     pub outcome: StartOutcome,
 }
 

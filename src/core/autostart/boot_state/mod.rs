@@ -32,56 +32,49 @@ const MAX_ENTRIES: usize = 50;
 /// The decisions since the boot, as stored in `diary.json` in `/run`. They are lost when the host
 /// reboots.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct BootState {
     /// The version of the file format; 0 if nothing has run since boot.
-    #[serde(default)]
     pub version: u32,
     /// The domUs of the config folder, by file name. A domU that was taken over has the full path
     /// of its config as its key.
-    #[serde(default)]
     pub domus: BTreeMap<String, DomuDecisions>,
     /// Resources whose options a claim has changed, and which it may have promoted, with their
     /// domU. The claim restores them at its end. After a crash, the next round does it.
-    #[serde(default)]
     #[serde(rename = "guarded")]
     pub options_to_restore: BTreeMap<ResourceName, DomuName>,
     /// Whether the last `start` had `--trust-quorum`. The daemon uses the same setting.
-    #[serde(default)]
     pub trust_quorum: bool,
     /// How many domUs are created in parallel, from the last `start`. 0 means 1.
-    #[serde(default)]
     pub jobs: u8,
     /// A round over all domUs was interrupted, so some domUs may have no decision yet.
-    #[serde(default)]
     #[serde(rename = "unfinished")]
     pub has_unfinished_round: bool,
     /// When the daemon checks again at the latest; `None` if no daemon is waiting.
-    #[serde(default)]
     #[serde(rename = "next_look")]
     pub next_check: Option<Moment>,
     /// When an admin stopped the daemon. The domUs that were waiting then are not started until the
     /// next `start`.
-    #[serde(default)]
     #[serde(rename = "stopped")]
     pub daemon_stopped_at: Option<Moment>,
     /// Configs whose start is put off for [`REBOOT_GRACE_SECONDS`], because their domU may be
     /// rebooting on another host. See [`BootState::delay_claim_if_maybe_rebooting`].
-    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     #[serde(rename = "rebooting")]
     pub maybe_rebooting: BTreeSet<String>,
     /// Resources that are being resynced while a host counts as dead. A resync changes the bitmap
     /// UUID which proves that the dead host has not been back. So the daemon waits for its end, and
     /// renews that proof (see [`crate::core::stored::absence`]).
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[serde(skip_serializing_if = "Vec::is_empty")]
     pub resyncing: Vec<ResourceName>,
     /// No round of this boot has been able to look for late disks.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub has_unseen_disks: bool,
     /// Resources whose backing device has not appeared since the boot. It is attached when it does.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[serde(skip_serializing_if = "Vec::is_empty")]
     pub late_disks: Vec<ResourceName>,
     /// Those of them that have been down ever since.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[serde(skip_serializing_if = "Vec::is_empty")]
     pub down_since_boot: Vec<ResourceName>,
 }
 
@@ -146,18 +139,14 @@ impl BootState {
     ) {
         let known = self.domus.entry(file.to_string()).or_default();
         known.domu = domu.map(String::from);
-        let is_start = matches!(outcome, StartOutcome::Started(_) | StartOutcome::Forced(_));
-        match known
-            .entries
-            .last_mut()
-            .filter(|last| last.outcome == outcome && !is_start)
-        {
-            Some(last) => {
+
+        match known.entries.last_mut() {
+            Some(last) if last.outcome == outcome && !outcome.is_start() => {
                 last.unchanged_seconds = last.unchanged_seconds_at(now);
                 last.until = now;
                 last.times = last.times.saturating_add(1);
             }
-            None => known.entries.push(DecisionEntry {
+            _ => known.entries.push(DecisionEntry {
                 since: now,
                 until: now,
                 times: 1,
@@ -251,12 +240,9 @@ impl BootState {
     /// Whether a domU waits for the end of [`REBOOT_GRACE_SECONDS`]. DRBD sends no event for that,
     /// so the daemon has to wake up by itself.
     pub(crate) fn awaits_a_reboot(&self) -> bool {
-        let waits = |file: &String| {
-            self.last_entry(file).is_some_and(|last| {
-                matches!(last.outcome, StartOutcome::Decided(Decision::Wait(_)))
-            })
-        };
-        self.maybe_rebooting.iter().any(waits)
+        let delayed = self.maybe_rebooting.iter();
+        let mut entries = delayed.filter_map(|file| self.last_entry(file));
+        entries.any(|last| last.outcome.is_wait())
     }
 
     /// Whether a domU seems to run on a peer, but for less than [`PEER_PRIMARY_SETTLE_SECONDS`] so
@@ -273,9 +259,8 @@ impl BootState {
 
     /// Whether the last decision found the domU running on this host, or started it.
     pub(crate) fn has_run_here(&self, domu: &DomuName) -> bool {
-        self.last_entries_of(domu).any(|last| {
-            last.outcome.runs_here_unforced() || matches!(last.outcome, StartOutcome::Forced(_))
-        })
+        self.last_entries_of(domu)
+            .any(|last| last.outcome.is_start() || last.outcome.runs_here_unforced())
     }
 
     /// Whether this host was meant to run the domU: the last decision found it running here or
@@ -295,7 +280,7 @@ impl BootState {
     /// another host, or may start here.
     pub(crate) fn is_waiting_to_start(&self, domu: &DomuName) -> bool {
         self.last_entries_of(domu)
-            .any(|last| matches!(last.outcome, StartOutcome::Decided(Decision::Wait(_))))
+            .any(|last| last.outcome.is_wait())
     }
 
     pub(crate) fn has_decision_about(&self, domu: &DomuName) -> bool {
@@ -361,10 +346,8 @@ impl BootState {
 
     /// What the daemon waits for.
     pub(crate) fn describe_pending_work(&self) -> Message {
-        let domus = join(
-            self.waiting_domus().map(|(file, domu)| domu.name(file)),
-            ", ",
-        );
+        let names = self.waiting_domus().map(|(file, domu)| domu.name(file));
+        let domus = join(names, ", ");
         if domus.is_empty() && !self.late_disks.is_empty() {
             msg!("the backing device of {}", join(&self.late_disks, ", "))
         } else if domus.is_empty() && !self.resyncing.is_empty() {
@@ -391,16 +374,36 @@ mod tests {
         StartOutcome::Decided(Decision::wait(Message::plain(why)))
     }
 
+    fn primary_on_peer() -> Decision {
+        Decision::LeftAlone(NoStartReason::healthy(msg!("r0 is Primary there")))
+    }
+
+    fn claim() -> Decision {
+        Decision::MayStart(msg!("every peer is Secondary"))
+    }
+
+    fn record_web(boot_state: &mut BootState, now: u64, outcome: StartOutcome) {
+        boot_state.record_outcome("web.cfg", Some("web"), Moment(now), outcome);
+    }
+
+    /// Does what a round does with the gate's decision, and returns the name of the one that counts.
+    fn check_web(
+        state: &mut BootState,
+        now: u64,
+        by_gate: Decision,
+        two_primaries: bool,
+    ) -> &'static str {
+        let decision =
+            state.delay_claim_if_maybe_rebooting("web.cfg", Moment(now), by_gate, two_primaries);
+        record_web(state, now, StartOutcome::Decided(decision.clone()));
+        decision.json_name()
+    }
+
     #[test]
     fn a_repeated_decision_adds_no_entry() {
         let mut boot_state = BootState::default();
         for now in 0..1000 {
-            boot_state.record_outcome(
-                "web.cfg",
-                Some("web"),
-                Moment(now),
-                wait("r0 is not connected"),
-            );
+            record_web(&mut boot_state, now, wait("r0 is not connected"));
         }
         let entries = &boot_state.domus["web.cfg"].entries;
         assert_eq!(entries.len(), 1);
@@ -413,39 +416,18 @@ mod tests {
     #[test]
     fn a_claim_waits_a_minute_after_a_primary_elsewhere() {
         let mut boot_state = BootState::default();
-        let claim = || Decision::MayStart(msg!("every peer is Secondary"));
-        let mut decided = |now: u64, observed: Decision| {
-            let decision =
-                boot_state.delay_claim_if_maybe_rebooting("web.cfg", Moment(now), observed, false);
-            boot_state.record_outcome(
-                "web.cfg",
-                Some("web"),
-                Moment(now),
-                StartOutcome::Decided(decision.clone()),
-            );
-            (decision.json_name(), boot_state.awaits_a_reboot())
+        let mut decided = |now: u64, by_gate: Decision| {
+            let name = check_web(&mut boot_state, now, by_gate, false);
+            (name, boot_state.awaits_a_reboot())
         };
-        let ignored = || {
-            Decision::LeftAlone(NoStartReason {
-                evidence: msg!("r0 is Primary there").into(),
-                is_healthy: true,
-                is_stopped_on_purpose: false,
-            })
-        };
-        assert_eq!(
-            decided(0, claim()),
-            ("claim", false),
-            "nothing was seen before"
-        );
-        assert_eq!(decided(10, ignored()), ("ignored", false));
+        // Nothing was seen before.
+        assert_eq!(decided(0, claim()), ("claim", false));
+        assert_eq!(decided(10, primary_on_peer()), ("ignored", false));
         // The time since the last check does not matter.
         assert_eq!(decided(500, claim()), ("wait", true));
         assert_eq!(decided(559, claim()), ("wait", true));
-        assert_eq!(
-            decided(560, ignored()),
-            ("ignored", false),
-            "it has rebooted"
-        );
+        // It has rebooted.
+        assert_eq!(decided(560, primary_on_peer()), ("ignored", false));
         assert_eq!(decided(561, claim()), ("wait", true));
         assert_eq!(decided(621, claim()), ("claim", false));
     }
@@ -453,14 +435,7 @@ mod tests {
     #[test]
     fn the_first_claim_waits_if_two_primaries_are_always_allowed() {
         let mut boot_state = BootState::default();
-        let mut decided = |now: u64, observed: Decision| {
-            let decision =
-                boot_state.delay_claim_if_maybe_rebooting("web.cfg", Moment(now), observed, true);
-            let outcome = StartOutcome::Decided(decision.clone());
-            boot_state.record_outcome("web.cfg", Some("web"), Moment(now), outcome);
-            decision.json_name()
-        };
-        let claim = || Decision::MayStart(msg!("every peer is Secondary"));
+        let mut decided = |now, by_gate| check_web(&mut boot_state, now, by_gate, true);
         assert_eq!(decided(0, Decision::wait(msg!("not connected"))), "wait");
         assert_eq!(decided(900, claim()), "wait");
         assert_eq!(decided(959, claim()), "wait");
@@ -469,14 +444,13 @@ mod tests {
 
     #[test]
     fn a_domu_that_has_run_on_a_peer_for_a_minute_is_left_to_it() {
-        let ignored = StartOutcome::Decided(Decision::LeftAlone(NoStartReason {
-            evidence: msg!("r0 is Primary there").into(),
-            is_healthy: true,
-            is_stopped_on_purpose: false,
-        }));
         let mut boot_state = BootState::default();
         for (now, waits) in [(1000, true), (1059, true), (1060, false)] {
-            boot_state.record_outcome("web.cfg", Some("web"), Moment(now), ignored.clone());
+            record_web(
+                &mut boot_state,
+                now,
+                StartOutcome::Decided(primary_on_peer()),
+            );
             assert_eq!(boot_state.has_pending_work(), waits, "{now}");
             assert_eq!(boot_state.has_unconfirmed_start_on_peer(), waits, "{now}");
         }
@@ -484,21 +458,14 @@ mod tests {
 
     #[test]
     fn setting_the_clock_does_not_end_the_watch_over_two_primaries() {
-        let ignored = || {
-            StartOutcome::Decided(Decision::LeftAlone(NoStartReason {
-                evidence: msg!("r0 is Primary here and there").into(),
-                is_healthy: false,
-                is_stopped_on_purpose: false,
-            }))
-        };
+        let reason = NoStartReason::unhealthy(msg!("r0 is Primary here and there"));
+        let ignored = StartOutcome::Decided(Decision::LeftAlone(reason));
         let mut boot_state = BootState::default();
         let looks = |boot_state: &mut BootState, times: &[u64]| {
-            times.iter().for_each(|now| {
-                boot_state.record_outcome("web.cfg", Some("web"), Moment(*now), ignored())
-            });
-            boot_state
-                .last_entry("web.cfg")
-                .is_some_and(DecisionEntry::is_final)
+            for now in times {
+                record_web(boot_state, *now, ignored.clone());
+            }
+            boot_state.last_entry("web.cfg").unwrap().is_final()
         };
         // The clock was set forward by an hour between two checks.
         assert!(!looks(&mut boot_state, &[1000, 4600, 4601]));
@@ -523,12 +490,7 @@ mod tests {
     fn only_the_newest_entries_are_kept() {
         let mut boot_state = BootState::default();
         for now in 0..200 {
-            boot_state.record_outcome(
-                "web.cfg",
-                Some("web"),
-                Moment(now),
-                wait(&format!("{}", now % 2)),
-            );
+            record_web(&mut boot_state, now, wait(&format!("{}", now % 2)));
         }
         let entries = &boot_state.domus["web.cfg"].entries;
         assert_eq!(
@@ -542,24 +504,12 @@ mod tests {
         let mut boot_state = BootState::default();
         boot_state.record_outcome("a", Some("a"), Moment(1), wait("x"));
         boot_state.record_outcome("b", Some("b"), Moment(1), StartOutcome::Started(msg!("y")));
-        boot_state.record_outcome(
-            "c",
-            Some("c"),
-            Moment(1),
-            StartOutcome::RolledBack(msg!("z").into()),
-        );
-        boot_state.record_outcome(
-            "d",
-            None,
-            Moment(1),
-            StartOutcome::Decided(Decision::Fault(msg!("f"))),
-        );
-        let waiting = |boot_state: &BootState| {
-            boot_state
-                .waiting_domus()
-                .map(|(file, _)| file.clone())
-                .collect::<Vec<_>>()
-        };
+        let rolled_back = StartOutcome::RolledBack(msg!("z").into());
+        boot_state.record_outcome("c", Some("c"), Moment(1), rolled_back);
+        let fault = StartOutcome::Decided(Decision::Fault(msg!("f")));
+        boot_state.record_outcome("d", None, Moment(1), fault);
+        let waiting =
+            |state: &BootState| Vec::from_iter(state.waiting_domus().map(|(file, _)| file.clone()));
         assert_eq!(waiting(&boot_state), ["a", "c"]);
         let again: BootState =
             serde_json::from_str(&serde_json::to_string(&boot_state).unwrap()).unwrap();

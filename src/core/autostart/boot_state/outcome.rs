@@ -1,14 +1,7 @@
 //! The result of checking one domU, and how it is shown.
 //!
-//! Either the domU was started, or the gate's [`Decision`] says why not:
-//!
-//! * `MayStart`: the domU may start. `Wait`: that is not certain yet.
-//! * `Fault`: its config is unusable.
-//! * `Exists`: it is on this host. `Migrated`: the state file says that it is on another.
-//! * `LeftAlone`: a disk is Primary on another host, or the domU was stopped on purpose.
-//!
-//! The last three are *healthy* if no admin is needed: as far as this host knows, the domU runs or
-//! is meant to be down. The *evidence* of an outcome is the message with its reason.
+//! Either the domU was started, or the gate's [`Decision`] says why not. The *evidence* of an outcome
+//! is the message with its reason.
 
 use crate::core::report::advice::Note;
 use crate::core::report::finding::Severity;
@@ -43,6 +36,16 @@ impl StartOutcome {
             StartOutcome::RolledBack(_) => "wait",
             StartOutcome::Forced(_) => "forced",
         }
+    }
+
+    /// Whether this host has started the domU, in a failover or otherwise.
+    pub(crate) fn is_start(&self) -> bool {
+        matches!(self, StartOutcome::Started(_) | StartOutcome::Forced(_))
+    }
+
+    /// Whether the gate has decided to wait.
+    pub(crate) fn is_wait(&self) -> bool {
+        matches!(self, StartOutcome::Decided(Decision::Wait(_)))
     }
 
     /// Whether the domU needs no admin: as far as this host knows, it runs or is meant to be down.

@@ -104,6 +104,13 @@ pub struct PeerAnswers {
     pub name_taken_by: Option<HostName>,
 }
 
+impl PeerAnswers {
+    /// The second answers, and then the first.
+    pub(in crate::core::start) fn all_snapshots(&self) -> impl Iterator<Item = &DomuSnapshot> {
+        self.snapshots.iter().chain(&self.first_snapshots)
+    }
+}
+
 impl<'a> StartFacts<'a> {
     /// The resource in drbd.conf.
     pub(in crate::core::start) fn resource_config(

@@ -1,12 +1,6 @@
 //! The gate: the one decision that permits a start, whoever asks for it.
 //!
-//! [`may_start`] returns a [`Permit`], or a [`Decision`] that says why the domU is not started:
-//!
-//! * `Fault`: its config has to be corrected.
-//! * `Exists`: it has a domain on this host.
-//! * `Migrated`: the state file has it on another host.
-//! * `LeftAlone`: another host has it, or it is meant to stay down.
-//! * `Wait`: something is not certain, or is in the way for now.
+//! [`may_start`] returns a [`Permit`], or a [`Decision`] that says why the domU is not started.
 //!
 //! The core of a permit is a [`Proof`] for each resource: the reason to be sure that no other host
 //! uses it, such as that all peers are Secondary. A **doubt** is something that speaks against a
@@ -27,8 +21,8 @@ mod state_file;
 
 pub use self::facts::{PeerAnswers, StartFacts};
 
+use crate::core::drbd::Role;
 use crate::core::drbd::links::DrbdLink;
-use crate::core::drbd::{Replica, Role};
 use crate::core::report::advice::Note;
 use crate::core::report::message::Message;
 use crate::core::report::names::{HostName, ResourceName};
@@ -96,10 +90,6 @@ impl Permit {
         &self.evidence
     }
 }
-
-/// The resources whose roles tell where the domU is, because no other domU may use them. Each comes
-/// with its replica here, which is `None` if it is down.
-type ExclusiveReplicas<'a> = [(&'a ResourceName, Option<&'a Replica>)];
 
 /// Whether the domU may be started here.
 pub fn may_start(facts: &StartFacts<'_>) -> Result<Permit, Decision> {
@@ -169,11 +159,9 @@ fn check_this_host(facts: &StartFacts<'_>) -> Result<Permit, Decision> {
     check_has_no_domain(facts)?;
     doubts::check_disks_can_be_used(facts)?;
     let resources = own_resources_of(facts.disks);
-    let exclusive: Vec<(&ResourceName, Option<&Replica>)> = resources
-        .iter()
-        .filter(|name| !read_only::is_open_to_other_guests(facts, name))
-        .map(|name| (*name, facts.replica(name)))
-        .collect();
+    // The roles of a resource tell where the domU is only if no other domU may use it.
+    let mut exclusive = resources.clone();
+    exclusive.retain(|name| !read_only::is_open_to_other_guests(facts, name));
     state_file::check_state_entry(facts, &exclusive)?;
     // One Primary peer is enough to keep the domU off this host. So that is reported even if the
     // domU is locked, or something could not be read.
@@ -232,12 +220,9 @@ fn check_has_no_domain(facts: &StartFacts<'_>) -> Result<(), Decision> {
 }
 
 /// The reason not to start, if another host has one of these resources Primary.
-fn primary_elsewhere(
-    facts: &StartFacts<'_>,
-    exclusive: &ExclusiveReplicas<'_>,
-) -> Option<NoStartReason> {
-    let (replica, peer) = exclusive.iter().find_map(|(_, replica)| {
-        let replica = (*replica)?;
+fn primary_elsewhere(facts: &StartFacts<'_>, exclusive: &[&ResourceName]) -> Option<NoStartReason> {
+    let (replica, peer) = exclusive.iter().find_map(|name| {
+        let replica = facts.replica(name)?;
         let peer = replica.peers.iter().find(|p| p.role == Role::Primary)?;
         Some((replica, peer))
     })?;
@@ -246,19 +231,13 @@ fn primary_elsewhere(
     let host = DrbdLink::of(peer, file).display_name();
     // If it is Primary here too, an admin must demote one of the two. That is not needed if the
     // role here has a known cause, such as a claim that will be rolled back.
-    let is_also_primary_here =
-        replica.role == Role::Primary && !facts.is_primary_role_explained(name);
-    let evidence = if is_also_primary_here {
+    if replica.role == Role::Primary && !facts.is_primary_role_explained(name) {
         let what = msg!("DRBD {} is Primary here and on {}", name, host);
-        Note::new(what, [advice_to_demote(name)])
-    } else {
-        msg!("DRBD {} is Primary on {}", name, host).into()
-    };
-    Some(NoStartReason {
-        evidence,
-        is_healthy: !is_also_primary_here,
-        is_stopped_on_purpose: false,
-    })
+        let note = Note::new(what, [advice_to_demote(name)]);
+        return Some(NoStartReason::unhealthy(note));
+    }
+    let what = msg!("DRBD {} is Primary on {}", name, host);
+    Some(NoStartReason::healthy(what))
 }
 
 /// Finds a proof for each of the domU's own `resources`, and for each shared one. If any has none,

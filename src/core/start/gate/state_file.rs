@@ -4,11 +4,10 @@
 //! failover and `xl create` have rules of their own. The second half of this file only words the
 //! refusal, with what DRBD shows of the other hosts.
 
-use super::ExclusiveReplicas;
 use crate::core::drbd::links::{DrbdLink, links};
 use crate::core::drbd::{Replica, Role};
 use crate::core::report::advice::{Advice, Note};
-use crate::core::report::names::{HostName, join};
+use crate::core::report::names::{HostName, ResourceName, join};
 use crate::core::start::claim::{self, Proof};
 use crate::core::start::replicas::advice_to_fail_over;
 use crate::core::start::{Decision, NoStartReason, StartCause, StartFacts, absent, shared};
@@ -16,10 +15,11 @@ use crate::core::storage::own_resources_of;
 use crate::core::stored::state_file::{MigrationState, StateEntry};
 use crate::msg;
 
-/// Refuses if the state file has the domU on another host, or in a migration.
+/// Refuses if the state file has the domU on another host, or in a migration. `exclusive` are the
+/// resources whose roles tell where it is.
 pub(super) fn check_state_entry(
     facts: &StartFacts<'_>,
-    exclusive: &ExclusiveReplicas<'_>,
+    exclusive: &[&ResourceName],
 ) -> Result<(), Decision> {
     // A cold move is itself the migration that the state file has.
     if facts.cause.is_cold_move() {
@@ -77,10 +77,10 @@ fn check_entry_of_cold_move(facts: &StartFacts<'_>) -> Result<(), Decision> {
 fn has_ended_elsewhere(
     facts: &StartFacts<'_>,
     entry: &StateEntry,
-    exclusive: &ExclusiveReplicas<'_>,
+    exclusive: &[&ResourceName],
 ) -> bool {
-    exclusive.iter().all(|(name, replica)| {
-        let (Some(replica), Some(file)) = (*replica, facts.resource_config(name)) else {
+    exclusive.iter().all(|name| {
+        let (Some(replica), Some(file)) = (facts.replica(name), facts.resource_config(name)) else {
             return false;
         };
         // A domU that is away may be rebooting there, and its disk is then Secondary for a moment.
@@ -99,21 +99,19 @@ fn has_ended_elsewhere(
 fn interrupted_migration_note(
     facts: &StartFacts<'_>,
     entry: &StateEntry,
-    exclusive: &ExclusiveReplicas<'_>,
+    exclusive: &[&ResourceName],
 ) -> Note {
     let what = match entry.state {
         MigrationState::Leaving => msg!("interrupted migration to {}", entry.host),
         _ => msg!("interrupted migration from {}", entry.host),
     };
     let is_lost = |link: &DrbdLink<'_>| link.leads_to(&entry.host) && !link.is_connected();
-    if let Some((name, _)) = exclusive.first()
+    if let Some(name) = exclusive.first()
         && facts.links(name).iter().any(is_lost)
     {
         let recover = Advice::recover(facts.domu).when(msg!("{} is reachable", entry.host));
-        return Note::new(
-            what,
-            [recover, advice_to_fail_over(facts, entry.host.as_str())],
-        );
+        let failover = advice_to_fail_over(facts, entry.host.as_str());
+        return Note::new(what, [recover, failover]);
     }
     Note::new(what, [Advice::recover(&entry.domu)])
 }
@@ -123,20 +121,16 @@ fn interrupted_migration_note(
 fn migrated_reason(
     facts: &StartFacts<'_>,
     entry: &StateEntry,
-    exclusive: &ExclusiveReplicas<'_>,
+    exclusive: &[&ResourceName],
 ) -> NoStartReason {
-    let is_stopped = exclusive.iter().all(|(_, replica)| {
+    let is_stopped = exclusive.iter().all(|name| {
+        let replica = facts.replica(name);
         replica.is_some_and(|replica| is_unused_by_peers(facts, replica, &entry.host))
     });
-    let evidence = if is_stopped {
-        facts.stopped_away_note(entry)
+    if is_stopped {
+        NoStartReason::unhealthy(facts.stopped_away_note(entry))
     } else {
-        where_it_may_run(facts, entry, exclusive)
-    };
-    NoStartReason {
-        evidence,
-        is_healthy: !is_stopped,
-        is_stopped_on_purpose: false,
+        NoStartReason::healthy(where_it_may_run(facts, entry, exclusive))
     }
 }
 
@@ -144,18 +138,15 @@ fn migrated_reason(
 fn where_it_may_run(
     facts: &StartFacts<'_>,
     entry: &StateEntry,
-    exclusive: &ExclusiveReplicas<'_>,
+    exclusive: &[&ResourceName],
 ) -> Note {
     let (domu, host) = (facts.domu, &entry.host);
-    let all_links: Vec<DrbdLink<'_>> = exclusive
-        .iter()
-        .flat_map(|(name, _)| facts.links(name))
-        .collect();
+    let all_links = Vec::from_iter(exclusive.iter().flat_map(|name| facts.links(name)));
     // A Primary peer shows where it runs, which need not be the host in the entry.
     if let Some(primary) = all_links.iter().find(|link| link.is_primary()) {
         return msg!("on {}", primary.host().unwrap_or(host)).into();
     }
-    let is_any_resource_down = exclusive.iter().any(|(_, replica)| replica.is_none());
+    let is_any_resource_down = exclusive.iter().any(|name| facts.replica(name).is_none());
     let is_cut_off = is_any_resource_down
         || all_links
             .iter()

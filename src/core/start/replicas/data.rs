@@ -11,7 +11,7 @@ use crate::core::replication::mismatch::objection_to_unseen_end;
 use crate::core::replication::mismatch::{HostReplica, ReplicaMismatch};
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;
-use crate::core::report::names::{HostName, has_host};
+use crate::core::report::names::HostName;
 use crate::core::start::claim::{self, Proof};
 use crate::core::start::{StartCause, StartFacts, absent, shared};
 use crate::msg;
@@ -185,7 +185,7 @@ fn check_no_writes_missed(
     }
     // `xl create` asks no host.
     let is_unseen = |host: &HostName| {
-        facts.cause == StartCause::Hotplug || has_host(&facts.answers.unanswered_hosts, host)
+        facts.cause == StartCause::Hotplug || facts.answers.unanswered_hosts.contains(host)
     };
     objection_to_unseen_end(replica, configured, is_unseen).map_or(Ok(()), Err)
 }

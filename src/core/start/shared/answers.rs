@@ -21,8 +21,7 @@ use crate::msg;
 
 /// Refuses if any answer speaks against the start, or if an answer that is needed is missing.
 pub(crate) fn check_answers(facts: &StartFacts<'_>) -> Result<(), Note> {
-    let answers = facts.answers;
-    for there in answers.snapshots.iter().chain(&answers.first_snapshots) {
+    for there in facts.answers.all_snapshots() {
         check_does_not_have_domu(facts, there)?;
         // In a rollback the data here is current, because the guest has just written it.
         if facts.cause != StartCause::ColdRollback {

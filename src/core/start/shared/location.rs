@@ -12,18 +12,10 @@ use crate::msg;
 /// The decision if another host has said that it has the domU. If the domU runs or reboots there,
 /// all is well. If it has a domain in any other state, even a dying one, the start waits.
 pub(crate) fn found_elsewhere(facts: &StartFacts<'_>) -> Option<Decision> {
-    for there in facts
-        .answers
-        .snapshots
-        .iter()
-        .chain(&facts.answers.first_snapshots)
-    {
+    for there in facts.answers.all_snapshots() {
         if there.running_domain().is_some() || there.is_rebooting {
-            return Some(Decision::LeftAlone(NoStartReason {
-                evidence: msg!("running on {}", there.host).into(),
-                is_healthy: true,
-                is_stopped_on_purpose: false,
-            }));
+            let reason = NoStartReason::healthy(msg!("running on {}", there.host));
+            return Some(Decision::LeftAlone(reason));
         }
         if let Some(found) = there.domains.first() {
             let state = found.domain.state.to_message();
@@ -41,24 +33,15 @@ pub(crate) fn migrated_reason(facts: &StartFacts<'_>, entry: &StateEntry) -> NoS
     // That host has answered, and has neither the domU nor its lock, and has not sent it on.
     let is_stopped = found_elsewhere(facts).is_none()
         && answers.iter().any(|there| {
-            there.host.same_host(host)
-                && there.migrated_to().is_none()
-                && there.lock_holder().is_none()
+            there.host == *host && there.migrated_to().is_none() && there.lock_holder().is_none()
         });
+    if is_stopped {
+        return NoStartReason::unhealthy(facts.stopped_away_note(entry));
+    }
     let mut shared_links = links_of_shared_resources(facts).into_iter();
     let is_cut_off = shared_links.any(|link| !link.is_connected() && link.may_lead_to(host));
-    let is_away = entry.state == MigrationState::Away;
-    let evidence = if is_stopped {
-        facts.stopped_away_note(entry)
-    } else if is_away && is_cut_off {
-        // DRBD has lost that host, so it may have died with the domU.
-        Note::new(msg!("on {}", host), [Advice::failover_if_dead(host, domu)])
-    } else {
-        msg!("on {}", host).into()
-    };
-    NoStartReason {
-        evidence,
-        is_healthy: !is_stopped,
-        is_stopped_on_purpose: false,
-    }
+    // If DRBD has lost that host, it may have died with the domU.
+    let may_have_died = entry.state == MigrationState::Away && is_cut_off;
+    let advice = may_have_died.then(|| Advice::failover_if_dead(host, domu));
+    NoStartReason::healthy(Note::new(msg!("on {}", host), advice))
 }

@@ -24,7 +24,7 @@ pub(super) fn may_be_starting_domu(
 ) -> bool {
     // A host counts as the other end if the entry here names it, or if its own entry has a
     // migration of the domU in flight.
-    let is_in_entry = entry.is_some_and(|entry| entry.host.same_host(&there.host));
+    let is_in_entry = entry.is_some_and(|entry| entry.host == there.host);
     let is_other_end = is_in_entry || there.has_migration_in_flight();
     if cause.is_cold_move() && is_other_end {
         there.receive_lock_holder.is_some()
