@@ -4,7 +4,7 @@
 //! migration the guest is paused meanwhile, so few programs are run, no other host is asked, and
 //! drbd.conf is taken from a cache that `migrate2` has written.
 //!
-//! * `add` attaches a disk, with the help of `promote`, and `remove` detaches it.
+//! * `add` attaches a disk, and `remove` detaches it.
 //! * `caller` finds out what the toolstack is doing, and `resource` locks the disk's resource.
 //! * `reservation` keeps a resource Primary for a disk that is about to be attached again.
 //! * `background` demotes a resource when no other process is left to do it.
@@ -12,7 +12,7 @@
 mod add;
 pub mod background;
 mod caller;
-mod promote;
+
 mod remove;
 mod reservation;
 mod resource;

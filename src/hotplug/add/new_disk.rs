@@ -10,6 +10,7 @@ use crate::core::start::hotplug::{
     AttachDecision, AttachFacts, AttachReason, DiskAccessMode, decide_attach, dom0_mount_mode,
 };
 use crate::core::stored::dead_host::DiskDeclaration;
+use crate::host::context::Context;
 use crate::host::disk_doubts;
 use crate::host::local_disks;
 use crate::host::observe::hostname;
@@ -17,7 +18,6 @@ use crate::host::peers::before_joining;
 use crate::host::stale_generations::{self, Disks};
 use crate::host::start_facts;
 use crate::host::store::{autostart_files, domu_lock, state_file};
-use crate::hotplug::caller::XlProcess;
 use crate::hotplug::remove::DOM0_ID;
 use crate::hotplug::resource::LockedResource;
 use crate::msg;
@@ -32,39 +32,35 @@ const UNNAMED: &str = "DOMU";
 
 /// A disk that is to be attached.
 pub(super) struct NewDisk<'a> {
+    pub context: Context<'a>,
     pub system: &'a dyn System,
     pub backend: &'a Backend,
     /// The name of its domain.
     pub name: &'a str,
-    pub resource: &'a LockedResource<'a>,
+    pub resource: LockedResource<'a>,
     /// The minor number of its DRBD device, which is one volume of the resource.
     pub minor: u32,
-    /// The `xl` that has called this script. `None` under xend and under libvirt.
-    pub xl: Option<XlProcess>,
+    /// The declarations of dead hosts on which the last decision rests.
+    pub dead_peers: Vec<DiskDeclaration>,
 }
 
-impl<'a> NewDisk<'a> {
-    pub(super) fn new(
-        backend: &'a Backend,
-        name: &'a str,
-        resource: &'a LockedResource<'a>,
-        minor: u32,
-    ) -> Self {
-        NewDisk {
-            system: resource.system,
-            backend,
-            name,
-            resource,
-            minor,
-            xl: XlProcess::parent(resource.system),
-        }
+impl NewDisk<'_> {
+    /// Reads all resources again, and decides anew. If any of them has connected to a dead host, its
+    /// declaration has ended.
+    pub(super) fn decide_again(&mut self) -> Result<AttachDecision, Message> {
+        self.resource.refresh_all()?;
+        self.dead_peers = self.resource.dead_peers();
+        self.decide()
     }
 
     /// Collects the facts about this disk, and decides how it is attached. Fails without a decision
     /// if Dom0 or another guest on this host is in the way.
-    pub(super) fn decide(&self, dead_peers: &[DiskDeclaration]) -> Result<AttachDecision, Message> {
+    pub(super) fn decide(&self) -> Result<AttachDecision, Message> {
         let system = self.system;
-        let domu = self.domu_or_placeholder()?;
+        let domu: DomuName = match self.name.parse() {
+            Ok(domu) if !self.is_for_dom0() => domu,
+            _ => UNNAMED.parse()?,
+        };
         // A state file that cannot be read stops only a new start, so `core` is given the error.
         let (entry, read_errors) = match state_file::read(system, &hostname::host(system)?) {
             Ok(file) => (file.state_entry(&domu).cloned(), vec![]),
@@ -115,7 +111,7 @@ impl<'a> NewDisk<'a> {
             state_entry,
             is_shareable_with_other_guests: is_shareable,
             trust_quorum,
-            dead_peers,
+            dead_peers: &self.dead_peers,
             lock_holder,
             doubts: &doubts,
             read_errors: &read_errors,
@@ -127,13 +123,18 @@ impl<'a> NewDisk<'a> {
                 decision,
                 AttachDecision::Claim(_) | AttachDecision::AlreadyPrimary
             )
-            && self.backend.domid != DOM0_ID
+            && !self.is_for_dom0()
             && !self.is_under_xend()
             && let Some(why) = local_disks::objection_to_xl_create(system, &domu)
         {
             return Ok(AttachDecision::Refuse(why.to_message()));
         }
         Ok(decision)
+    }
+
+    /// Whether Dom0 itself attaches the disk, as it does for pygrub.
+    pub(super) fn is_for_dom0(&self) -> bool {
+        self.backend.domid == DOM0_ID
     }
 
     /// Whether xend attaches the disk, rather than xl or libvirt.
@@ -145,14 +146,6 @@ impl<'a> NewDisk<'a> {
     fn is_received_by_us(&self) -> bool {
         let lock = domu_of(self.name).map(|domu| domu_lock::receive_lock_name(&domu));
         lock.is_some_and(|lock| self.system.lock_holder(&lock).is_some())
-    }
-
-    fn domu_or_placeholder(&self) -> Result<DomuName, Message> {
-        let domu: DomuName = match self.name.parse() {
-            Ok(domu) if self.backend.domid != DOM0_ID => domu,
-            _ => UNNAMED.parse()?,
-        };
-        Ok(domu)
     }
 
     /// Fails if Dom0 has mounted the device, in a mode that conflicts with that of this disk.
@@ -189,7 +182,7 @@ impl<'a> NewDisk<'a> {
                 && other.has_block_drbd
                 && !self.is_on_same_resource(&other.backend)
         });
-        self.backend.mode != DiskAccessMode::Write && self.backend.domid != DOM0_ID && has_own_disk
+        self.backend.mode != DiskAccessMode::Write && !self.is_for_dom0() && has_own_disk
     }
 
     fn is_on_same_resource(&self, other: &Backend) -> bool {
@@ -203,34 +196,25 @@ impl<'a> NewDisk<'a> {
         if reason != AttachReason::Start {
             return Vec::new();
         }
-        let mut doubts = Vec::from_iter(self.old_data_doubt());
-        doubts.extend(disk_doubts::filled_peers(
-            self.system,
-            &[self.resource.name()],
-            &[],
-        ));
-        if let Some(mut here) = self
-            .resource
-            .drbd
-            .resource_without_options(self.resource.name())
-        {
-            here.replica = self.resource.replica.clone();
-            doubts.extend(disk_doubts::unverified_disk(self.system, &here, &[]));
+        let (system, resource, name) = (self.system, &self.resource, self.resource.name());
+        let mut doubts = Vec::new();
+        if let Ok(us) = hostname::host(system) {
+            let disks = Disks {
+                system,
+                us: &us,
+                configured: slice::from_ref(&resource.configured),
+                replicas: slice::from_ref(&resource.replica),
+                metadata: &Default::default(),
+            };
+            // This script asks no other host, so only the record of this one counts.
+            let record = stale_generations::read(system);
+            doubts.extend(disk_doubts::old_data_doubt(disks, &record, name));
+        }
+        doubts.extend(disk_doubts::filled_peers(system, &[name], &[]));
+        if let Some(mut here) = resource.drbd.resource_without_options(name) {
+            here.replica = resource.replica.clone();
+            doubts.extend(disk_doubts::unverified_disk(system, &here, &[]));
         }
         doubts
-    }
-
-    fn old_data_doubt(&self) -> Option<DiskDoubt> {
-        let us = hostname::host(self.system).ok()?;
-        let disks = Disks {
-            system: self.system,
-            us: &us,
-            configured: slice::from_ref(&self.resource.configured),
-            replicas: slice::from_ref(&self.resource.replica),
-            metadata: &Default::default(),
-        };
-        // This script asks no other host, so only the record of this one counts.
-        let record = stale_generations::read(self.system);
-        disk_doubts::old_data_doubt(disks, &record, self.resource.name())
     }
 }

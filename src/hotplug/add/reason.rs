@@ -15,19 +15,11 @@ use crate::core::report::names::DomuName;
 use crate::core::report::xen::Toolstack;
 use crate::core::start::hotplug::{AttachReason, is_same_guest};
 use crate::core::stored::state_file::{MigrationState, StateEntry};
-use crate::hotplug::remove::DOM0_ID;
+use crate::hotplug::caller::XlProcess;
 use crate::hotplug::{caller, reservation};
 use crate::msg;
 use crate::xen;
 use crate::xen::store::BackendWithState;
-
-/// Who on this host uses the resource already, if nobody is in the way of the new disk.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum PresentUsers {
-    /// The guest of the new disk is among them.
-    SameGuest,
-    NoneOrOtherGuests,
-}
 
 impl NewDisk<'_> {
     /// Whether the resource has stayed Primary here for this guest, which reboots.
@@ -37,8 +29,8 @@ impl NewDisk<'_> {
         }
         // `block-drbd remove` has made this reservation. It names no guest, but the `xl` that
         // detached the disk, and only one of the `xl` that calls now is accepted.
-        let is_reserved = reservation::is_for_reboot(self.resource, self.minor);
-        if let Some(xl) = self.xl {
+        let is_reserved = reservation::is_for_reboot(&self.resource, self.minor);
+        if let Some(xl) = XlProcess::parent(self.system) {
             return is_reserved || xl.is_restarting(self.system);
         }
         // Without xl, `block-drbd remove` may have reserved the disk without knowing whether the
@@ -73,7 +65,7 @@ impl NewDisk<'_> {
         entry: Option<&StateEntry>,
         backends: &[BackendWithState],
     ) -> Result<AttachReason, Message> {
-        if self.check_present_users(backends)? == PresentUsers::SameGuest {
+        if self.is_used_by_same_guest(backends)? {
             return Ok(AttachReason::InUseBySameGuest);
         }
         // This program has claimed the resource for this very domU, and is creating it.
@@ -99,23 +91,23 @@ impl NewDisk<'_> {
         self.resource.is_primary() && !self.resource.replica.peer_is_primary()
     }
 
-    /// Fails if another guest uses the device in a mode that conflicts with that of this disk.
-    /// Other volumes of the resource are no conflict.
-    fn check_present_users(&self, backends: &[BackendWithState]) -> Result<PresentUsers, Message> {
-        let mut users = PresentUsers::NoneOrOtherGuests;
+    /// Whether the guest of this disk uses the resource already. Fails if another guest uses the device
+    /// in a mode that conflicts with that of this disk. Other volumes of the resource are no conflict.
+    fn is_used_by_same_guest(&self, backends: &[BackendWithState]) -> Result<bool, Message> {
+        let mut is_used = false;
         for user in backends.iter().filter(|b| self.resource.is_used_by(b)) {
             let Some(name) = xen::store::domain_name(self.system, user.backend.domid)? else {
                 continue;
             };
             if is_same_guest(&name, self.name) {
-                users = PresentUsers::SameGuest;
+                is_used = true;
             } else if user.minor == Some(self.minor)
                 && !self.backend.mode.is_compatible_with(user.backend.mode)
             {
                 return Err(msg!("{} uses it on this host", name));
             }
         }
-        Ok(users)
+        Ok(is_used)
     }
 
     /// Whether the guest arrives by a migration. xl shows that in the name of the domain. xend does
@@ -125,7 +117,7 @@ impl NewDisk<'_> {
             return self.name.ends_with(INCOMING_SUFFIX);
         }
         let is_expected = entry.is_some_and(|entry| entry.state.is_incoming());
-        self.backend.domid != DOM0_ID
+        !self.is_for_dom0()
             && self.resource.replica.peer_is_primary()
             && (is_expected || caller::xend_is_receiving(self.system))
     }
@@ -133,7 +125,7 @@ impl NewDisk<'_> {
     /// Whether the disk is for a domain that runs already. Dom0 always does.
     fn domain_is_running(&self) -> bool {
         let id = self.backend.domid;
-        if id == DOM0_ID {
+        if self.is_for_dom0() {
             return true;
         }
         // xend may be waiting for this very call, so it is not asked.
@@ -149,7 +141,7 @@ impl NewDisk<'_> {
     fn check_not_reserved(&self) -> Result<(), Message> {
         for other in reservation::read(self.system, self.resource.name()) {
             if other.minor == self.minor
-                && other.xl != self.xl
+                && other.xl != XlProcess::parent(self.system)
                 && other.is_valid(self.system)
                 && !self.backend.mode.is_compatible_with(other.mode)
             {
