@@ -9,7 +9,6 @@ use crate::core::report::names::DomuName;
 use crate::core::start::restart::differing_config;
 use crate::host::context::Context;
 use crate::host::store::history;
-use crate::peer::RemoteHost;
 use crate::system::To;
 use crate::system::console::RedirectedConsole;
 use crate::{fleet, msg};
@@ -46,11 +45,8 @@ fn has_sound_config_at_home(context: Context<'_>, domu: &Domu<'_>) -> bool {
     // Only an answer about all domUs has the problems of a host.
     let is_restored = |fleet: Fleet| {
         let there = fleet.inventory_of(home.host);
-        there.is_some_and(|it| {
-            it.problems
-                .iter()
-                .any(|it| it.kind == ProblemKind::LostFiles)
-        })
+        let mut problems = there.iter().flat_map(|it| &it.problems);
+        problems.any(|it| it.kind == ProblemKind::LostFiles)
     };
     requirements.is_some_and(|it| it.obstacle.is_none())
         && !fleet::ask_all(context, &[]).is_ok_and(is_restored)
@@ -61,11 +57,7 @@ pub(super) fn ask_home_to_send(context: Context<'_>, fleet: &Fleet, domu: &Domu<
     let Some(home) = domu.home().filter(|home| fleet.accepts_commands(home)) else {
         return;
     };
-    let peer = RemoteHost::new(
-        context.system,
-        &fleet.here.host,
-        fleet.contact_name_of(home),
-    );
+    let peer = super::peer(context, fleet, home);
     let words = ["check", "--send-list", domu.name.as_str()].map(String::from);
     let silent = RedirectedConsole::new(context.console, &|_, _| {});
     let _ = peer.run_command(&silent, words.into(), history::requester(context));

@@ -14,7 +14,7 @@ use crate::core::report::advice::Advice;
 use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::report::message::{Message, ToMessage};
-use crate::core::report::names::{DomuName, HostName, ResourceName, has_host};
+use crate::core::report::names::{DomuName, HostName, ResourceName};
 use crate::core::report::similar::did_you_mean;
 use crate::core::snapshot::{ConfigSnapshot, DomuSnapshot};
 use crate::core::stored::domu_record::DomuRecord;
@@ -25,8 +25,8 @@ use crate::host::store::record;
 use crate::host::store::{
     autostart_files, config_copies, domu_lists, domu_records, remembered_fleet, state_file,
 };
-use crate::lifecycle::{LockedDomu, peer, refuse_if_busy};
-use crate::migration::{self, session, verbosity};
+use crate::lifecycle::{LockedDomu, peer, refuse_if_busy, unfinished_migration};
+use crate::migration::{self, verbosity};
 use crate::system::{System, quoted};
 use crate::{fleet, msg};
 
@@ -49,11 +49,7 @@ fn forget(context: Context<'_>, args: &ForgetArgs) -> CommandResult {
     check_not_running_elsewhere(&domu_in_fleet, args)?;
     migration::fail_if_cancelled(context)?;
 
-    let snapshots: Vec<&DomuSnapshot> = domu_in_fleet
-        .hosts
-        .iter()
-        .filter_map(|on_host| on_host.snapshot)
-        .collect();
+    let snapshots = Vec::from_iter(domu_in_fleet.hosts.iter().filter_map(|it| it.snapshot));
     // If all its hosts are dead, the domU is only remembered.
     let is_remembered = fleet.here.remembered.host_with(domu.as_str()).is_some();
     let was_in_use = record::known(context.system)
@@ -91,11 +87,14 @@ fn forget_everywhere(
     let (system, domu) = (context.system, &args.domu);
     let recording = HistoryRecorder::begin(context, Operation::Forget, domu);
     let mut exit = Exit::Done;
-    let of_peers = snapshots.iter().copied().skip(1);
-    for there in of_peers
-        .filter(|it| has_something_to_forget(it) || is_in_list_of_dead_host(fleet, it, args))
-    {
-        if let Err(advice) = forget_on_peer(context, fleet, there, args) {
+    for there in snapshots.iter().skip(1) {
+        if !has_something_to_forget(there) && !is_in_list_of_dead_host(fleet, there, args) {
+            continue;
+        }
+        let remote = peer(context, fleet, &there.host);
+        if let Err(error) = remote.request_lifecycle(domu, &LifecycleRequest::Forget) {
+            let advice = fleet.once_all_answer(OwnCommand::Forget(domu).as_fix());
+            context.err(error.message());
             context.err(msg!("  {}", advice.on(&there.host)));
             exit = Exit::PartlyFailed;
         }
@@ -140,23 +139,6 @@ fn forget_here_but_for_dead_hosts(
         ..DomuRecord::default()
     };
     domu_records::replace_all(system, &here.domu, notes)
-}
-
-/// Asks the host of this snapshot to forget the domU. If it does not, prints why, and returns the
-/// advice for that host.
-fn forget_on_peer(
-    context: Context<'_>,
-    fleet: &Fleet,
-    there: &DomuSnapshot,
-    args: &ForgetArgs,
-) -> Result<(), Advice> {
-    let (host, domu) = (&there.host, &args.domu);
-    let remote = peer(context, fleet, host);
-    if let Err(error) = remote.request_lifecycle(domu, &LifecycleRequest::Forget) {
-        context.err(error.message());
-        return Err(fleet.once_all_answer(OwnCommand::Forget(domu).as_fix()));
-    }
-    Ok(())
 }
 
 /// Refuses a host in `--dead` that is not known here.
@@ -221,11 +203,7 @@ fn check_answering_hosts_are_idle(domu: &Domu<'_>) -> Result<(), Failure> {
         if let Some(entry) = on_host.state_entry
             && needs_recovery(snapshot)
         {
-            let here = domu
-                .here()
-                .snapshot
-                .filter(|_| domu.on(&entry.host).is_none());
-            return Err(session::unfinished_migration_failure(entry, here));
+            return Err(unfinished_migration(domu, entry));
         }
         if !snapshot.read_errors.is_empty() {
             let why = msg!("{}: {}", on_host.host, snapshot.read_errors.join("; "));
@@ -238,7 +216,7 @@ fn check_answering_hosts_are_idle(domu: &Domu<'_>) -> Result<(), Failure> {
 /// Refuses if a host has not answered and is not named with `--dead`. It may be running the domU.
 fn check_unanswered_hosts_are_dead(domu: &Domu<'_>, args: &ForgetArgs) -> Result<(), Failure> {
     for (host, no_answer) in domu.relevant_unanswered_hosts() {
-        if !has_host(&args.dead, host) {
+        if !args.dead.contains(host) {
             let command = command_with_dead_host(args, host);
             let advice = Advice::If(msg!("{} is gone", host), command);
             let why = no_answer.describe_with_host(host);
@@ -279,11 +257,9 @@ fn command_with_dead_host(args: &ForgetArgs, host: &HostName) -> String {
 /// Whether an unfinished migration may have left DRBD options changed. Only the state file
 /// remembers those.
 fn needs_recovery(snapshot: &DomuSnapshot) -> bool {
+    let entry = snapshot.state_entry.as_ref();
     let mut replicas = snapshot.replicas.iter();
-    snapshot
-        .state_entry
-        .as_ref()
-        .is_some_and(|entry| entry.is_unfinished())
+    entry.is_some_and(|entry| entry.is_unfinished())
         && replicas.any(|resource| resource.replica.is_up() && resource.has_changed_options())
 }
 
@@ -312,7 +288,7 @@ fn is_in_list_of_dead_host(fleet: &Fleet, there: &DomuSnapshot, args: &ForgetArg
     let inventory = fleet.inventory_of(&there.host);
     let mut lists = inventory.into_iter().flat_map(|it| &it.received_lists);
     lists.any(|(sender, list)| {
-        has_host(&args.dead, sender) && list.current_record(&args.domu).is_some()
+        args.dead.contains(sender) && list.current_record(&args.domu).is_some()
     })
 }
 

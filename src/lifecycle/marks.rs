@@ -7,7 +7,7 @@
 use crate::cli::common::Verbosity;
 use crate::core::fleet::{Domu, Fleet};
 use crate::core::lifecycle::events::{PlacementEvent, changes};
-use crate::core::report::advice::{Advice, Note};
+use crate::core::report::advice::Advice;
 use crate::core::report::command::OwnCommand;
 use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, HostName};
@@ -18,34 +18,30 @@ use crate::peer::PeerFault;
 use crate::system::To;
 use crate::{fleet, msg};
 
-/// The command whose mark the other hosts should have.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum MarkingCommand {
-    Stop,
-    Start,
-}
-
-/// Warns of each host that has not got the mark of `command`: it did not answer, or the write to
-/// it is among the `failed_writes`.
+/// Warns of each host that has not got the mark of `command`, a `stop` or a `start`: it did not
+/// answer, or the write to it is among the `failed_writes`.
 pub(super) fn warn_of_unnotified(
     context: Context<'_>,
     domu: &Domu<'_>,
-    command: MarkingCommand,
+    command: OwnCommand<'_>,
     failed_writes: &[FailedPlacementWrite],
 ) {
-    let same_command = match command {
-        MarkingCommand::Stop => OwnCommand::Stop(&domu.name),
-        MarkingCommand::Start => OwnCommand::Start(&domu.name),
+    let warn = |host: &HostName, why: Message, advice: Advice| {
+        let what = match command {
+            OwnCommand::Stop(_) => {
+                msg!("Warning: {} was not told, and may start it: {}", host, why)
+            }
+            _ => msg!(
+                "Warning: {} was not told, and may keep it off: {}",
+                host,
+                why
+            ),
+        };
+        context.print_with_advice(To::Warning, &what, &[advice]);
     };
-    let retry_later = |host: &HostName| same_command.as_fix_if(msg!("{} is reachable again", host));
-    let mut warnings = Vec::new();
+    let retry_later = |host: &HostName| command.as_fix_if(msg!("{} is reachable again", host));
     for (host, no_answer) in domu.relevant_unanswered_hosts() {
-        warnings.push(not_notified(
-            host,
-            command,
-            no_answer.describe_with_host(host),
-            retry_later(host),
-        ));
+        warn(host, no_answer.describe_with_host(host), retry_later(host));
     }
     for FailedPlacementWrite { host, error, .. } in failed_writes {
         let lost_notes = domu
@@ -62,14 +58,11 @@ pub(super) fn warn_of_unnotified(
                 if !could_start_on(domu, host) {
                     continue;
                 }
-                same_command.as_fix().on(host)
+                command.as_fix().on(host)
             }
             _ => retry_later(host),
         };
-        warnings.push(not_notified(host, command, error.message(), advice));
-    }
-    for Note { what, advice } in warnings {
-        context.print_with_advice(To::Warning, &what, &advice);
+        warn(host, error.message(), advice);
     }
 }
 
@@ -81,19 +74,6 @@ fn could_start_on(domu: &Domu<'_>, host: &HostName) -> bool {
     let disks = &domu.here().disks;
     !config.is_some_and(Option::is_none)
         && (disks.is_empty() || disks.iter().any(|disk| disk.may_be_on(host)))
-}
-
-/// The warning for a host that has missed the mark, with what it may do as a result.
-fn not_notified(host: &HostName, command: MarkingCommand, why: Message, advice: Advice) -> Note {
-    let what = match command {
-        MarkingCommand::Stop => msg!("Warning: {} was not told, and may start it: {}", host, why),
-        MarkingCommand::Start => msg!(
-            "Warning: {} was not told, and may keep it off: {}",
-            host,
-            why
-        ),
-    };
-    Note::new(what, [advice])
 }
 
 /// Sends the marks of this host to the hosts that have missed a `stop` or a `start`, because they

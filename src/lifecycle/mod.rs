@@ -13,10 +13,10 @@ pub(crate) mod start;
 pub(crate) mod stop;
 
 use crate::cli::common::Verbosity;
-use crate::core::fleet::{DomuOnHost, Fleet};
+use crate::core::fleet::{Domu, DomuOnHost, Fleet};
 use crate::core::report::exit::combined_exit;
 use crate::core::report::exit::{CommandResult, Exit, Failure};
-use crate::core::report::names::{DomuName, HostName, ResourceName, unique};
+use crate::core::report::names::{DomuName, HostName, unique};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::stored::state_file::StateEntry;
 use crate::host::context::Context;
@@ -27,9 +27,6 @@ use crate::migration::{session, verbosity};
 use crate::peer::RemoteHost;
 use crate::system::LockGuard;
 use crate::{fleet, msg};
-
-/// No other host has named resources of the domU, so a snapshot has only those found here.
-const NO_RESOURCES_FROM_PEER: &[ResourceName] = &[];
 
 /// A domU on this host, which no other command can change.
 struct LockedDomu {
@@ -55,12 +52,7 @@ impl LockedDomu {
         let purpose = format!("xen-migrate {verb} {domu}");
         let lock = session::lock_domu(context, domu, &purpose)?;
         let host_state = inspect_host(context)?;
-        let mut here = host_state.snapshot(
-            context.system,
-            domu,
-            NO_RESOURCES_FROM_PEER,
-            SnapshotPurpose::General,
-        )?;
+        let mut here = host_state.snapshot(context.system, domu, &[], SnapshotPurpose::General)?;
         // The holder of the lock is this process.
         here.domu_lock_holder = None;
         if let Some(failure) = session::failure_if_being_received(&here) {
@@ -73,40 +65,24 @@ impl LockedDomu {
         })
     }
 
-    /// Like `lock`, for a domU that this host knows, and whose last migration is finished.
-    fn lock_known_and_not_migrating(
-        context: Context<'_>,
-        domu: &DomuName,
-        verb: &str,
-    ) -> CommandResult<LockedDomu> {
-        LockedDomu::lock_known_unless(context, domu, verb, StateEntry::is_unfinished)
-    }
-
-    /// The same for `start`. If only the cleanup is left of a domU that belongs here, the gate
-    /// decides as at a boot, because that cleanup may need a link that is down.
-    fn lock_for_start(context: Context<'_>, domu: &DomuName) -> CommandResult<LockedDomu> {
-        LockedDomu::lock_known_unless(context, domu, "start", |entry| {
-            entry.is_unfinished() && !entry.has_domu_here()
-        })
-    }
-
-    fn lock_known_unless(
+    /// Like `lock`, for a domU that this host knows, and whose state entry needs no `recover`. Also
+    /// returns what its hosts show of it under the lock.
+    fn lock_and_ask_hosts(
         context: Context<'_>,
         domu: &DomuName,
         verb: &str,
         needs_recover: fn(&StateEntry) -> bool,
-    ) -> CommandResult<LockedDomu> {
+    ) -> CommandResult<(LockedDomu, Fleet)> {
         let locked = LockedDomu::lock(context, domu, verb)?;
-        if !locked.host_state.knows_domu(context.system, domu) {
-            return Err(fleet::domu_not_found(context, &locked.host_state, domu));
+        let (host_state, here) = (&locked.host_state, &locked.here);
+        if !host_state.knows_domu(context.system, domu) {
+            return Err(fleet::domu_not_found(context, host_state, domu));
         }
-        match &locked.here.state_entry {
-            Some(entry) if needs_recover(entry) => Err(session::unfinished_migration_failure(
-                entry,
-                Some(&locked.here),
-            )),
-            _ => Ok(locked),
+        if let Some(entry) = here.state_entry.as_ref().filter(|it| needs_recover(it)) {
+            return Err(session::unfinished_migration_failure(entry, Some(here)));
         }
+        let fleet = fleet::ask_for_snapshots(context, host_state, here)?;
+        Ok((locked, fleet))
     }
 }
 
@@ -135,21 +111,20 @@ fn for_each_domu(
 /// `Sending` fits: it does not report the holder of the lock, which is the caller.
 fn inspect(context: Context<'_>, domu: &DomuName) -> CommandResult<DomuSnapshot> {
     let host_state = inspect_host(context)?;
-    Ok(host_state.snapshot(
-        context.system,
-        domu,
-        NO_RESOURCES_FROM_PEER,
-        SnapshotPurpose::Sending,
-    )?)
+    Ok(host_state.snapshot(context.system, domu, &[], SnapshotPurpose::Sending)?)
 }
 
 /// The connection to a host that has answered.
 fn peer<'a>(context: Context<'a>, fleet: &'a Fleet, host: &'a HostName) -> RemoteHost<'a> {
-    RemoteHost::new(
-        context.system,
-        &fleet.here.host,
-        fleet.contact_name_of(host),
-    )
+    let address = fleet.contact_name_of(host);
+    RemoteHost::new(context.system, &fleet.here.host, address)
+}
+
+/// The refusal because of an unfinished migration, of which a host that has answered has this entry.
+fn unfinished_migration(domu: &Domu<'_>, entry: &StateEntry) -> Failure {
+    let is_other_end_silent = domu.on(&entry.host).is_none();
+    let here = domu.here().snapshot.filter(|_| is_other_end_silent);
+    session::unfinished_migration_failure(entry, here)
 }
 
 /// Refuses while a process holds a lock of the domU on that host.

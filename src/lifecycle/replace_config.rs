@@ -9,13 +9,10 @@ use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::report::message::Message;
 use crate::core::report::names::DomuName;
-use crate::core::snapshot::{ConfigSnapshot, DomuSnapshot};
-use crate::core::stored::domu_record::ReceivedConfig;
 use crate::core::stored::history::Operation;
 use crate::core::stored::state_file::Moment;
 use crate::host::context::Context;
-use crate::host::observe::inspect::HostState;
-use crate::host::store::autostart_files::{self, PlannedStart};
+use crate::host::store::autostart_files::{self};
 use crate::host::store::config_copies;
 use crate::host::store::history::HistoryRecorder;
 use crate::lifecycle::LockedDomu;
@@ -26,16 +23,6 @@ use std::path::Path;
 /// The folder for the replaced configs. They are not kept beside the config, because `xendomains`
 /// starts every file of its directory.
 const BACKUPS: &str = "/var/lib/xen-migrate/replaced";
-
-/// A config from a peer that waits to replace the operator's.
-struct WaitingConfig<'a> {
-    /// Which peer has sent it, and when.
-    received: &'a ReceivedConfig,
-    /// The file in which it waits.
-    path: String,
-    /// The operator's config that it would replace.
-    own_config: &'a ConfigSnapshot,
-}
 
 /// Replaces the configs of the named domUs, and stops at the first failure.
 pub(crate) fn run(context: Context<'_>, names: &[String]) -> CommandResult {
@@ -60,7 +47,11 @@ fn replace_config(context: Context<'_>, domu: &DomuName) -> CommandResult {
     if !host_state.knows_domu(system, domu) {
         return Err(fleet::domu_not_found(context, host_state, domu));
     }
-    let Some(waiting) = find_waiting_config(system, here, domu) else {
+    // A copy is not the operator's. It has come from a peer, and is kept up to date without asking.
+    let own_config = here.config.found().filter(|config| !config.is_copy());
+    let path = config_copies::received_path(system, domu);
+    let (Some(received), Some(path), Some(own_config)) = (&here.notes.config, path, own_config)
+    else {
         context.out(msg!(
             "No new config of {} is waiting on {}.",
             domu,
@@ -72,93 +63,39 @@ fn replace_config(context: Context<'_>, domu: &DomuName) -> CommandResult {
         ));
         return Ok(Exit::Done);
     };
-    check_sender(here, domu, &waiting)?;
+    // Any peer can send a config, so only one from a host with all disks of the domU is accepted. If
+    // the config here is faulty, the domU's disks are unknown, and any sender is accepted.
+    let sender = &received.from;
+    if !here.has_all_disks_on(sender) && own_config.read_error.is_none() {
+        return Err(refused(msg!("{} is not a peer of {}", sender, domu)));
+    }
     let own_paths = host_state.config_files_of_domu(system, domu);
-    let new = read_new_config(system, host_state, domu, &waiting.path)?;
+    // The peer's config is checked as for a start of this domU. Nothing is started.
+    let new = autostart_files::plan_start(system, host_state, &path)
+        .map_err(|why| refused(why.into()))?;
+    if new.domu != *domu {
+        return Err(refused(msg!("{} is the config of {}", path, new.domu)));
+    }
 
     let recording = HistoryRecorder::begin(context, Operation::ReplaceConfig, domu)
-        .with_source(&waiting.received.from)
+        .with_source(sender)
         .with_target(&here.host);
-    print_what_changes(context, here, &waiting, &new);
+    let date = context.console.format_time(received.since);
+    context.out(msg!("Using the config that {} sent at {}.", sender, date));
+    if let Some(old) = &own_config.settings
+        && *old != new.config.settings
+    {
+        let (theirs, ours) = ((sender, &new.config.settings), (&here.host, old));
+        context.out(msg!("  {}", describe_differences(theirs, ours)));
+    }
     // Once the operator's files have the new text, the peer's config no longer waits.
     let replaced = replace_all(context, &own_paths, &new.bytes)
         .and_then(|()| config_copies::remove_all(system, domu));
     recording.end_with(replaced.map(|()| Exit::Done).map_err(failed))
 }
 
-/// `None` if no peer has sent a config, or if the operator has none here that it could replace.
-fn find_waiting_config<'a>(
-    system: &dyn System,
-    here: &'a DomuSnapshot,
-    domu: &DomuName,
-) -> Option<WaitingConfig<'a>> {
-    let received = here.notes.config.as_ref();
-    // A copy is not the operator's. It has come from a peer, and is kept up to date without asking.
-    let own_config = here.config.found().filter(|config| !config.is_copy());
-    let path = config_copies::received_path(system, domu);
-    Some(WaitingConfig {
-        received: received?,
-        path: path?,
-        own_config: own_config?,
-    })
-}
-
-/// Any peer can send a config, so only one from a host with all disks of the domU is accepted.
-fn check_sender(
-    here: &DomuSnapshot,
-    domu: &DomuName,
-    waiting: &WaitingConfig<'_>,
-) -> Result<(), Failure> {
-    let received = waiting.received;
-    let sender_has_disks = here.has_all_disks_on(&received.from);
-    // If the config here is faulty, the domU's disks are unknown, and any sender is accepted.
-    if !sender_has_disks && waiting.own_config.read_error.is_none() {
-        return Err(refused(msg!("{} is not a peer of {}", received.from, domu)));
-    }
-    Ok(())
-}
-
-/// Reads the peer's config, and checks it as for a start of this domU. Nothing is started.
-fn read_new_config(
-    system: &dyn System,
-    host_state: &HostState,
-    domu: &DomuName,
-    path: &str,
-) -> Result<PlannedStart, Failure> {
-    let new =
-        autostart_files::plan_start(system, host_state, path).map_err(|why| refused(why.into()))?;
-    if new.domu != *domu {
-        return Err(refused(msg!("{} is the config of {}", path, new.domu)));
-    }
-    Ok(new)
-}
-
 fn refused(why: Message) -> Failure {
     Failure::new(Exit::Refused, msg!("No changes made: {}", why))
-}
-
-/// Says where the new config comes from, and how its settings differ from those of the old one.
-fn print_what_changes(
-    context: Context<'_>,
-    here: &DomuSnapshot,
-    waiting: &WaitingConfig<'_>,
-    new: &PlannedStart,
-) {
-    let (received, own_config) = (waiting.received, waiting.own_config);
-    let date = context.console.format_time(received.since);
-    context.out(msg!(
-        "Using the config that {} sent at {}.",
-        received.from,
-        date
-    ));
-    if let Some(old) = own_config
-        .settings
-        .as_ref()
-        .filter(|old| **old != new.config.settings)
-    {
-        let (theirs, ours) = ((&received.from, &new.config.settings), (&here.host, old));
-        context.out(msg!("  {}", describe_differences(theirs, ours)));
-    }
 }
 
 /// Replaces each of the domU's config files.

@@ -64,7 +64,11 @@ pub(crate) fn answer(
     }
     permit(request, here, peer)?;
     let began = context.system.clock();
+    let history_entry = begin_history_entry(context, here, peer, request);
     let result = act(context, here, peer, request);
+    if let Some(entry) = history_entry {
+        entry.end(result.as_ref().map_or(Exit::Failed, |()| Exit::Done));
+    }
     let ends_a_guest_here = matches!(
         request,
         LifecycleRequest::Stop(_) | LifecycleRequest::ConfirmColdMove
@@ -95,7 +99,32 @@ fn could_start(here: &DomuSnapshot) -> bool {
         || !here.domains.is_empty()
 }
 
-/// Carries out a request that was permitted. Some also get an entry in `xen-migrate history`.
+/// Begins the entry in `xen-migrate history`, for the requests that get one.
+fn begin_history_entry<'a>(
+    context: Context<'a>,
+    here: &DomuSnapshot,
+    peer: &HostName,
+    request: &LifecycleRequest,
+) -> Option<HistoryRecorder<'a>> {
+    let begin = |operation| HistoryRecorder::begin(context, operation, &here.domu);
+    let (us, entry) = (&here.host, here.state_entry.as_ref());
+    let is_arriving = entry.is_some_and(|entry| entry.state.is_incoming());
+    Some(match request {
+        LifecycleRequest::Stop(_) => begin(Operation::Stop).with_source(us),
+        LifecycleRequest::Forget => begin(Operation::Forget),
+        LifecycleRequest::BootForColdMove(_) if is_arriving => {
+            begin(Operation::Receive).with_source(peer).with_target(us)
+        }
+        // This host is the source, which starts the domU again after a failure.
+        LifecycleRequest::BootForColdMove(_) => begin(Operation::Start).with_target(us),
+        LifecycleRequest::ConfirmColdMove => begin(Operation::MigrateCold)
+            .with_source(us)
+            .with_target(peer),
+        _ => return None,
+    })
+}
+
+/// Carries out a request that was permitted.
 fn act(
     context: Context<'_>,
     here: &DomuSnapshot,
@@ -103,23 +132,14 @@ fn act(
     request: &LifecycleRequest,
 ) -> Result<(), Message> {
     let system = context.system;
-    let begin_history_entry = |operation| HistoryRecorder::begin(context, operation, &here.domu);
+
     match request {
         // The steps of `stop`, `start`, `forget` and a failover.
         LifecycleRequest::Mark(mark) => {
             placement::record_here(system, here, PlacementEvent::MarkReceived(mark))
         }
-        LifecycleRequest::Stop(timeout) => {
-            let recorder = begin_history_entry(Operation::Stop).with_source(&here.host);
-            end_history_entry(
-                recorder,
-                shut_down(context, here, *timeout, OnSignal::GiveUp),
-            )
-        }
-        LifecycleRequest::Forget => end_history_entry(
-            begin_history_entry(Operation::Forget),
-            forget::forget_here(system, here),
-        ),
+        LifecycleRequest::Stop(timeout) => shut_down(context, here, *timeout, OnSignal::GiveUp),
+        LifecycleRequest::Forget => forget::forget_here(system, here),
         LifecycleRequest::TakeOver(takeover) => {
             let write = PlacementWrite::TakeOver(takeover.clone());
             placement::save_here(system, &here.domu, &write)
@@ -137,39 +157,8 @@ fn act(
             cold_steps::shut_down_for_move(context, here, peer, *timeout, resources_to_disconnect)
         }
         LifecycleRequest::BootForColdMove(used_resources) => {
-            // This host is the target, or else the source, which starts it again after a failure.
-            let state_entry = here.state_entry.as_ref();
-            let is_arriving = state_entry.is_some_and(|entry| entry.state.is_incoming());
-            let recorder = if is_arriving {
-                begin_history_entry(Operation::Receive).with_source(peer)
-            } else {
-                begin_history_entry(Operation::Start)
-            };
-            let recorder = recorder.with_target(&here.host);
-            end_history_entry(
-                recorder,
-                cold_steps::start_and_end_move(context, &here.domu, used_resources),
-            )
+            cold_steps::start_and_end_move(context, &here.domu, used_resources)
         }
-        LifecycleRequest::ConfirmColdMove => {
-            let recorder = begin_history_entry(Operation::MigrateCold).with_source(&here.host);
-            end_history_entry(
-                recorder.with_target(peer),
-                cold_steps::end_move_on_source(context, &here.domu),
-            )
-        }
+        LifecycleRequest::ConfirmColdMove => cold_steps::end_move_on_source(context, &here.domu),
     }
-}
-
-/// Writes the entry of `xen-migrate history` with this result, and passes the result on.
-fn end_history_entry(
-    recorder: HistoryRecorder<'_>,
-    result: Result<(), Message>,
-) -> Result<(), Message> {
-    recorder.end(if result.is_ok() {
-        Exit::Done
-    } else {
-        Exit::Failed
-    });
-    result
 }

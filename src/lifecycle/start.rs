@@ -11,14 +11,14 @@ use crate::core::report::advice::Advice;
 use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::{CommandResult, Exit, Failure};
 use crate::core::report::names::{DomuName, HostName};
-use crate::core::start::StartCause;
 use crate::core::storage::why_unmanaged;
+use crate::core::stored::state_file::StateEntry;
 use crate::fleet::LocalStatus;
 use crate::host::act::login_scope;
 use crate::host::context::Context;
 use crate::host::store::domu_lists;
 use crate::host::{old_copies, placement};
-use crate::lifecycle::marks::{self, MarkingCommand};
+use crate::lifecycle::marks;
 use crate::lifecycle::{LockedDomu, config};
 use crate::start::single;
 use crate::system::To;
@@ -66,7 +66,8 @@ fn start(context: Context<'_>, name: &DomuName) -> CommandResult {
         remove_entries_of_ended_visit(context, &domu)?;
         // The start takes the lock itself, and decides again under it.
         drop(locked);
-        start_here(context, &domu)?;
+        single::start_for_operator(context, &domu)
+            .map_err(|failure| with_next_step(context, name, failure))?;
         placement::record(context, &domu, PlacementEvent::CreatedHere);
         warn_if_not_at_home(context, &domu);
         // It may be the same system, and this host's config be out of date.
@@ -89,11 +90,10 @@ fn lock_with_current_config(
     context: Context<'_>,
     name: &DomuName,
 ) -> CommandResult<(LockedDomu, Fleet)> {
-    let lock_and_ask = || -> CommandResult<(LockedDomu, Fleet)> {
-        let locked = LockedDomu::lock_for_start(context, name)?;
-        let fleet = fleet::ask_for_snapshots(context, &locked.host_state, &locked.here)?;
-        Ok((locked, fleet))
-    };
+    // If only the cleanup is left of a domU that belongs here, the gate decides as at a boot, because
+    // that cleanup may need a link that is down.
+    let needs_recover = |entry: &StateEntry| entry.is_unfinished() && !entry.has_domu_here();
+    let lock_and_ask = || LockedDomu::lock_and_ask_hosts(context, name, "start", needs_recover);
     let (locked, fleet) = lock_and_ask()?;
     if !lacks_an_edit(&fleet.domu(name)) {
         return Ok((locked, fleet));
@@ -111,7 +111,7 @@ fn rebooting_or_running_elsewhere<'d>(domu: &'d Domu<'_>) -> Option<&'d HostName
     if current.is_rebooting() {
         return Some(current.host);
     }
-    // A domain on this host is left to `start_here`, which creates no second one. It succeeds if
+    // A domain on this host is left to the start, which creates no second one. It succeeds if
     // that domain runs as it should, and otherwise says what is wrong with it.
     if !domu.here().domains.is_empty() {
         return None;
@@ -129,23 +129,6 @@ fn remove_entries_of_ended_visit(context: Context<'_>, domu: &Domu<'_>) -> Comma
     Ok(())
 }
 
-/// Starts the domU on this host, if the gate permits it.
-fn start_here(context: Context<'_>, domu: &Domu<'_>) -> CommandResult<()> {
-    let name = &domu.name;
-    // A host that has answered may not be connected in DRBD. If the start is refused for that, the
-    // operator must be told that the host is up, and not be advised to fail over.
-    let trust_quorum = false;
-    single::start_with_answered_hosts(
-        context,
-        name,
-        StartCause::Operator,
-        trust_quorum,
-        Some(domu),
-    )
-    .map_err(|failure| with_next_step(context, name, failure))?;
-    Ok(())
-}
-
 /// Takes back a `stop`, by saving a newer stop mark on the domU's hosts. Warns of those that have
 /// not got it.
 pub(super) fn record_that_it_should_run(
@@ -159,7 +142,7 @@ pub(super) fn record_that_it_should_run(
     // A host that misses this start keeps the domU off only if it has the mark of a `stop`. So the
     // warning is given only for a domU that is known to have had a mark.
     if domu.stop_mark().is_some() {
-        marks::warn_of_unnotified(context, domu, MarkingCommand::Start, &failed_writes);
+        marks::warn_of_unnotified(context, domu, OwnCommand::Start(&domu.name), &failed_writes);
     }
     Ok(())
 }
@@ -210,7 +193,7 @@ fn with_next_step(context: Context<'_>, name: &DomuName, failure: Failure) -> Fa
 /// the start.
 fn warn_if_not_at_home(context: Context<'_>, domu: &Domu<'_>) {
     let (name, here) = (&domu.name, domu.here());
-    let Some(home) = domu.home().filter(|home| !home.same_host(here.host)) else {
+    let Some(home) = domu.home().filter(|home| *home != here.host) else {
         return;
     };
     let is_in_state_file = here.state_entry.is_some();

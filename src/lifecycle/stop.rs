@@ -21,6 +21,7 @@ use crate::core::snapshot::{DomainNameKind, DomuSnapshot};
 use crate::core::start::{Decision, StartCause};
 use crate::core::storage::{DiskKind, why_unmanaged};
 use crate::core::stored::history::Operation;
+use crate::core::stored::state_file::StateEntry;
 use crate::host::act::shutdown::{OnSignal, shut_down, wait_for_memory};
 use crate::host::context::Context;
 use crate::host::observe::inspect::host_state;
@@ -28,12 +29,12 @@ use crate::host::placement;
 use crate::host::start_facts::WantedStart;
 use crate::host::store::autostart_files;
 use crate::host::store::history::HistoryRecorder;
-use crate::lifecycle::marks::{self, MarkingCommand};
-use crate::lifecycle::{LockedDomu, inspect, peer, refuse_if_busy};
-use crate::migration::{self, session};
+use crate::lifecycle::marks;
+use crate::lifecycle::{LockedDomu, inspect, peer, refuse_if_busy, unfinished_migration};
+use crate::migration::{self};
+use crate::msg;
 use crate::start::inquiry::PeerQuery;
 use crate::system::To;
-use crate::{fleet, msg};
 use std::time::Duration;
 
 pub(crate) fn run(context: Context<'_>, args: &StopArgs) -> CommandResult {
@@ -45,8 +46,8 @@ pub(crate) fn run(context: Context<'_>, args: &StopArgs) -> CommandResult {
 }
 
 fn stop(context: Context<'_>, name: &DomuName, timeout: Duration) -> CommandResult {
-    let locked = LockedDomu::lock_known_and_not_migrating(context, name, "stop")?;
-    let fleet = fleet::ask_for_snapshots(context, &locked.host_state, &locked.here)?;
+    let (locked, fleet) =
+        LockedDomu::lock_and_ask_hosts(context, name, "stop", StateEntry::is_unfinished)?;
     let domu = fleet.domu(name);
     if let Some(note) = domu.running_namesake_note() {
         return Err(Failure::with_subject(Exit::Refused, name, note));
@@ -88,38 +89,38 @@ fn stop(context: Context<'_>, name: &DomuName, timeout: Duration) -> CommandResu
     if domu.is_kept_off() && domu.current_host().is_none() {
         // Nothing has changed, so the history gets no record.
         context.out(msg!("{} is already stopped, and stays off.", name));
-    } else {
-        recording.end(Exit::Done);
+        return Ok(Exit::Done);
+    }
+    recording.end(Exit::Done);
+    context.out(msg!(
+        "{} is stopped, and stays off until: {}",
+        name,
+        OwnCommand::Start(name)
+    ));
+    // Only `xl create` can start a domU with such a disk. The operator runs that first, and
+    // then `start`, to lift the stop mark.
+    if remote_runner.is_none() && has_one_host_disk(&locked.here) {
         context.out(msg!(
-            "{} is stopped, and stays off until: {}",
-            name,
-            OwnCommand::Start(name)
+            "As long as its disk is usable on one host at a time, run xl create on {} before that.",
+            runner.host
         ));
-        // Only `xl create` can start a domU with such a disk. The operator runs that first, and
-        // then `start`, to lift the stop mark.
-        if remote_runner.is_none() && has_one_host_disk(&locked.here) {
-            context.out(msg!(
-                "As long as its disk is usable on one host at a time, run xl create on {} before that.",
-                runner.host
-            ));
-        } else if remote_runner.is_none()
-            && why_unmanaged(locked.here.disks.iter().as_slice()).is_some()
-        {
-            context.out(msg!(
-                "It has no disk on DRBD, so run xl create on {} before that.",
-                runner.host
-            ));
-        } else if domu.current_host().is_some() {
-            // The gate would object to this command's own lock.
-            drop(locked);
-            if let Some(why) = obstacle_to_next_start(context, &domu) {
-                let text = msg!(
-                    "Warning: {} could not be started again now: {}",
-                    name,
-                    why.what
-                );
-                context.print_with_advice(To::Warning, &text, &why.advice);
-            }
+    } else if remote_runner.is_none()
+        && why_unmanaged(locked.here.disks.iter().as_slice()).is_some()
+    {
+        context.out(msg!(
+            "It has no disk on DRBD, so run xl create on {} before that.",
+            runner.host
+        ));
+    } else if domu.current_host().is_some() {
+        // The gate would object to this command's own lock.
+        drop(locked);
+        if let Some(why) = obstacle_to_next_start(context, &domu) {
+            let text = msg!(
+                "Warning: {} could not be started again now: {}",
+                name,
+                why.what
+            );
+            context.print_with_advice(To::Warning, &text, &why.advice);
         }
     }
     Ok(Exit::Done)
@@ -165,7 +166,7 @@ fn save_stop_mark(
         }
         Err(failed_write) => return Err(failed_write.into()),
     };
-    marks::warn_of_unnotified(context, domu, MarkingCommand::Stop, &unsaved);
+    marks::warn_of_unnotified(context, domu, OwnCommand::Stop(&domu.name), &unsaved);
     Ok(())
 }
 
@@ -188,44 +189,32 @@ pub(super) fn check_may_stop(domu: &Domu<'_>) -> Result<(), Failure> {
 
 /// Refuses unless it is known where the domU is, and nothing else is at work on it.
 pub(super) fn check_may_end(domu: &Domu<'_>) -> Result<(), Failure> {
-    let name = &domu.name;
-    let with_domain = domu
-        .hosts
-        .iter()
-        .filter(|on_host| !on_host.domains.is_empty());
+    let recover = Advice::recover(&domu.name);
+    let with_domain = domu.hosts.iter().filter(|it| !it.domains.is_empty());
     if with_domain.count() > 1 {
         let why = msg!("it is on more than one host");
-        return Err(refused(domu, why, Advice::recover(name)));
+        return Err(refused(domu, why, recover));
     }
     for on_host in &domu.hosts {
         refuse_if_busy(on_host)?;
-        if let Some(entry) = on_host
-            .state_entry
-            .filter(|entry| entry.state.is_in_flight())
+        if let Some(entry) = on_host.state_entry
+            && entry.state.is_in_flight()
         {
             let us = domu.here().host;
-            if on_host.host == us || entry.host.same_host(us) {
-                let here = domu
-                    .here()
-                    .snapshot
-                    .filter(|_| domu.on(&entry.host).is_none());
-                return Err(session::unfinished_migration_failure(entry, here));
+            if on_host.host == us || entry.host == *us {
+                return Err(unfinished_migration(domu, entry));
             }
             // This host knows nothing of a migration between two others.
-            let advice = Advice::recover(name).on(on_host.host);
-            return Err(refused(domu, describe_unfinished(entry), advice));
-        }
-        // A domain under another name, such as `web--incoming`, is left from a migration.
-        if let Some(domain) = on_host
-            .domains
-            .iter()
-            .find(|domain| domain.name_kind != DomainNameKind::Plain)
-        {
             return Err(refused(
                 domu,
-                domain.domain.describe(),
-                Advice::recover(name),
+                describe_unfinished(entry),
+                recover.on(on_host.host),
             ));
+        }
+        // A domain under another name, such as `web--incoming`, is left from a migration.
+        let mut domains = on_host.domains.iter();
+        if let Some(left) = domains.find(|it| it.name_kind != DomainNameKind::Plain) {
+            return Err(refused(domu, left.domain.describe(), recover));
         }
     }
     match (domu.current_host(), &domu.location) {
@@ -256,27 +245,20 @@ fn check_runner(domu: &Domu<'_>, runner: &DomuOnHost<'_>) -> Result<(), Failure>
             let advice = advice_to_unpause_or_destroy(snapshot, domain);
             let mut failure = refused(domu, domain.domain.describe(), advice);
             if state.shutdown.is_none() {
-                let commands = format!(
-                    "{} unpause {name}; {}",
-                    runner.toolstack,
-                    OwnCommand::Stop(name)
-                );
+                let commands = stop_after(runner, "unpause", name);
                 let stop = Advice::If(msg!("it should be off"), commands).on(host);
                 failure = failure.with_advice(stop.as_seen_from(domu.here().host));
             }
             return Err(failure);
         }
     }
-    if host == domu.here().host {
-        Ok(())
-    } else if domu.here().is_home() && !runner.is_home() {
-        // A home may stop its domU on the peer that the domU is visiting. A peer that takes itself
-        // for the home too would deny the request (`core/lifecycle/permission.rs`).
-        Ok(())
-    } else {
-        let stop_there = OwnCommand::Stop(name).as_fix().on(host);
-        Err(refused(domu, msg!("it is running on {}", host), stop_there))
+    // A home may stop its domU on the peer that the domU is visiting. A peer that takes itself for the
+    // home too would deny the request (`core/lifecycle/permission.rs`).
+    if host == domu.here().host || (domu.here().is_home() && !runner.is_home()) {
+        return Ok(());
     }
+    let stop_there = OwnCommand::Stop(name).as_fix().on(host);
+    Err(refused(domu, msg!("it is running on {}", host), stop_there))
 }
 
 /// For a domU that runs nowhere: refuses if its disks are in use, or if only its home may turn it
@@ -303,12 +285,10 @@ fn host_unreachable(domu: &Domu<'_>) -> Failure {
     if missing.is_empty() {
         return refused(domu, msg!("it is not known where it is"), inspect);
     }
-    let why = Message::join(
-        missing
-            .iter()
-            .map(|(host, why)| why.describe_with_host(host)),
-        "; ",
-    );
+    let reasons = missing
+        .iter()
+        .map(|(host, why)| why.describe_with_host(host));
+    let why = Message::join(reasons, "; ");
     let text = msg!(
         "{} may be running elsewhere: {}\nNo changes made.",
         domu.name,
@@ -365,16 +345,18 @@ fn failure_while_still_running(domu: &Domu<'_>, runner: &DomuOnHost<'_>, why: Me
         runner.host,
         why
     );
-    let destroy = format!(
-        "{} destroy {name}; {}",
-        runner.toolstack,
-        OwnCommand::Stop(name)
-    );
+    let destroy = stop_after(runner, "destroy", name);
     let destroy = Advice::If(msg!("it hangs"), destroy).on(runner.host);
     let start = OwnCommand::Start(name).as_fix_if(msg!("it should run"));
     failed(text)
         .with_advice(destroy.as_seen_from(domu.here().host))
         .with_advice(start)
+}
+
+/// A command of the runner's toolstack, followed by `stop`.
+fn stop_after(runner: &DomuOnHost<'_>, verb: &str, name: &DomuName) -> String {
+    let (toolstack, stop) = (runner.toolstack, OwnCommand::Stop(name));
+    format!("{toolstack} {verb} {name}; {stop}")
 }
 
 /// Saves that a domU that was away is at home from now on. A write that fails is only reported,

@@ -52,10 +52,15 @@ pub(crate) fn start(
     start_with_answered_hosts(context, domu, cause, trust_quorum, None)
 }
 
-/// Like `start`, for a caller to which the hosts have just answered. One of them may be up and
-/// yet not connected in DRBD. An operator's start then asks that host about the domU before it
-/// gives up, so that the operator is told that the host is up, and is not advised to fail over.
-pub(crate) fn start_with_answered_hosts(
+/// Like `start`, for `xen-migrate start`, to which the hosts have just answered. One of them may be up
+/// and yet not connected in DRBD. The start then asks that host about the domU before it gives up, so
+/// that the operator is told that the host is up, and is not advised to fail over.
+pub(crate) fn start_for_operator(context: Context<'_>, domu: &Domu<'_>) -> CommandResult<i32> {
+    let (cause, trust_quorum) = (StartCause::Operator, false);
+    start_with_answered_hosts(context, &domu.name, cause, trust_quorum, Some(domu))
+}
+
+fn start_with_answered_hosts(
     context: Context<'_>,
     domu: &DomuName,
     cause: StartCause,

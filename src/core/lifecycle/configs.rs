@@ -33,13 +33,8 @@ pub(crate) fn difference(one: &DomuSnapshot, other: &DomuSnapshot) -> Option<Mes
     if one.toolstack == other.toolstack
         && let (Some(first), Some(second)) = (&first.settings, &second.settings)
     {
-        if first == second {
-            return None;
-        }
-        return Some(describe_differences(
-            (&one.host, first),
-            (&other.host, second),
-        ));
+        let (ours, theirs) = ((&one.host, first), (&other.host, second));
+        return (first != second).then(|| describe_differences(ours, theirs));
     }
     // It is only known that the bytes differ.
     Some(msg!(
@@ -135,12 +130,11 @@ pub(crate) fn lost_at_next_start(
         lost.push(msg!("disk {} ({})", disk.vdev, disk.target));
     }
     // A disk outside DRBD may have another path on each host.
-    for disk in running
-        .disks
-        .iter()
-        .filter(|it| it.is_local() && it.is_writable_disk())
-    {
-        if config_disks(with_config).is_some_and(|all| all.iter().all(|it| it.vdev != disk.vdev)) {
+    let is_left_out = |disk: &DiskSnapshot| {
+        config_disks(with_config).is_some_and(|all| all.iter().all(|it| it.vdev != disk.vdev))
+    };
+    for disk in &running.disks {
+        if disk.is_local() && disk.is_writable_disk() && is_left_out(disk) {
             lost.push(msg!("disk {} ({})", disk.vdev, disk.target));
         }
     }
@@ -297,7 +291,7 @@ mod tests {
     use crate::core::domu_config::settings::settings_of;
     use crate::core::host_facts::asked::IfRequested;
     use crate::core::migration::testing::{disk, pair};
-    use crate::core::stored::domu_record::{DomuRecord, ReceivedConfig};
+    use crate::core::stored::domu_record::ReceivedConfig;
     use crate::core::stored::state_file::Moment;
 
     fn config(folder: &str, digest: &str, memory: &str) -> Option<ConfigSnapshot> {
@@ -349,15 +343,11 @@ mod tests {
         let (here, mut there) = hosts(config("/etc/xen", "b", "512"));
         assert_eq!(needed_update(&here, &there), Some(ConfigUpdate::Offer));
         assert_eq!(needed_update(&there, &here), None, "only the home offers");
-        let received = ReceivedConfig {
+        there.notes.config = Some(ReceivedConfig {
             from: here.host.clone(),
             since: Moment(1),
             digest: "a".to_string(),
-        };
-        there.notes = DomuRecord {
-            config: Some(received),
-            ..DomuRecord::default()
-        };
+        });
         assert_eq!(needed_update(&here, &there), None);
         assert_eq!(
             advice_for_difference(&there, &here).command(),

@@ -95,7 +95,7 @@ fn may_ask_to_take_over(here: &DomuSnapshot, peer: &HostName) -> bool {
 /// The state of the domU's migration from or to this peer, by the state file here.
 fn state_with_peer(here: &DomuSnapshot, peer: &HostName) -> Option<MigrationState> {
     let entry = here.state_entry.as_ref()?;
-    entry.host.same_host(peer).then_some(entry.state)
+    (entry.host == *peer).then_some(entry.state)
 }
 
 /// Whether this host has no DRBD resource of the domU, no migration of it, and is not its home.
@@ -153,7 +153,7 @@ pub(crate) fn belongs_to(here: &DomuSnapshot, peer: &HostName) -> bool {
     }
     match &here.state_entry {
         // The peer is the other host of the domU's migration, or its home.
-        Some(entry) => entry.host.same_host(peer) || entry.home_for(&here.host).same_host(peer),
+        Some(entry) => entry.host == *peer || entry.home_for(&here.host) == peer,
         // A standby has no file that names the home, so any host with the disks may be the home.
         None => !HostRecords::of(here).is_home() && here.has_all_disks_on(peer),
     }
@@ -170,11 +170,7 @@ pub(crate) fn may_come_from(here: &DomuSnapshot, peer: &HostName) -> bool {
             return true;
         }
         // The domU comes as a visitor. An entry in the table then only says where to forward it.
-        if entry
-            .home
-            .as_ref()
-            .is_some_and(|home| !home.same_host(&here.host))
-        {
+        if entry.home.as_ref().is_some_and(|home| *home != here.host) {
             return true;
         }
     }
@@ -184,18 +180,15 @@ pub(crate) fn may_come_from(here: &DomuSnapshot, peer: &HostName) -> bool {
 
 /// Whether the table here has the domU as its own, and does not send it to the peer.
 pub(crate) fn own_entry_excludes(here: &DomuSnapshot, peer: &HostName) -> bool {
-    let entry_has_peer = here.table_hosts.iter().flatten().any(|h| h.same_host(peer));
+    let entry_has_peer = here.table_hosts.iter().flatten().any(|h| h == peer);
     HostRecords::of(here).has_own_entry() && !entry_has_peer
 }
 
 /// Whether drbd.conf names the peer in each of the domU's resources. Unlike
 /// [`DomuSnapshot::has_all_disks_on`], this is also true of a peer that is diskless.
 pub(crate) fn peer_has_all_resources(here: &DomuSnapshot, peer: &HostName) -> bool {
-    let mut configs = here
-        .all_replicas()
-        .map(|resource| &resource.configured)
-        .peekable();
-    configs.peek().is_some() && configs.all(|config| config.has_host(peer))
+    let mut resources = here.all_replicas().peekable();
+    resources.peek().is_some() && resources.all(|it| it.configured.has_host(peer))
 }
 
 /// Whether DRBD shows the peer as Primary on a resource of the domU. A shared resource is Primary
@@ -217,7 +210,7 @@ mod tests {
     use crate::core::migration::testing::{self, copy, pair};
     use crate::core::protocol::lifecycle::DEFAULT_TIMEOUT;
     use crate::core::snapshot::DomainNameKind;
-    use crate::core::stored::domu_record::{DomuRecord, StopMark};
+    use crate::core::stored::domu_record::StopMark;
     use crate::core::stored::state_file::{Moment, StateEntry};
 
     fn state_entry(state: MigrationState) -> StateEntry {
@@ -280,10 +273,7 @@ mod tests {
     }
 
     fn kept_off(mut here: DomuSnapshot) -> DomuSnapshot {
-        here.notes = DomuRecord {
-            mark: Some(stop_mark()),
-            ..DomuRecord::default()
-        };
+        here.notes.mark = Some(stop_mark());
         here
     }
 

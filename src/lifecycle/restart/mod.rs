@@ -7,6 +7,7 @@
 mod force;
 mod kept_disks;
 
+use crate::core::stored::state_file::StateEntry;
 use std::time::Duration;
 
 use super::{LockedDomu, config, stop};
@@ -81,10 +82,8 @@ fn pass_to(
     standby::send::sync_after_command(context);
     if !fleet.accepts_commands(host) {
         let there = OwnCommand::Restart(name).as_fix().on(host);
-        return Err(refused(
-            name,
-            Note::new(msg!("it is running on {}", host), [there]),
-        ));
+        let why = Note::new(msg!("it is running on {}", host), [there]);
+        return Err(refused(name, why));
     }
     let there = fleet.contact_name_of(host);
     fleet::pass_command(context, &fleet.here.host, there, words(name, args))
@@ -93,15 +92,12 @@ fn pass_to(
 /// The command line for the host that runs the domU.
 fn words(name: &DomuName, args: &StopArgs) -> Vec<String> {
     let mut words = vec!["restart".to_string(), name.to_string()];
-    words.extend(
-        args.reason
-            .iter()
-            .map(|reason| format!("--reason={reason}")),
-    );
-    words.extend(
-        args.timeout
-            .map(|time| format!("--timeout={}s", time.as_secs())),
-    );
+    if let Some(reason) = &args.reason {
+        words.push(format!("--reason={reason}"));
+    }
+    if let Some(time) = args.timeout {
+        words.push(format!("--timeout={}s", time.as_secs()));
+    }
     words.extend(args.verbosity.quiet.then(|| "--quiet".to_string()));
     words.extend(args.verbosity.verbose.then(|| "--verbose".to_string()));
     words
@@ -114,8 +110,8 @@ fn restart_here(
     name: &DomuName,
     ending: Ending,
 ) -> CommandResult {
-    let locked = LockedDomu::lock_known_and_not_migrating(context, name, "restart")?;
-    let fleet = fleet::ask_for_snapshots(context, &locked.host_state, &locked.here)?;
+    let (locked, fleet) =
+        LockedDomu::lock_and_ask_hosts(context, name, "restart", StateEntry::is_unfinished)?;
     let (domu, us) = (fleet.domu(name), &fleet.here.host);
     let domain = match ending {
         Ending::Shutdown(_) => {

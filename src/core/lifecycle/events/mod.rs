@@ -19,7 +19,7 @@ pub(crate) mod replica_move;
 
 use crate::core::fleet::{AnswerStatus, Domu, DomuOnHost, Location};
 use crate::core::placement::{DesiredState, needed_takeover};
-use crate::core::report::names::{DomuName, HostName, add_host};
+use crate::core::report::names::{DomuName, HostName, add_missing};
 use crate::core::stored::domu_record::{self, StopMark, Takeover};
 use crate::core::stored::state_file::{MigrationState, Moment, StateEntry};
 use serde::{Deserialize, Serialize};
@@ -105,111 +105,227 @@ pub(crate) struct PlacementChange {
 
 /// Says what an event changes. `domu` has the records as they are before these writes.
 pub(crate) fn changes(domu: &Domu<'_>, event: PlacementEvent<'_>) -> PlacementChange {
-    let here = domu.here();
-    let writes = match event {
-        PlacementEvent::Stopping(command) => writes_for_stop(domu, command),
-        PlacementEvent::Ended => writes_after_end(domu),
-        PlacementEvent::Starting => writes_before_start(domu),
-        PlacementEvent::Started(command) => writes_after_start(domu, command),
-        PlacementEvent::CreatedHere => writes_after_start_on_standby(domu),
-        PlacementEvent::MarkReceived(mark) => writes_for_received_mark(domu, mark),
-        PlacementEvent::MarksCompared => writes_for_missed_mark(domu),
-        PlacementEvent::RunsOn { host, lost_hosts } => writes_for_new_host(domu, host, lost_hosts),
+    let mut writes = Writes {
+        domu,
+        here: domu.here(),
+        list: Vec::new(),
+    };
+    match event {
+        PlacementEvent::Stopping(command) => writes.for_stop(command),
+        PlacementEvent::Ended => writes.after_end(),
+        PlacementEvent::Starting => writes.before_start(),
+        PlacementEvent::Started(command) => writes.after_start(command),
+        PlacementEvent::CreatedHere => writes.after_start_on_standby(),
+        PlacementEvent::MarkReceived(mark) => writes.for_received_mark(mark),
+        PlacementEvent::MarksCompared => writes.for_missed_mark(),
+        PlacementEvent::RunsOn { host, lost_hosts } => writes.for_new_host(host, lost_hosts),
         PlacementEvent::RunsOnUnasked {
             host,
-            is_home_by_its_list: has_entry,
-        } => writes_for_unasked_host(domu, host, has_entry),
+            is_home_by_its_list,
+        } => writes.for_unasked_host(host, is_home_by_its_list),
         PlacementEvent::RunsOnLocalDisks => {
-            vec![optional_write(domu, here, PlacementWrite::AcceptLocalDisks)]
+            writes.optional(domu.here(), PlacementWrite::AcceptLocalDisks);
         }
-    };
+    }
     PlacementChange {
         domu: domu.name.clone(),
-        us: here.host.clone(),
-        writes,
+        us: domu.here().host.clone(),
+        writes: writes.list,
     }
 }
 
-/// The writes for a `stop`. The host that runs the domU is told first, so that nothing has been
-/// changed if it refuses.
-fn writes_for_stop(domu: &Domu<'_>, command: &OperatorCommand) -> Vec<HostWrite> {
-    let off = true;
-    // A second `stop` keeps the mark of the first, unless it gives a reason.
-    let mark = match &domu.placement.desired_state {
-        DesiredState::Off(mark) if command.reason.is_none() => mark.clone(),
-        _ => new_mark(domu, command, off),
-    };
-    let mut writes = mark_everywhere(domu, &mark);
-    let remote_runner = domu
-        .current_host()
-        .filter(|on_host| on_host.host != domu.here().host);
-    if let Some(runner) = remote_runner {
-        writes.retain(|write| write.host != *runner.host);
-        writes.insert(0, required_write(domu, runner, PlacementWrite::Mark(mark)));
-    }
-    writes
+/// Collects the writes for one event.
+struct Writes<'a> {
+    domu: &'a Domu<'a>,
+    here: &'a DomuOnHost<'a>,
+    list: Vec<HostWrite>,
 }
 
-/// The writes when a domU that is off has ended. If it was away, it is at home from now on.
-fn writes_after_end(domu: &Domu<'_>) -> Vec<HostWrite> {
-    let DesiredState::Off(mark) = &domu.placement.desired_state else {
-        return Vec::new();
-    };
-    let mut writes = Vec::from_iter(end_of_visit_here(domu));
-    // The other hosts of the visit are sent the mark once more. Each then sees that the domU runs
-    // nowhere, and removes its own entry (see `writes_for_received_mark`).
-    for on_host in domu.on_other_answering_hosts() {
-        if on_host.state_entry.is_some() {
-            writes.push(optional_write(
-                domu,
-                on_host,
-                PlacementWrite::Mark(mark.clone()),
-            ));
-        }
-    }
-    writes
-}
-
-/// The writes before a start. A domU that has ended while it was away is taken out of the state
-/// files. As long as the entry here says that another host has it, it could not start here.
-fn writes_before_start(domu: &Domu<'_>) -> Vec<HostWrite> {
-    let here = domu.here();
-    // Only the home may end the visit, or a host that stands in for it.
-    if !here.is_home() && !stands_in_for_home(domu) {
-        return Vec::new();
-    }
-    if !is_visit_over(domu) {
-        return Vec::new();
-    }
-    // The entries are still needed by the process that works on the domU, or to settle a migration.
-    if domu.is_busy() || domu.hosts.iter().any(DomuOnHost::has_migration_in_flight) {
-        return Vec::new();
-    }
-    let mut writes = Vec::new();
-    for on_host in domu.on_other_answering_hosts() {
-        // The tables of two hosts may both have the domU. If that host is a home too, it keeps its
-        // entry: without it, the domU would count as at home on both.
-        if !on_host.is_home()
-            && let Some(entry) = on_host.state_entry
+impl Writes<'_> {
+    /// The host that runs the domU is told first, so that nothing has been changed if it refuses.
+    fn for_stop(&mut self, command: &OperatorCommand) {
+        let off = true;
+        // A second `stop` keeps the mark of the first, unless it gives a reason.
+        let mark = match &self.domu.placement.desired_state {
+            DesiredState::Off(mark) if command.reason.is_none() => mark.clone(),
+            _ => new_mark(self.domu, command, off),
+        };
+        if let Some(runner) = self.domu.current_host()
+            && runner.host != self.here.host
         {
-            writes.push(optional_write(
-                domu,
-                on_host,
-                PlacementWrite::EndVisit(entry.clone()),
-            ));
+            self.required(runner, PlacementWrite::Mark(mark.clone()));
+        }
+        self.mark_everywhere(&mark);
+    }
+
+    /// A domU that is off has ended. If it was away, it is at home from now on.
+    fn after_end(&mut self) {
+        let DesiredState::Off(mark) = &self.domu.placement.desired_state else {
+            return;
+        };
+        self.end_visit_here();
+        // The other hosts of the visit are sent the mark once more. Each then sees that the domU runs
+        // nowhere, and removes its own entry (see `for_received_mark`).
+        for on_host in self.domu.on_other_answering_hosts() {
+            if on_host.state_entry.is_some() {
+                self.optional(on_host, PlacementWrite::Mark(mark.clone()));
+            }
         }
     }
-    // An entry here that says `away` or `passed` would prevent the start, so it must go.
-    if let Some(entry) = here.state_entry
-        && here.sent_to().is_some()
-    {
-        writes.push(required_write(
-            domu,
-            here,
-            PlacementWrite::EndVisit(entry.clone()),
-        ));
+
+    /// A domU that has ended while it was away is taken out of the state files. As long as the entry
+    /// here says that another host has it, it could not start here.
+    fn before_start(&mut self) {
+        let (domu, here) = (self.domu, self.here);
+        // Only the home may end the visit, or a host that stands in for it.
+        let may_end_visit = here.is_home() || stands_in_for_home(domu);
+        if !may_end_visit || !is_visit_over(domu) {
+            return;
+        }
+        // The entries are still needed by the process that works on the domU, or to settle a migration.
+        if domu.is_busy() || domu.hosts.iter().any(DomuOnHost::has_migration_in_flight) {
+            return;
+        }
+        for on_host in domu.on_other_answering_hosts() {
+            // The tables of two hosts may both have the domU. If that host is a home too, it keeps its
+            // entry: without it, the domU would count as at home on both.
+            if let Some(entry) = on_host.state_entry.filter(|_| !on_host.is_home()) {
+                self.optional(on_host, PlacementWrite::EndVisit(entry.clone()));
+            }
+        }
+        // An entry here that says `away` or `passed` would prevent the start, so it must go.
+        if let Some(entry) = here.state_entry.filter(|_| here.sent_to().is_some()) {
+            self.required(here, PlacementWrite::EndVisit(entry.clone()));
+        }
     }
-    writes
+
+    /// After a start by name, a new mark is written unless it is certain that no host knows of a
+    /// `stop`. A host that could not be asked, or cannot read its mark, may know of one. Without a
+    /// newer mark, that `stop` would turn the domU off when the host is back.
+    fn after_start(&mut self, command: &OperatorCommand) {
+        let domu = self.domu;
+        let mut links = self.here.links();
+        // A peer that is not connected and has no name in drbd.conf cannot have been asked.
+        let misses_unnamed_host = links.any(|link| link.hosts.is_empty() && !link.is_connected());
+        let is_stop_ruled_out = domu.placement.desired_state == DesiredState::Running
+            && domu.relevant_unanswered_hosts().is_empty()
+            && !misses_unnamed_host;
+        // Without an entry or a start at boot, only the mark says that the domU should run.
+        let is_unrecorded =
+            domu.stop_mark().is_none() && domu.home().is_none() && !self.here.has_config_for_boot;
+        if !is_stop_ruled_out || is_unrecorded {
+            let off = false;
+            self.mark_everywhere(&new_mark(domu, command, off));
+        } else if let Some(mark) = domu.stop_mark() {
+            // The newest mark is that of a `start`. Hosts that have missed it get it now.
+            self.mark_everywhere(mark);
+        }
+    }
+
+    /// For a domU of another home, if neither a visit nor a takeover says that it is here.
+    fn after_start_on_standby(&mut self) {
+        let has_other_home = self.domu.home().is_some_and(|home| home != self.here.host);
+        if has_other_home && self.here.state_entry.is_none() && !self.domu.is_taken_over() {
+            self.optional(self.here, PlacementWrite::StartedAsStandby);
+        }
+    }
+
+    /// If the newest mark is a `stop`, a visit that is over ends, too.
+    fn for_received_mark(&mut self, mark: &StopMark) {
+        self.required(self.here, PlacementWrite::Mark(mark.clone()));
+        let newest = domu_record::newest(self.here.stop_mark.into_iter().chain([mark]));
+        if newest.is_some_and(|mark| mark.off) {
+            self.end_visit_here();
+        }
+    }
+
+    /// Brings the newest mark to the hosts that have missed it.
+    fn for_missed_mark(&mut self) {
+        let Some(newest) = self.domu.stop_mark() else {
+            return;
+        };
+        // Only a host that has this mark itself passes it on. And a command that works on the domU may
+        // be about to replace the mark: `start` does that last.
+        if self.here.stop_mark != Some(newest) || self.domu.is_busy() {
+            return;
+        }
+        for on_host in self.domu.hosts_with_stale_stop_mark() {
+            self.optional(on_host, PlacementWrite::Mark(newest.clone()));
+        }
+    }
+
+    /// The domU has come to run on `host`. A takeover passes to the host that runs the domU, and ends
+    /// if that is the home. The new takeover is saved first, and the old one stays if that fails.
+    fn for_new_host(&mut self, host: &HostName, lost_hosts: &[HostName]) {
+        let domu = self.domu;
+        let Some(runner) = domu.on(host) else {
+            return;
+        };
+        // `None`: that host is the home, or there is no takeover and the home is not lost.
+        let needed = needed_takeover(
+            &domu.records(),
+            &runner.records(),
+            lost_hosts,
+            domu.home(),
+            &silent_hosts_with_all_disks(domu, runner),
+        );
+        if let Some(new) = needed.as_ref().filter(|new| runner.takeover != Some(new)) {
+            self.required(runner, PlacementWrite::TakeOver(new.clone()));
+        }
+        // Every other takeover ends.
+        for on_host in &domu.hosts {
+            let needs_takeover = needed.is_some() && on_host.host == runner.host;
+            if on_host.takeover.is_some() && !needs_takeover {
+                self.optional(on_host, PlacementWrite::EndTakeover);
+            }
+        }
+    }
+
+    /// The takeover here cannot pass to a host that was not asked, but it ends if that is the home.
+    /// Either the list that it has sent shows that, or the takeover names it as the home.
+    fn for_unasked_host(&mut self, host: &HostName, is_home_by_its_list: bool) {
+        if let Some(takeover) = self.here.takeover
+            && (is_home_by_its_list || takeover.home.as_ref() == Some(host))
+        {
+            self.optional(self.here, PlacementWrite::EndTakeover);
+        }
+    }
+
+    /// Saves a mark here, and on each other host that needs it and is not getting it already.
+    fn mark_everywhere(&mut self, mark: &StopMark) {
+        self.required(self.here, PlacementWrite::Mark(mark.clone()));
+        for on_host in self.domu.on_other_answering_hosts() {
+            let is_concerned = on_host.has_more_than_table_entry() || on_host.stop_mark.is_some();
+            if is_concerned
+                && !self.domu.has_namesake_on(on_host.host)
+                && mark.replaces(on_host.stop_mark)
+                && !self.list.iter().any(|write| write.host == *on_host.host)
+            {
+                self.optional(on_host, PlacementWrite::Mark(mark.clone()));
+            }
+        }
+    }
+
+    /// Removes the state entry here, for a domU that is off. It stays if the domU may still run, or if
+    /// a migration is unfinished, which is left to `recover`.
+    fn end_visit_here(&mut self) {
+        if let Some(entry) = self.here.entry_of_ended_visit() {
+            self.required(self.here, PlacementWrite::EndVisit(entry.clone()));
+        }
+    }
+
+    fn optional(&mut self, on_host: &DomuOnHost<'_>, write: PlacementWrite) -> &mut HostWrite {
+        self.list.push_mut(HostWrite {
+            host: on_host.host.clone(),
+            address: self.domu.address_of(on_host.host).clone(),
+            write,
+            is_required: false,
+        })
+    }
+
+    fn required(&mut self, on_host: &DomuOnHost<'_>, write: PlacementWrite) {
+        self.optional(on_host, write).is_required = true;
+    }
 }
 
 /// Whether this host stands in for the home of a domU that was taken over. That is so if it has
@@ -233,131 +349,6 @@ fn is_visit_over(domu: &Domu<'_>) -> bool {
     runs_nowhere || domu.has_ended_on_visited_host()
 }
 
-/// The writes after a start by name. A new mark is written unless it is certain that no host knows
-/// of a `stop`. A host that could not be asked, or cannot read its mark, may know of one. Without a
-/// newer mark, that `stop` would turn the domU off when the host is back.
-fn writes_after_start(domu: &Domu<'_>, command: &OperatorCommand) -> Vec<HostWrite> {
-    let mut links = domu.here().links();
-    // A peer that is not connected and has no name in drbd.conf cannot have been asked.
-    let misses_unnamed_host = links.any(|link| link.hosts.is_empty() && !link.is_connected());
-    let is_stop_ruled_out = domu.placement.desired_state == DesiredState::Running
-        && domu.relevant_unanswered_hosts().is_empty()
-        && !misses_unnamed_host;
-    // Without an entry or a start at boot, only the mark says that the domU should run.
-    let is_unrecorded =
-        domu.stop_mark().is_none() && domu.home().is_none() && !domu.here().has_config_for_boot;
-    if !is_stop_ruled_out || is_unrecorded {
-        let off = false;
-        return mark_everywhere(domu, &new_mark(domu, command, off));
-    }
-    // The newest mark, if there is one, is that of a `start`. Hosts that have missed it get it now.
-    match domu.stop_mark() {
-        Some(mark) => mark_everywhere(domu, mark),
-        None => Vec::new(),
-    }
-}
-
-/// The write for a domU of another home, if neither a visit nor a takeover says that it is here.
-fn writes_after_start_on_standby(domu: &Domu<'_>) -> Vec<HostWrite> {
-    let here = domu.here();
-    let has_other_home = domu.home().is_some_and(|home| !home.same_host(here.host));
-    if has_other_home && here.state_entry.is_none() && !domu.is_taken_over() {
-        vec![optional_write(domu, here, PlacementWrite::StartedAsStandby)]
-    } else {
-        Vec::new()
-    }
-}
-
-/// The writes for a mark that another host has sent. If the newest mark is a `stop`, a visit that
-/// is over ends, too.
-fn writes_for_received_mark(domu: &Domu<'_>, mark: &StopMark) -> Vec<HostWrite> {
-    let here = domu.here();
-    let mut writes = vec![required_write(
-        domu,
-        here,
-        PlacementWrite::Mark(mark.clone()),
-    )];
-    let newest = domu_record::newest(here.stop_mark.into_iter().chain([mark]));
-    if newest.is_some_and(|mark| mark.off) {
-        writes.extend(end_of_visit_here(domu));
-    }
-    writes
-}
-
-/// The writes that bring the newest mark to the hosts that have missed it.
-fn writes_for_missed_mark(domu: &Domu<'_>) -> Vec<HostWrite> {
-    let Some(newest) = domu.stop_mark() else {
-        return Vec::new();
-    };
-    // Only a host that has this mark itself passes it on.
-    if domu.here().stop_mark != Some(newest) {
-        return Vec::new();
-    }
-    // A command that works on the domU may be about to replace the mark: `start` does that last.
-    if domu.is_busy() {
-        return Vec::new();
-    }
-    domu.hosts_with_stale_stop_mark()
-        .map(|on_host| optional_write(domu, on_host, PlacementWrite::Mark(newest.clone())))
-        .collect()
-}
-
-/// The writes when the domU has come to run on `host`. A takeover passes to the host that runs the
-/// domU, and ends if that is the home. The new takeover is saved first, and the old one stays
-/// if that fails.
-fn writes_for_new_host(
-    domu: &Domu<'_>,
-    host: &HostName,
-    lost_hosts: &[HostName],
-) -> Vec<HostWrite> {
-    let Some(runner) = domu.on(host) else {
-        return Vec::new();
-    };
-    // `None`: that host is the home, or there is no takeover and the home is not lost.
-    let needed = needed_takeover(
-        &domu.records(),
-        &runner.records(),
-        lost_hosts,
-        domu.home(),
-        &silent_hosts_with_all_disks(domu, runner),
-    );
-    let mut writes = Vec::new();
-    if let Some(new) = needed.as_ref().filter(|new| runner.takeover != Some(new)) {
-        writes.push(required_write(
-            domu,
-            runner,
-            PlacementWrite::TakeOver(new.clone()),
-        ));
-    }
-    // Every other takeover ends.
-    for on_host in &domu.hosts {
-        let needs_takeover = needed.is_some() && on_host.host == runner.host;
-        if on_host.takeover.is_some() && !needs_takeover {
-            writes.push(optional_write(domu, on_host, PlacementWrite::EndTakeover));
-        }
-    }
-    writes
-}
-
-/// The writes when the domU runs on a host that was not asked. The takeover here cannot pass to
-/// such a host, but it ends if that is the home. Either the list that it has sent shows that,
-/// or the takeover names it as the home.
-fn writes_for_unasked_host(domu: &Domu<'_>, host: &HostName, has_entry: bool) -> Vec<HostWrite> {
-    let here = domu.here();
-    let Some(takeover) = here.takeover else {
-        return Vec::new();
-    };
-    let is_named_as_home = takeover
-        .home
-        .as_ref()
-        .is_some_and(|home| home.same_host(host));
-    if has_entry || is_named_as_home {
-        vec![optional_write(domu, here, PlacementWrite::EndTakeover)]
-    } else {
-        Vec::new()
-    }
-}
-
 /// A mark that replaces those of all hosts.
 fn new_mark(domu: &Domu<'_>, command: &OperatorCommand, off: bool) -> StopMark {
     let reason = command.reason.as_deref();
@@ -370,54 +361,13 @@ fn new_mark(domu: &Domu<'_>, command: &OperatorCommand, off: bool) -> StopMark {
     )
 }
 
-/// The writes that save a mark here, and on each other host that needs it.
-fn mark_everywhere(domu: &Domu<'_>, mark: &StopMark) -> Vec<HostWrite> {
-    let write = PlacementWrite::Mark(mark.clone());
-    let mut writes = vec![required_write(domu, domu.here(), write.clone())];
-    for on_host in domu.on_other_answering_hosts() {
-        let is_concerned = on_host.has_more_than_table_entry() || on_host.stop_mark.is_some();
-        if is_concerned && !domu.has_namesake_on(on_host.host) && mark.replaces(on_host.stop_mark) {
-            writes.push(optional_write(domu, on_host, write.clone()));
-        }
-    }
-    writes
-}
-
-/// The write that removes the state entry here, for a domU that is off. `None` if there is none, if
-/// the domU may still run, or if a migration is unfinished, which is left to `recover`.
-fn end_of_visit_here(domu: &Domu<'_>) -> Option<HostWrite> {
-    let here = domu.here();
-    let entry = here.entry_of_ended_visit()?;
-    Some(required_write(
-        domu,
-        here,
-        PlacementWrite::EndVisit(entry.clone()),
-    ))
-}
-
-fn optional_write(domu: &Domu<'_>, on_host: &DomuOnHost<'_>, write: PlacementWrite) -> HostWrite {
-    HostWrite {
-        host: on_host.host.clone(),
-        address: domu.address_of(on_host.host).clone(),
-        write,
-        is_required: false,
-    }
-}
-
-fn required_write(domu: &Domu<'_>, on_host: &DomuOnHost<'_>, write: PlacementWrite) -> HostWrite {
-    HostWrite {
-        is_required: true,
-        ..optional_write(domu, on_host, write)
-    }
-}
-
 fn silent_hosts_with_all_disks(domu: &Domu<'_>, runner: &DomuOnHost<'_>) -> Vec<HostName> {
     let mut hosts = Vec::new();
     for link in runner.links().filter(|link| !link.is_diskless) {
         for host in &link.hosts {
             let has_all_disks = runner.disks.iter().all(|disk| disk.may_be_on(host));
             if has_all_disks && domu.answer_status(host) != AnswerStatus::Answered {
-                add_host(&mut hosts, host);
+                add_missing(&mut hosts, [host.clone()]);
             }
         }
     }

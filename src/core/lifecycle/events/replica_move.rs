@@ -9,7 +9,7 @@ use crate::core::domu_config::{BOOT_FOLDER, CONFIG_COPIES_FOLDER};
 use crate::core::placement::is_own_entry;
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;
-use crate::core::report::names::{DomuName, HostName, ResourceName, has_host};
+use crate::core::report::names::{DomuName, HostName, ResourceName};
 use crate::core::stored::domu_list::{ListedDomu, ListedEntry};
 use crate::core::stored::domu_record::{self, StopMark, Takeover};
 use crate::core::stored::state_file::StateEntry;
@@ -119,11 +119,6 @@ impl RecordedConfig {
 }
 
 impl DomuRecords {
-    fn in_list_of(&self, host: &HostName) -> Option<&ListedDomu> {
-        let (_, listed) = self.in_lists.iter().find(|(it, _)| it.same_host(host))?;
-        Some(listed)
-    }
-
     fn has_config_in_boot_folder(&self) -> bool {
         let config = self.config.as_ref();
         config.is_some_and(|it| it.path.starts_with(BOOT_FOLDER))
@@ -141,15 +136,12 @@ impl<'a> DomuHost<'a> {
     }
 
     pub(crate) fn has_visitor_from(&self, home: &HostName) -> bool {
-        !self.name.same_host(home)
-            && self
-                .home_by_state_entry()
-                .is_some_and(|it| it.same_host(home))
+        self.name != home && self.home_by_state_entry() == Some(home)
     }
 
     pub(crate) fn is_home(&self) -> bool {
         match self.home_by_state_entry() {
-            Some(home) => home.same_host(self.name),
+            Some(home) => home == self.name,
             None => self.own_entry().is_some(),
         }
     }
@@ -177,7 +169,7 @@ impl<'a> DomuHost<'a> {
             (None, _) => {}
         }
         for host in &others {
-            let known = self.records.in_list_of(host.name);
+            let known = self.records.in_lists.get(host.name);
             if let Some(listed) = &host.records.listed
                 && known.is_none_or(|it| it.is_removed)
             {
@@ -185,7 +177,7 @@ impl<'a> DomuHost<'a> {
                 // Only a key lets a new machine get its entries back, so it is not told of them yet.
                 let record = ListedDomu {
                     config: None,
-                    home: listed.home.clone().filter(|it| !it.same_host(self.name)),
+                    home: listed.home.clone().filter(|it| it != self.name),
                     ..listed.clone()
                 };
                 writes.push(MoveWrite::Listed(host.name.clone(), Box::new(record)));
@@ -227,7 +219,7 @@ impl<'a> ReplicaMove<'a> {
     }
 
     fn stands_in_for_former(&self, host: &DomuHost<'_>) -> bool {
-        let is_former = |home: &HostName| home.same_host(self.from);
+        let is_former = |home: &HostName| home == self.from;
         let takeover = host.records.takeover.as_ref();
         host.has_visitor_from(self.from)
             || takeover.is_some_and(|it| it.home.as_ref().is_none_or(is_former))
@@ -245,7 +237,7 @@ impl<'a> ReplicaMove<'a> {
 
     fn listed_by_former(&self) -> Option<&'a ListedDomu> {
         let hosts = self.staying.iter();
-        let mut listed = hosts.filter_map(|it| it.records.in_list_of(self.from));
+        let mut listed = hosts.filter_map(|it| it.records.in_lists.get(self.from));
         listed.find(|it| !it.is_removed)
     }
 
@@ -304,19 +296,11 @@ impl<'a> ReplicaMove<'a> {
 
     /// The disks of the domU, as the former host last had them.
     pub(crate) fn disks_on_former(&self) -> Vec<&'a ResourceName> {
-        match self.former {
-            Some(former) => former
-                .records
-                .config
-                .iter()
-                .flat_map(|it| &it.resources)
-                .collect(),
-            None => self
-                .listed_by_former()
-                .into_iter()
-                .flat_map(|it| &it.resources)
-                .collect(),
-        }
+        let resources = match self.former {
+            Some(former) => former.records.config.as_ref().map(|it| &it.resources),
+            None => self.listed_by_former().map(|it| &it.resources),
+        };
+        resources.into_iter().flatten().collect()
     }
 
     /// The writes when the former host has no disk of the domU left.
@@ -356,7 +340,7 @@ impl<'a> ReplicaMove<'a> {
             if let Some(config) = &records.config
                 && records.starts_at_boot
                 && records.takeover.is_none()
-                && records.in_list_of(self.from).is_some()
+                && records.in_lists.contains_key(self.from)
             {
                 writes.extend(home.all(self.config_write(records, config, records)));
             }
@@ -447,8 +431,8 @@ impl<'a> ReplicaMove<'a> {
 
     fn writes_to_forget_former(&self) -> MoveWrites {
         let remembers = |it: &&DomuHost<'_>| {
-            it.records.in_list_of(self.from).is_some()
-                || has_host(&it.records.remembered_on, self.from)
+            it.records.in_lists.contains_key(self.from)
+                || it.records.remembered_on.contains(self.from)
         };
         let hosts = self.staying.iter().chain(&self.new).filter(remembers);
         hosts
