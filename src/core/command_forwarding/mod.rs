@@ -26,7 +26,7 @@ use crate::core::placement::Keeper;
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;
 use crate::core::report::message::Message;
-use crate::core::report::names::{DomuName, HostName, has_host};
+use crate::core::report::names::{DomuName, HostName};
 use crate::msg;
 
 /// A command about domUs that a person has typed.
@@ -197,16 +197,15 @@ fn answering_home<'d, 'a>(domu: &'d Domu<'a>) -> Option<&'d DomuOnHost<'a>> {
 fn runs_at_home_with_route_to_here(domu: &Domu<'_>) -> bool {
     answering_home(domu).is_some_and(|home| {
         let targets = home.table_hosts.unwrap_or_default();
-        home.running_domain().is_some() && has_host(targets, domu.here().host)
+        home.running_domain().is_some() && targets.contains(domu.here().host)
     })
 }
 
 /// Says where the domU is. `None`: the other hosts know no more than this one.
 fn whereabouts(domu: &Domu<'_>) -> Option<Message> {
     let name = &domu.name;
-    if let Some(on) = domu
-        .current_host()
-        .filter(|on| on.running_domain().is_some())
+    if let Some(on) = domu.current_host()
+        && on.running_domain().is_some()
     {
         return Some(runs_elsewhere_message(name, on.host));
     }

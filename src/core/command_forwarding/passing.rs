@@ -94,14 +94,13 @@ impl GuestVerb {
         domu: &Domu<'_>,
         to: Option<&HostName>,
     ) -> CommandPlace {
-        let is_target = |host: &HostName| to.is_some_and(|to| to.same_host(host));
         let runner = undisturbed_runner(domu);
         let right_host = right_host_for(self.intent(domu, to), domu);
         // The host that has sent the domU judges a repeated `migrate` by itself.
-        if right_host.is_some_and(is_target) && domu.here().sent_to().is_some_and(is_target) {
+        if to.is_some() && right_host == to && domu.here().sent_to() == to {
             return CommandPlace::Here;
         }
-        if let Some(host) = runner.filter(|host| is_target(host)) {
+        if let Some(host) = runner.filter(|_| runner == to) {
             return CommandPlace::AlreadyRunningOn(host.clone());
         }
         if let Some(there) = right_host.and_then(|host| domu.on(host))

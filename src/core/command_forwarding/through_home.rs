@@ -4,7 +4,7 @@
 use crate::core::fleet::DomuOnHost;
 use crate::core::report::advice::Advice;
 use crate::core::report::command::OwnCommand;
-use crate::core::report::names::{DomuName, HostName, has_host};
+use crate::core::report::names::{DomuName, HostName};
 use crate::core::report::similar::did_you_mean;
 use crate::msg;
 
@@ -22,21 +22,15 @@ pub(crate) struct WayThroughHome<'a> {
 impl WayThroughHome<'_> {
     /// The commands to type at `home`, or why it would not send the domU on.
     pub(crate) fn advice(&self, home: &DomuOnHost<'_>) -> Advice {
-        let targets = home.table_hosts.unwrap_or_default();
-        if !has_host(targets, self.to) {
-            return self.advice_for_target_not_in_entry(home, self.to);
+        let (targets, to) = (home.table_hosts.unwrap_or_default(), self.to);
+        if targets.contains(to) {
+            // If the home is in maintenance, the advice adds that this has to end first.
+            return home.advice_to_bring_here(self.commands());
         }
-        // If the home is in maintenance, the advice adds that this has to end first.
-        home.advice_to_bring_here(self.commands())
-    }
-
-    /// The advice if the home would refuse, because its table entry for the domU lacks `to`.
-    fn advice_for_target_not_in_entry(&self, home: &DomuOnHost<'_>, to: &HostName) -> Advice {
         if home.disks.iter().all(|disk| disk.may_be_on(to)) {
             return Advice::Do(msg!("Add {} to its entry on {}.", to, home.host));
         }
         // That host cannot run the domU, so its name may be a typing error for one that can.
-        let targets = home.table_hosts.unwrap_or_default();
         let no_disk = msg!("By drbd.conf, {} has no disk of {}.", to, self.domu);
         did_you_mean(to.as_str(), targets).unwrap_or(Advice::Do(no_disk))
     }

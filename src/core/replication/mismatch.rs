@@ -189,11 +189,10 @@ impl<'a> ReplicaMismatch<'a> {
     pub(crate) fn has_missed_writes_on(&self, host: &HostName) -> bool {
         let (source, target) = (self.source, self.target);
         if self.cause == OutOfSyncCause::MissedWrites {
-            return target.host.same_host(host);
+            return target.host == host;
         }
         // The marks of a verify cannot be told from those of missed writes.
-        let is_suspect =
-            target.host.same_host(host) || (self.is_tie() && source.host.same_host(host));
+        let is_suspect = target.host == host || (self.is_tie() && source.host == host);
         self.cause != OutOfSyncCause::None && is_suspect && !self.generations_differ()
     }
 
@@ -324,10 +323,8 @@ impl<'a> ReplicaMismatch<'a> {
 
 /// Tells from the marks on both hosts what has probably caused them.
 fn out_of_sync_cause(one: HostReplica<'_>, other: HostReplica<'_>) -> OutOfSyncCause {
-    let (kib_on_one, kib_on_other) = (
-        one.out_of_sync_kib_with(other),
-        other.out_of_sync_kib_with(one),
-    );
+    let kib_on_one = one.out_of_sync_kib_with(other);
+    let kib_on_other = other.out_of_sync_kib_with(one);
     if kib_on_one == 0 && kib_on_other == 0 {
         return OutOfSyncCause::None;
     }
@@ -378,7 +375,7 @@ impl<'a> HostReplica<'a> {
         let ends = [self.replica, other.replica];
         let writers = Vec::from_iter(ends.iter().filter_map(|it| it.last_writer.as_ref()));
         !writers.is_empty()
-            && writers.iter().all(|it| it.same_host(self.host))
+            && writers.iter().all(|it| *it == self.host)
             && !ends.iter().any(|it| it.peer_is_primary())
     }
 
@@ -519,7 +516,7 @@ pub(crate) fn objection_to_unseen_end(
         .iter()
         .filter_map(DrbdLink::host)
         // Marks for the last writer are a doubt of the gate.
-        .find(|it| is_unseen(it) && !writer.is_some_and(|writer| writer.same_host(it)))?;
+        .find(|it| is_unseen(it) && writer != Some(it))?;
     let what = msg!(
         "DRBD {} has blocks marked as out of sync with {}, whose replica cannot be seen",
         replica.resource,

@@ -3,7 +3,7 @@
 //! * [`absent_host`]: whether a host that is absent may hold newer data, or run the guest.
 //! * [`connect`]: whether two replicas may connect.
 //! * [`forgotten_writes`]: which disk a reconnect would leave without some writes.
-//! * [`lone_writes`]: when a replica refuses to be overwritten.
+//! * [`unreplicated_writes`]: when a replica refuses to be overwritten.
 //! * [`mismatch`] and [`verify`]: whether connected disks agree.
 //! * [`missing_in_kernel`]: what the kernel lacks of drbd.conf.
 //! * [`thirds`]: what changes while a third replica is away.

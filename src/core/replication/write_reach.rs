@@ -6,7 +6,7 @@
 //! other writes to.
 
 use crate::core::drbd::links::DrbdLink;
-use crate::core::report::names::{HostName, has_host};
+use crate::core::report::names::HostName;
 
 /// The hosts that get the writes of one host, and those that miss them.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -56,10 +56,10 @@ impl WriteReach {
     /// Whether this host is cut off from a disk that gets the writes of `writer`: the disk of
     /// `writer` itself, or that of a third host. Never so if the two writers are connected.
     fn misses(&self, writer: &WriteReach) -> bool {
-        if has_host(&self.reached, &writer.host) {
+        if self.reached.contains(&writer.host) {
             return false;
         }
         let mut written_to = writer.reached.iter().chain([&writer.host]);
-        self.misses_unnamed || written_to.any(|host| has_host(&self.missed, host))
+        self.misses_unnamed || written_to.any(|host| self.missed.contains(host))
     }
 }

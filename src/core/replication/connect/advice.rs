@@ -27,10 +27,9 @@ pub(crate) fn guard_connect_advice(
     refusal: Option<&ConnectRefusal>,
 ) -> Vec<Advice> {
     if let Some(refusal) = refusal {
-        commands = commands
-            .into_iter()
-            .map(|advice| refusal.advice_instead_of(advice))
-            .collect();
+        for advice in &mut commands {
+            *advice = refusal.advice_instead_of(advice.clone());
+        }
         commands.dedup();
     }
     commands

@@ -12,20 +12,20 @@ use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, HostName, ResourceName, join};
 use crate::core::snapshot::DomuSnapshot;
 use crate::msg;
+use std::collections::BTreeMap;
 
 /// A shared resource that is StandAlone, or has guests on both sides of a lost link.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SharedSplitBrain {
     pub resource: ResourceName,
-    pub sides: Vec<SplitBrainSide>,
+    sides: BTreeMap<HostName, SplitBrainSide>,
 }
 
 /// One host of a split brain on a shared resource.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct SplitBrainSide {
-    pub host: HostName,
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+struct SplitBrainSide {
     /// The domUs that run there on the resource. `None`: that host has not reported them.
-    pub guests: Option<Vec<DomuName>>,
+    guests: Option<Vec<DomuName>>,
     /// How to connect it. A side has this advice exactly if it is StandAlone.
     reconnect: Option<Advice>,
     /// The hosts that get its writes. `None`: that host has not reported them.
@@ -39,16 +39,9 @@ impl SharedSplitBrain {
         for snapshot in snapshots {
             // A host that does not know the resource as shared lists it among the domU's own.
             if let Some(resource) = snapshot.shared_replica(name).or(snapshot.replica(name)) {
-                let guests = snapshot
-                    .guests_while_disconnected
-                    .get(name)
-                    .map(Vec::as_slice);
-                split.add_host(
-                    &snapshot.host,
-                    &resource.replica,
-                    Some(&resource.configured),
-                    guests,
-                );
+                let guests = snapshot.guests_while_disconnected.get(name);
+                let (replica, file) = (&resource.replica, Some(&resource.configured));
+                split.add_host(&snapshot.host, replica, file, guests.map(Vec::as_slice));
             }
         }
         split.into_split_brain()
@@ -59,7 +52,7 @@ impl SharedSplitBrain {
     pub(crate) fn new(resource: &ResourceName) -> SharedSplitBrain {
         SharedSplitBrain {
             resource: resource.clone(),
-            sides: Vec::new(),
+            sides: BTreeMap::new(),
         }
     }
 
@@ -74,7 +67,7 @@ impl SharedSplitBrain {
         guests: Option<&[DomuName]>,
     ) {
         let links = &links(replica, file);
-        let side = self.side_or_insert(host);
+        let side = self.sides.entry(host.clone()).or_default();
         side.guests = guests.map(<[DomuName]>::to_vec);
         side.write_reach = Some(WriteReach::of(host, links));
         if replica.is_standalone() {
@@ -89,57 +82,37 @@ impl SharedSplitBrain {
             .iter()
             .filter(|link| !link.is_connected() && !link.is_diskless);
         for host in disconnected.filter_map(DrbdLink::host) {
-            self.side_or_insert(host);
+            self.sides.entry(host.clone()).or_default();
         }
-    }
-
-    /// The side of this host. An empty one is added if there is none.
-    fn side_or_insert(&mut self, host: &HostName) -> &mut SplitBrainSide {
-        let known = self.sides.iter().position(|side| side.host.same_host(host));
-        let at = known.unwrap_or_else(|| {
-            self.sides.push(SplitBrainSide {
-                host: host.clone(),
-                guests: None,
-                reconnect: None,
-                write_reach: None,
-            });
-            self.sides.len() - 1
-        });
-        &mut self.sides[at]
     }
 
     /// Returns the split brain. `None`: no side is StandAlone and their data has not diverged, so
     /// DRBD can be expected to reconnect by itself.
-    pub(crate) fn into_split_brain(mut self) -> Option<SharedSplitBrain> {
-        self.sides.sort_by(|a, b| a.host.cmp(&b.host));
+    pub(crate) fn into_split_brain(self) -> Option<SharedSplitBrain> {
         (self.is_standalone() || self.has_diverged()).then_some(self)
     }
 
     fn is_standalone(&self) -> bool {
-        self.sides.iter().any(|side| side.reconnect.is_some())
+        self.sides.values().any(|side| side.reconnect.is_some())
     }
 
     /// Whether two sides with guests each have data that the other lacks. DRBD finds such a split
     /// brain only when the link is back.
     fn has_diverged(&self) -> bool {
-        let has_guests = |side: &&SplitBrainSide| {
-            side.guests
-                .as_ref()
-                .is_some_and(|guests| !guests.is_empty())
-        };
-        let writers: Vec<WriteReach> = self
-            .sides
-            .iter()
-            .filter(has_guests)
-            .filter_map(|side| side.write_reach.clone())
-            .collect();
+        let mut writers = Vec::new();
+        for side in self.sides.values() {
+            if side.guests.as_ref().is_some_and(|it| !it.is_empty()) {
+                writers.extend(side.write_reach.clone());
+            }
+        }
         WriteReach::any_diverged(&writers)
     }
 
     /// What to tell the operator. This never advises to discard a side: guests that have ended
     /// since may have written there.
     pub(crate) fn note(&self) -> Note {
-        let sides = Message::join(self.sides.iter().map(SplitBrainSide::describe), "; ");
+        let sides = self.sides.iter().map(|(host, side)| side.describe(host));
+        let sides = Message::join(sides, "; ");
         let what = if self.is_standalone() {
             msg!(
                 "the shared resource {} is StandAlone, probably a split brain ({})",
@@ -154,18 +127,22 @@ impl SharedSplitBrain {
             )
         };
         let mut advice = vec![Advice::discard_neither_side()];
-        advice.extend(self.sides.iter().filter_map(|side| side.reconnect.clone()));
+        advice.extend(
+            self.sides
+                .values()
+                .filter_map(|side| side.reconnect.clone()),
+        );
         advice.dedup();
         Note::new(what, advice)
     }
 }
 
 impl SplitBrainSide {
-    fn describe(&self) -> Message {
+    fn describe(&self, host: &HostName) -> Message {
         match self.guests.as_deref() {
-            None => msg!("{}: not known", self.host),
-            Some([]) => msg!("{} runs no domU on it", self.host),
-            Some(guests) => msg!("{} runs {}", self.host, join(guests, ", ")),
+            None => msg!("{}: not known", host),
+            Some([]) => msg!("{} runs no domU on it", host),
+            Some(guests) => msg!("{} runs {}", host, join(guests, ", ")),
         }
     }
 }
