@@ -392,6 +392,12 @@ mod tests {
         }
     }
 
+    fn text_after(change: impl FnOnce(&mut MetricsInput)) -> String {
+        let mut input = input();
+        change(&mut input);
+        input.text()
+    }
+
     #[test]
     fn the_metrics_match_the_status() {
         let text = input().text();
@@ -428,12 +434,7 @@ mod tests {
 
     #[test]
     fn unknown_values_are_left_out() {
-        let text = MetricsInput {
-            state_file: None,
-            latest_migration: None,
-            ..input()
-        }
-        .text();
+        let text = text_after(|it| (it.state_file, it.latest_migration) = (None, None));
         assert!(text.contains("xen_drbd_record_readable 0\n"));
         for name in [
             "xen_drbd_record_domus",
@@ -447,27 +448,12 @@ mod tests {
 
     #[test]
     fn an_unreadable_diary_or_lock_is_not_zero() {
-        let text = MetricsInput {
-            boot_state: None,
-            ..input()
-        }
-        .text();
-        assert!(
-            !text.contains("xen_drbd_domus") && !text.contains("xen_drbd_daemon_wanted"),
-            "{text}"
-        );
-        let text = MetricsInput {
-            daemon: Some(LockHolder {
-                state: LockHolderState::Unknown,
-                ..LockHolder::running("")
-            }),
-            ..input()
-        }
-        .text();
-        assert!(
-            !text.contains("xen_drbd_daemon_up") && text.contains("xen_drbd_domus"),
-            "{text}"
-        );
+        let text = text_after(|it| it.boot_state = None);
+        assert!(!text.contains("xen_drbd_domus"), "{text}");
+        assert!(!text.contains("xen_drbd_daemon_wanted"), "{text}");
+        let text = text_after(|it| it.daemon.as_mut().unwrap().state = LockHolderState::Unknown);
+        assert!(!text.contains("xen_drbd_daemon_up"), "{text}");
+        assert!(text.contains("xen_drbd_domus"), "{text}");
         well_formed(&text);
     }
 

@@ -92,6 +92,18 @@ mod tests {
         }
     }
 
+    /// Whether a claim with this proof may go on, with the replica as it is after the promotion.
+    fn holds(proof: Proof, replica: &Replica, file: &ResourceConfig) -> bool {
+        check_after_promotion(replica, file, proof).is_ok()
+    }
+
+    fn options(two_primaries: bool, fencing: Fencing) -> Options {
+        Options {
+            two_primaries,
+            fencing,
+        }
+    }
+
     #[test]
     fn a_failed_step_starts_a_complete_rollback() {
         let path = |fails: Option<ClaimStep>| {
@@ -101,39 +113,22 @@ mod tests {
             .collect::<Vec<_>>()
         };
         use ClaimStep::*;
-        assert_eq!(
-            path(None),
-            [
-                SaveBootState,
-                SetFencing,
-                Promote,
-                CheckDrbd,
-                Create,
-                CheckDomu,
-                RestoreOptions
-            ]
-        );
-        for (actions, fails) in [
-            (1, SaveBootState),
-            (2, SetFencing),
-            (3, Promote),
-            (4, CheckDrbd),
-            (5, Create),
-            (6, CheckDomu),
-        ] {
-            let way = path(Some(fails));
-            assert_eq!(way[actions - 1], fails);
-            assert_eq!(
-                way[actions..],
-                [Destroy, Demote, RestoreOptions],
-                "{fails:?}"
-            );
+        let start = [
+            SaveBootState,
+            SetFencing,
+            Promote,
+            CheckDrbd,
+            Create,
+            CheckDomu,
+        ];
+        assert_eq!(path(None), [&start[..], &[RestoreOptions]].concat());
+        for (n, fails) in start.into_iter().enumerate() {
+            let rollback = [Destroy, Demote, RestoreOptions];
+            assert_eq!(path(Some(fails)), [&start[..=n], &rollback].concat());
         }
-        assert!(
-            [Destroy, Demote]
-                .iter()
-                .all(|action| action.next(false) == action.next(true))
-        );
+        for step in [Destroy, Demote] {
+            assert_eq!(step.next(false), step.next(true));
+        }
         assert_eq!(RestoreOptions.next(false), None);
     }
 
@@ -152,8 +147,8 @@ mod tests {
             proof_from_drbd(&outdated, &file),
             Some(Proof::OutdatedPeers)
         );
-        assert!(check_after_promotion(&outdated, &file, Proof::OutdatedPeers).is_ok());
-        assert!(check_after_promotion(&outdated, &file, Proof::AllPeersSecondary).is_err());
+        assert!(holds(Proof::OutdatedPeers, &outdated, &file));
+        assert!(!holds(Proof::AllPeersSecondary, &outdated, &file));
         let unknown = missing(Connection::Connecting, Disk::Unknown);
         assert_eq!(proof_from_drbd(&unknown, &file), None);
         let standalone = missing(Connection::StandAlone, Disk::Outdated);
@@ -204,46 +199,21 @@ mod tests {
 
     #[test]
     fn fencing_keeps_a_stricter_policy() {
-        let now = Options {
-            two_primaries: true,
-            fencing: Fencing::DontCare,
-        };
-        assert_eq!(
-            options_during_claim(&now, Proof::AllPeersSecondary),
-            Options {
-                two_primaries: false,
-                fencing: Fencing::ResourceOnly
-            }
-        );
+        let during_claim = |fencing, proof| options_during_claim(&options(true, fencing), proof);
+        let usual = during_claim(Fencing::DontCare, Proof::AllPeersSecondary);
+        assert_eq!(usual, options(false, Fencing::ResourceOnly));
         // With `resource-only`, DRBD would refuse to promote next to a missing peer in spite of the
         // quorum.
-        assert_eq!(
-            options_during_claim(&now, Proof::Quorum),
-            Options {
-                two_primaries: false,
-                fencing: Fencing::DontCare
-            }
-        );
-        let strong = Options {
-            two_primaries: true,
-            fencing: Fencing::Stonith,
-        };
-        assert_eq!(
-            options_during_claim(&strong, Proof::AllPeersSecondary).fencing,
-            Fencing::Stonith
-        );
+        let by_quorum = during_claim(Fencing::DontCare, Proof::Quorum);
+        assert_eq!(by_quorum, options(false, Fencing::DontCare));
+        let strict = during_claim(Fencing::Stonith, Proof::AllPeersSecondary);
+        assert_eq!(strict.fencing, Fencing::Stonith);
     }
 
     #[test]
     fn a_promotion_holds_only_with_all_peers_connected_and_secondary() {
-        assert_eq!(
-            check_after_promotion(
-                &promoted(),
-                &file(&["beta"], false),
-                Proof::AllPeersSecondary
-            ),
-            Ok(())
-        );
+        let (proof, of_two) = (Proof::AllPeersSecondary, file(&["beta"], false));
+        assert!(holds(proof, &promoted(), &of_two));
         for change in [
             |r: &mut Replica| r.role = Role::Secondary,
             |r: &mut Replica| r.peers[0].role = Role::Primary,
@@ -257,23 +227,12 @@ mod tests {
         ] {
             let mut replica = promoted();
             change(&mut replica);
-            assert!(
-                check_after_promotion(&replica, &file(&["beta"], false), Proof::AllPeersSecondary)
-                    .is_err(),
-                "{replica:?}"
-            );
+            assert!(!holds(proof, &replica, &of_two), "{replica:?}");
         }
         // drbd.conf has a peer that the kernel does not know.
-        assert!(
-            check_after_promotion(
-                &promoted(),
-                &file(&["beta", "gamma"], false),
-                Proof::AllPeersSecondary
-            )
-            .unwrap_err()
-            .english()
-            .contains("gamma")
-        );
+        let of_three = file(&["beta", "gamma"], false);
+        let why = check_after_promotion(&promoted(), &of_three, proof).unwrap_err();
+        assert!(why.english().contains("gamma"));
     }
 
     #[test]
@@ -284,20 +243,11 @@ mod tests {
         (missing.name, missing.connection, missing.role) =
             ("third".into(), Connection::Connecting, Role::Unknown);
         with.peers.push(missing);
+        let without_quorum = file(&["beta", "third"], false);
         let file = file(&["beta", "third"], true);
-        assert_eq!(check_after_promotion(&with, &file, Proof::Quorum), Ok(()));
-        assert!(check_after_promotion(&with, &file, Proof::AllPeersSecondary).is_err());
-        assert!(
-            check_after_promotion(
-                &with,
-                &ResourceConfig {
-                    quorum: false,
-                    ..file.clone()
-                },
-                Proof::Quorum
-            )
-            .is_err()
-        );
+        assert!(holds(Proof::Quorum, &with, &file));
+        assert!(!holds(Proof::AllPeersSecondary, &with, &file));
+        assert!(!holds(Proof::Quorum, &with, &without_quorum));
         for change in [
             |r: &mut Replica| r.role = Role::Secondary,
             |r: &mut Replica| r.volumes[0].quorum = Some(false),
@@ -311,10 +261,7 @@ mod tests {
         ] {
             let mut replica = with.clone();
             change(&mut replica);
-            assert!(
-                check_after_promotion(&replica, &file, Proof::Quorum).is_err(),
-                "{replica:?}"
-            );
+            assert!(!holds(Proof::Quorum, &replica, &file), "{replica:?}");
         }
     }
 
@@ -332,18 +279,10 @@ mod tests {
             vdev: "51712".into(),
             state,
         };
-        assert_eq!(
-            new_domu_state(Some(&domain), &[disk(4), disk(4)]),
-            NewDomuState::Running
-        );
-        assert!(matches!(
-            new_domu_state(Some(&domain), &[disk(4), disk(2)]),
-            NewDomuState::Booting(_)
-        ));
-        assert!(matches!(
-            new_domu_state(Some(&domain), &[disk(4), disk(6)]),
-            NewDomuState::Dead(_)
-        ));
+        let beside_connected = |state| new_domu_state(Some(&domain), &[disk(4), disk(state)]);
+        assert_eq!(beside_connected(4), NewDomuState::Running);
+        assert!(matches!(beside_connected(2), NewDomuState::Booting(_)));
+        assert!(matches!(beside_connected(6), NewDomuState::Dead(_)));
         assert!(matches!(new_domu_state(None, &[]), NewDomuState::Dead(_)));
         let mut crashed = domain;
         crashed.state.shutdown = Some(ShutdownReason::Crash);

@@ -1,6 +1,6 @@
 use super::*;
 use crate::core::drbd::{
-    ConfiguredPeer, ConfiguredVolume, Connection, Disk, Peer, Replication, ResourceConfig,
+    ConfiguredPeer, ConfiguredVolume, Connection, Disk, Peer, Replica, Replication, ResourceConfig,
     UNNAMED_PEER, Volume, testing,
 };
 use crate::core::host_facts::lock_holder::LockHolder;
@@ -63,6 +63,26 @@ struct Situation {
     read_errors: Vec<String>,
 }
 
+impl Situation {
+    /// Gives the domU an entry in the state file, with beta as the other host.
+    fn enter(&mut self, state: MigrationState) {
+        self.state_entry = Some(state_entry(state));
+    }
+
+    /// beta, as this resource sees it.
+    fn peer(&mut self, resource: usize) -> &mut Peer {
+        &mut self.replicas[resource].peers[0]
+    }
+
+    /// Loses beta on this resource, for which DRBD still reports a quorum.
+    fn lose_peer(&mut self, resource: usize) {
+        self.peer(resource).connection = Connection::Connecting;
+        self.peer(resource).role = Role::Unknown;
+        self.replicas[resource].may_promote = Some(true);
+        self.replicas[resource].volumes[0].quorum = Some(true);
+    }
+}
+
 fn healthy_domu() -> Situation {
     Situation {
         disks: vec![disk(Some("r0")), disk(None), disk(Some("r1"))],
@@ -82,12 +102,8 @@ fn healthy_domu() -> Situation {
 }
 
 fn decided(situation: &Situation) -> Decision {
-    ask(situation, decide)
-}
-
-fn ask<T>(situation: &Situation, question: fn(&StartFacts<'_>) -> T) -> T {
     let domu = "web".parse().unwrap();
-    question(&StartFacts {
+    decide(&StartFacts {
         domu: &domu,
         disks: &situation.disks,
         domains: situation.copies.iter().collect(),
@@ -111,49 +127,37 @@ fn ask<T>(situation: &Situation, question: fn(&StartFacts<'_>) -> T) -> T {
 }
 
 /// Changes one thing in a healthy situation, and checks the decision and its evidence.
-fn expect(change: impl Fn(&mut Situation), word: &str, evidence: &str) {
+fn expect(word: &str, evidence: &str, change: impl Fn(&mut Situation)) {
+    let decision = decided_after(change);
+    assert_eq!(decision.json_name(), word, "{decision:?}");
+    let text = decision.evidence().to_message().english();
+    assert!(text.contains(evidence), "{text:?} lacks {evidence:?}");
+}
+
+fn decided_after(change: impl Fn(&mut Situation)) -> Decision {
     let mut situation = healthy_domu();
     change(&mut situation);
-    let decision = decided(&situation);
-    assert_eq!(decision.json_name(), word, "{decision:?}");
-    assert!(
-        decision
-            .evidence()
-            .to_message()
-            .english()
-            .contains(evidence),
-        "{decision:?} does not say {evidence:?}"
-    );
+    decided(&situation)
 }
 
 #[test]
 fn a_healthy_domu_is_claimed() {
     assert_eq!(decided(&healthy_domu()).json_name(), "claim");
-    expect(
-        |s| s.state_entry = Some(state_entry(MigrationState::Visiting)),
-        "claim",
-        "r1",
-    );
-    expect(
-        |s| s.state_entry = Some(state_entry(MigrationState::Cleanup)),
-        "claim",
-        "r1",
-    );
+    expect("claim", "r1", |s| s.enter(MigrationState::Visiting));
+    expect("claim", "r1", |s| s.enter(MigrationState::Cleanup));
 }
 
 #[test]
 fn no_drbd_disk_is_a_fault() {
-    expect(
-        |s| s.disks = vec![disk(None)],
-        "fault",
-        "no disk is on DRBD",
-    );
+    expect("fault", "no disk is on DRBD", |s| {
+        s.disks = vec![disk(None)]
+    });
 }
 
 #[test]
 fn a_domu_on_this_host_is_not_started_under_any_of_its_names() {
     for called in ["web", "web--incoming", "web--migratedaway", "migrating-web"] {
-        expect(|s| s.copies = vec![domain(called)], "exists", called);
+        expect("exists", called, |s| s.copies = vec![domain(called)]);
     }
 }
 
@@ -166,60 +170,49 @@ fn a_domu_on_another_host_by_the_state_file_is_not_started() {
         (MigrationState::Returning, "wait"),
         (MigrationState::Arriving, "wait"),
     ] {
-        expect(|s| s.state_entry = Some(state_entry(state)), word, "beta");
+        expect(word, "beta", |s| s.enter(state));
     }
-    expect(
-        |s| s.state_entry = Some(state_entry(MigrationState::Away)),
-        "migrated",
-        "stopped on beta",
-    );
-    let runs_there = |s: &mut Situation| {
-        s.state_entry = Some(state_entry(MigrationState::Away));
-        s.replicas[0].peers[0].role = Role::Primary;
-    };
-    expect(runs_there, "migrated", "on beta");
+    expect("migrated", "stopped on beta", |s| {
+        s.enter(MigrationState::Away)
+    });
+    expect("migrated", "on beta", |s| {
+        s.enter(MigrationState::Away);
+        s.peer(0).role = Role::Primary;
+    });
 }
 
 #[test]
 fn one_primary_peer_of_one_disk_prevents_a_start() {
-    expect(
-        |s| s.replicas[1].peers[0].role = Role::Primary,
-        "ignored",
-        "is Primary on beta",
-    );
+    expect("ignored", "is Primary on beta", |s| {
+        s.peer(1).role = Role::Primary
+    });
     // A Primary peer decides even if nothing else is known and another process holds the lock.
-    let all_else_unknown = |s: &mut Situation| {
-        s.replicas[1].peers[0].role = Role::Primary;
+    expect("ignored", "is Primary on beta", |s| {
+        s.peer(1).role = Role::Primary;
         s.replicas.remove(0);
         s.busy = Some(LockHolder::running("x"));
         s.read_errors = vec!["y".into()];
-    };
-    expect(all_else_unknown, "ignored", "is Primary on beta");
-    let third = |s: &mut Situation| {
-        let peer = s.replicas[0].peers[0].clone();
+    });
+    expect("ignored", "gamma", |s| {
+        let peer = s.peer(0).clone();
         s.replicas[0].peers.push(Peer {
             name: "gamma".into(),
             role: Role::Primary,
             ..peer
         });
-    };
-    expect(third, "ignored", "gamma");
+    });
 }
 
 #[test]
 fn an_unknown_state_prevents_a_start() {
-    expect(
-        |s| s.read_errors = vec!["drbdsetup: no answer".into()],
-        "wait",
-        "no answer",
-    );
-    expect(
-        |s| s.busy = Some(LockHolder::running("xen-migrate")),
-        "wait",
-        "xen-migrate",
-    );
-    expect(|s| drop(s.replicas.remove(1)), "wait", "drbdadm up r1");
-    expect(|s| s.replicas[1].peers.clear(), "wait", "no peer");
+    expect("wait", "no answer", |s| {
+        s.read_errors = vec!["drbdsetup: no answer".into()]
+    });
+    expect("wait", "xen-migrate", |s| {
+        s.busy = Some(LockHolder::running("xen-migrate"))
+    });
+    expect("wait", "drbdadm up r1", |s| drop(s.replicas.remove(1)));
+    expect("wait", "no peer", |s| s.replicas[1].peers.clear());
     for state in [
         "StandAlone",
         "Disconnecting",
@@ -234,19 +227,13 @@ fn an_unknown_state_prevents_a_start() {
         "WFReportParams",
         "SomethingNew",
     ] {
-        expect(
-            |s| s.replicas[0].peers[0].connection = Connection::from(state),
-            "wait",
-            "r0",
-        );
+        expect("wait", "r0", |s| {
+            s.peer(0).connection = Connection::from(state)
+        });
     }
     for role in ["Unknown", "SomethingNew"] {
-        expect(
-            |s| s.replicas[0].peers[0].role = Role::from(role),
-            "wait",
-            role,
-        );
-        expect(|s| s.replicas[0].role = Role::from(role), "wait", role);
+        expect("wait", role, |s| s.peer(0).role = Role::from(role));
+        expect("wait", role, |s| s.replicas[0].role = Role::from(role));
     }
     for state in [
         "Diskless",
@@ -259,11 +246,9 @@ fn an_unknown_state_prevents_a_start() {
         "Consistent",
         "SomethingNew",
     ] {
-        expect(
-            |s| s.replicas[0].volumes[0].disk = Disk::from(state),
-            "wait",
-            "local disk r0 is",
-        );
+        expect("wait", "local disk r0 is", |s| {
+            s.replicas[0].volumes[0].disk = Disk::from(state)
+        });
     }
     // A peer without its disk cannot tell whether it has newer data. A diskless client has no data.
     for (state, client, word) in [
@@ -277,19 +262,15 @@ fn an_unknown_state_prevents_a_start() {
         ("Inconsistent", false, "claim"),
         ("Diskless", true, "claim"),
     ] {
-        let peer = |s: &mut Situation| {
-            let volume = &mut s.replicas[0].peers[0].volumes[0];
-            (volume.disk, volume.client) = (Disk::from(state), client);
+        let evidence = if word == "wait" {
+            "xen-migrate failover web"
+        } else {
+            "r0"
         };
-        expect(
-            peer,
-            word,
-            if word == "wait" {
-                "xen-migrate failover web"
-            } else {
-                "r0"
-            },
-        );
+        expect(word, evidence, |s| {
+            let volume = &mut s.peer(0).volumes[0];
+            (volume.disk, volume.client) = (Disk::from(state), client);
+        });
     }
 }
 
@@ -307,225 +288,175 @@ fn a_peer_or_volume_that_only_drbd_conf_has_prevents_a_start() {
     // A third replica was added to drbd.conf, or removed from the kernel.
     let third = |s: &mut Situation| s.configured[1].peers.push(host(Some("gamma"), true));
     expect(
-        third,
         "wait",
         "DRBD r1 does not know gamma yet\n  Fix: drbdadm adjust r1",
+        third,
     );
-    expect(
-        |s| s.configured[1].peers.push(host(Some("gamma"), false)),
-        "wait",
-        "does not connect r1 to gamma",
-    );
+    expect("wait", "does not connect r1 to gamma", |s| {
+        s.configured[1].peers.push(host(Some("gamma"), false))
+    });
     // The number of peers is right, but drbd.conf names another one.
-    expect(
-        |s| s.configured[1].peers[0] = host(Some("gamma"), true),
-        "wait",
-        "does not know gamma",
-    );
+    expect("wait", "does not know gamma", |s| {
+        s.configured[1].peers[0] = host(Some("gamma"), true)
+    });
     // The status file says that the domU is away. DRBD must still show all peers before the domU
     // counts as stopped there.
-    let away = |s: &mut Situation| {
+    expect("migrated", "on beta", |s| {
         third(s);
-        s.state_entry = Some(state_entry(MigrationState::Away));
-    };
-    expect(away, "migrated", "on beta");
+        s.enter(MigrationState::Away);
+    });
     // A quorum does not count a peer that the kernel does not know.
-    let by_quorum = |s: &mut Situation| {
+    expect("wait", "does not know gamma", |s| {
         third(s);
         s.configured[1].quorum = true;
         s.trust_quorum = true;
-        s.replicas[1].may_promote = Some(true);
-        s.replicas[1].volumes[0].quorum = Some(true);
-        s.replicas[1].peers[0].connection = Connection::Connecting;
-        s.replicas[1].peers[0].role = Role::Unknown;
-    };
-    expect(by_quorum, "wait", "does not know gamma");
-    let volume = |s: &mut Situation| {
+        s.lose_peer(1);
+    });
+    expect("wait", "has no volume 1 yet", |s| {
         let first = s.configured[0].volumes[0].clone();
         s.configured[0].volumes.push(ConfiguredVolume {
             number: 1,
             minor: 2,
             ..first
         });
-    };
-    expect(volume, "wait", "has no volume 1 yet");
-    expect(
-        |s| s.replicas[0].volumes.clear(),
-        "wait",
-        "has no volume 0 yet",
-    );
-    let none_at_all = |s: &mut Situation| {
+    });
+    expect("wait", "has no volume 0 yet", |s| {
+        s.replicas[0].volumes.clear()
+    });
+    expect("wait", "does not show who is Primary", |s| {
         s.replicas[0].volumes.clear();
         s.configured[0].volumes.clear();
-    };
-    expect(none_at_all, "wait", "does not show who is Primary");
-    expect(
-        |s| drop(s.configured.remove(0)),
-        "wait",
-        "r0 is not in drbd.conf",
-    );
+    });
+    expect("wait", "r0 is not in drbd.conf", |s| {
+        drop(s.configured.remove(0))
+    });
 }
 
 #[test]
 fn peers_without_a_name_are_counted() {
     // DRBD 8 shows its only peer without a name.
-    let nameless = |s: &mut Situation| s.replicas[0].peers[0].name = UNNAMED_PEER.into();
-    expect(nameless, "claim", "r0");
-    let two = |s: &mut Situation| {
+    let nameless = |s: &mut Situation| s.peer(0).name = UNNAMED_PEER.into();
+    expect("claim", "r0", nameless);
+    expect("wait", "does not know gamma", |s| {
         nameless(s);
         s.configured[0].peers.push(host(Some("gamma"), true));
-    };
-    expect(two, "wait", "does not know gamma");
+    });
     // A `floating` host in drbd.conf has no name.
-    expect(
-        |s| s.configured[0].peers = vec![host(None, true)],
-        "claim",
-        "r0",
-    );
-    expect(
-        |s| s.configured[0].peers = vec![host(None, true); 2],
-        "wait",
-        "does not know another host",
-    );
+    expect("claim", "r0", |s| {
+        s.configured[0].peers = vec![host(None, true)]
+    });
+    expect("wait", "does not know another host", |s| {
+        s.configured[0].peers = vec![host(None, true); 2]
+    });
     // drbd.conf does not connect beta, so the unnamed peer must be another host.
-    let disconnected = |s: &mut Situation| {
+    expect("wait", "to beta", |s| {
         nameless(s);
         s.configured[0].peers[0].has_connection = false;
-    };
-    expect(disconnected, "wait", "to beta");
+    });
 }
 
 #[test]
 fn unknown_drbd_output_prevents_a_start() {
-    expect(
-        |s| s.replicas[0].unrecognized_line = Some("exists wormhole name:r0".into()),
-        "wait",
-        "exists wormhole name:r0",
-    );
+    expect("wait", "exists wormhole name:r0", |s| {
+        s.replicas[0].unrecognized_line = Some("exists wormhole name:r0".into())
+    });
 }
 
 #[test]
 fn the_advice_for_standalone_depends_on_drbd_conf() {
-    expect(
-        |s| s.replicas[0].peers[0].connection = Connection::StandAlone,
-        "wait",
-        "See: xen-migrate status --fleet",
-    );
-    let for_good = |s: &mut Situation| {
-        s.replicas[0].peers[0].connection = Connection::StandAlone;
+    expect("wait", "See: xen-migrate status --fleet", |s| {
+        s.peer(0).connection = Connection::StandAlone
+    });
+    expect("wait", "Fix: drbdadm adjust r0", |s| {
+        s.peer(0).connection = Connection::StandAlone;
         s.configured[0].options.two_primaries = true;
-    };
-    expect(for_good, "wait", "Fix: drbdadm adjust r0");
+    });
 }
 
 #[test]
 fn every_volume_counts() {
-    let second = |s: &mut Situation| {
+    expect("wait", "Inconsistent", |s| {
         s.replicas[0].volumes.push(Volume {
             number: 1,
             minor: Some(2),
             disk: Disk::Inconsistent,
             quorum: None,
         });
-    };
-    expect(second, "wait", "Inconsistent");
+    });
 }
 
 #[test]
 fn a_lost_disk_needs_advice_and_a_resync_does_not() {
-    let resync = |s: &mut Situation| {
+    expect("wait", "resync running", |s| {
         s.replicas[0].volumes[0].disk = Disk::Inconsistent;
-        s.replicas[0].peers[0].volumes[0].replication = Replication::SyncTarget;
-    };
-    expect(resync, "wait", "resync running");
-    expect(
-        |s| s.replicas[0].volumes[0].disk = Disk::Diskless,
-        "wait",
-        "drbdadm attach r0",
-    );
+        s.peer(0).volumes[0].replication = Replication::SyncTarget;
+    });
+    expect("wait", "drbdadm attach r0", |s| {
+        s.replicas[0].volumes[0].disk = Disk::Diskless
+    });
 }
 
 #[test]
 fn a_primary_disk_here_prevents_a_start_unless_a_claim_left_it() {
-    expect(
-        |s| s.replicas[0].role = Role::Primary,
-        "wait",
-        "Fix: drbdadm secondary r0",
-    );
-    let ours = |s: &mut Situation| {
+    expect("wait", "Fix: drbdadm secondary r0", |s| {
+        s.replicas[0].role = Role::Primary
+    });
+    expect("claim", "r0", |s| {
         s.replicas[0].role = Role::Primary;
         s.ours = vec![name("r0")];
-    };
-    expect(ours, "claim", "r0");
+    });
 }
 
 #[test]
 fn two_primaries_outside_of_a_claim_need_an_admin() {
     let both = |s: &mut Situation| {
         s.replicas[0].role = Role::Primary;
-        s.replicas[0].peers[0].role = Role::Primary;
+        s.peer(0).role = Role::Primary;
     };
-    expect(both, "ignored", "Primary here and on");
-    let ours = |s: &mut Situation| {
+    expect("ignored", "Primary here and on", both);
+    expect("ignored", "is Primary on beta", |s| {
         both(s);
         s.ours = vec![name("r0")];
-    };
-    expect(ours, "ignored", "is Primary on beta");
+    });
 }
 
 #[test]
 fn a_quorum_replaces_only_missing_peers() {
-    let without_peer = |s: &mut Situation| {
-        s.replicas[0].peers[0].connection = Connection::Connecting;
-        s.replicas[0].peers[0].role = Role::Unknown;
-        s.replicas[0].may_promote = Some(true);
-        s.replicas[0].volumes[0].quorum = Some(true);
-    };
     // If drbd.conf has no quorum, DRBD always reports `quorum:yes` and `may_promote:yes`.
-    expect(
-        without_peer,
-        "wait",
-        "beta unreachable (DRBD r0 Connecting)",
-    );
+    expect("wait", "beta unreachable (DRBD r0 Connecting)", |s| {
+        s.lose_peer(0)
+    });
     // A quorum keeps the missing host from writing, but a domU there may still run.
     let asked = |s: &mut Situation| {
-        without_peer(s);
+        s.lose_peer(0);
         s.configured[0].quorum = true;
     };
-    expect(asked, "wait", "xen-migrate failover");
+    expect("wait", "xen-migrate failover", asked);
     let with = |s: &mut Situation| {
         asked(s);
         s.trust_quorum = true;
     };
-    expect(with, "claim", "quorum");
+    expect("claim", "quorum", with);
     for change in [
         |s: &mut Situation| s.replicas[0].may_promote = Some(false),
         |s: &mut Situation| s.replicas[0].may_promote = None,
         |s: &mut Situation| s.replicas[0].volumes[0].quorum = Some(false),
         |s: &mut Situation| s.replicas[0].volumes[0].quorum = None,
         |s: &mut Situation| s.replicas[0].volumes[0].disk = Disk::Outdated,
-        |s: &mut Situation| s.replicas[0].peers[0].connection = Connection::StandAlone,
-        |s: &mut Situation| s.replicas[0].peers[0].connection = Connection::Connected,
+        |s: &mut Situation| s.peer(0).connection = Connection::StandAlone,
+        |s: &mut Situation| s.peer(0).connection = Connection::Connected,
         |s: &mut Situation| s.replicas[0].peers.clear(),
     ] {
-        expect(
-            |s| {
-                with(s);
-                change(s);
-            },
-            "wait",
-            "r0",
-        );
+        expect("wait", "r0", |s| {
+            with(s);
+            change(s);
+        });
     }
 }
 
 #[test]
 fn is_well_unless_an_admin_is_needed() {
-    let is_well = |change: &dyn Fn(&mut Situation)| {
-        let mut situation = healthy_domu();
-        change(&mut situation);
-        decided(&situation).is_healthy()
-    };
+    let is_well = |change: &dyn Fn(&mut Situation)| decided_after(change).is_healthy();
     assert!(is_well(&|s| s.copies = vec![domain("web")]));
     for called in ["web--incoming", "web--migratedaway", "migrating-web"] {
         assert!(!is_well(&|s| s.copies = vec![domain(called)]), "{called}");
@@ -539,12 +470,12 @@ fn is_well_unless_an_admin_is_needed() {
         paused.state.paused = true;
         s.copies = vec![paused];
     }));
-    let secondary = |s: &mut Situation| s.state_entry = Some(state_entry(MigrationState::Away));
+    let secondary = |s: &mut Situation| s.enter(MigrationState::Away);
     assert!(
         !is_well(&secondary),
         "DRBD shows that it does not run there"
     );
-    let primary = |s: &mut Situation| s.replicas[0].peers[0].role = Role::Primary;
+    let primary = |s: &mut Situation| s.peer(0).role = Role::Primary;
     assert!(is_well(&primary));
     assert!(is_well(&|s| {
         secondary(s);
@@ -559,10 +490,7 @@ fn is_well_unless_an_admin_is_needed() {
         MigrationState::Returning,
         MigrationState::Arriving,
     ] {
-        assert!(
-            !is_well(&|s| s.state_entry = Some(state_entry(state))),
-            "{state}"
-        );
+        assert!(!is_well(&|s| s.enter(state)), "{state}");
     }
     assert!(!is_well(&|s| s.disks = vec![disk(None)]), "a fault");
     assert!(!is_well(&|s| s.replicas[0].peers.clear()), "it waits");
@@ -610,17 +538,15 @@ fn a_disk_that_is_only_read_may_be_in_use_by_another_guest() {
         s.disks[2].writable = false;
         s.replicas[1].role = Role::Primary;
     };
-    expect(shared, "claim", "r0");
-    let without_own_disk = |s: &mut Situation| {
+    expect("claim", "r0", shared);
+    expect("wait", "r1 is Primary here", |s| {
         shared(s);
         s.disks[0].writable = false;
-    };
-    expect(without_own_disk, "wait", "r1 is Primary here");
-    let on_the_peer = |s: &mut Situation| {
+    });
+    expect("wait", "r1 is Primary on beta", |s| {
         s.disks[2].writable = false;
-        s.replicas[1].peers[0].role = Role::Primary;
-    };
-    expect(on_the_peer, "wait", "r1 is Primary on beta");
+        s.peer(1).role = Role::Primary;
+    });
 }
 
 #[test]
@@ -637,9 +563,9 @@ fn both_ends_of_a_cold_move_need_every_disk_that_was_in_use() {
                 ..state_entry(state)
             });
         };
-        expect(|s| using(s, "r0"), "claim", "r0");
-        expect(|s| using(s, "other"), "fault", "lacks other");
-        expect(|s| s.cause = cause, "wait", "no migration");
+        expect("claim", "r0", |s| using(s, "r0"));
+        expect("fault", "lacks other", |s| using(s, "other"));
+        expect("wait", "no migration", |s| s.cause = cause);
     }
 }
 
@@ -651,12 +577,11 @@ fn a_mark_that_cannot_be_read_keeps_the_domu_off_until_it_is_started_by_name() {
             why: Message::plain("damaged"),
         };
     };
-    expect(damage, "wait", "damaged");
-    let by_name = |s: &mut Situation| {
+    expect("wait", "damaged", damage);
+    expect("claim", "r0", |s| {
         damage(s);
         s.cause = StartCause::Operator;
-    };
-    expect(by_name, "claim", "r0");
+    });
 }
 
 #[test]
