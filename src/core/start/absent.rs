@@ -6,9 +6,9 @@
 //! caught up through another host. So each *survivor*, which is a connected peer with a disk, must
 //! confirm in its snapshot what this host sees.
 
-use crate::core::drbd::links::{DrbdLink, links};
+use crate::core::drbd::links::DrbdLink;
 use crate::core::drbd::outdating::{self, Age};
-use crate::core::drbd::{Disk, Replica, ResourceConfig, Role};
+use crate::core::drbd::{Disk, Replica, Role};
 use crate::core::replication::absent_host::{
     AbsentHost, DrbdContact, HostVerdict, RunsGuest, SshAnswer, age_of,
 };
@@ -19,6 +19,7 @@ use crate::core::report::names::{HostName, ResourceName};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::StartFacts;
 use crate::core::start::claim::Proof;
+use crate::core::start::replicas::ResourceFacts;
 use crate::core::storage::own_resources_of;
 use crate::core::stored::dead_host::DiskDeclaration;
 use crate::msg;
@@ -38,9 +39,9 @@ pub(super) fn verdict(
             .flat_map(|it| &it.ahead_of_absent_hosts);
         ahead_of.any(|(resource, host)| resource == name && link.leads_only_to(host))
     });
+    let replica_on = |survivor: &DrbdLink<'_>| answer_of(facts, survivor)?.replica(name);
     let is_shown_outdated_by = |survivor: &DrbdLink<'_>| {
-        let replica = answer_of(facts, survivor).and_then(|it| it.replica(name));
-        let mut links_there = replica.into_iter().flat_map(|it| it.links());
+        let mut links_there = replica_on(survivor).into_iter().flat_map(|it| it.links());
         links_there.any(|it| {
             let is_to_it = link.host().is_some_and(|host| it.leads_only_to(host));
             is_to_it && DrbdContact::of(&it) == DrbdContact::Waiting && it.is_outdated()
@@ -53,10 +54,8 @@ pub(super) fn verdict(
     let has_told_its_record = there.is_some();
     // A resync between the survivors rewrites their bitmap UUIDs, but keeps what the host lacks.
     let have_all_written_past_it = survivors.iter().all(|survivor| {
-        let replica = answer_of(facts, survivor).and_then(|it| it.replica(name));
-        let written = replica
-            .zip(link.host())
-            .and_then(|(it, host)| it.kib_written_without(host));
+        let both = replica_on(survivor).zip(link.host());
+        let written = both.and_then(|(it, host)| it.kib_written_without(host));
         written.is_some_and(|kib| kib > 0)
     });
     let is_outlived = is_outlived
@@ -118,16 +117,12 @@ fn age_on(facts: &StartFacts<'_>, there: &DomuSnapshot, name: &ResourceName) -> 
 }
 
 /// The proof that lets a domU start although peers are absent. `None` if no peer is absent, or one
-/// of them is in the way. `configured` is the resource as drbd.conf defines it.
-pub(super) fn proof_despite_absent_peers(
-    facts: &StartFacts<'_>,
-    replica: &Replica,
-    configured: &ResourceConfig,
-) -> Option<Proof> {
-    if is_disconnected_for_move(facts, replica, configured) {
+/// of them is in the way.
+pub(super) fn proof_despite_absent_peers(resource: ResourceFacts<'_>) -> Option<Proof> {
+    if is_disconnected_for_move(resource) {
         return Some(Proof::DisconnectedForMove);
     }
-    let all_links = links(replica, Some(configured));
+    let (facts, name, all_links) = (resource.facts, resource.name(), resource.links());
     let mut in_the_way = all_links.clone();
     in_the_way.retain(|link| !link.is_secondary());
     // Pacemaker has its own rules for absent hosts. With the only disk here, nothing shows that a host
@@ -140,7 +135,7 @@ pub(super) fn proof_despite_absent_peers(
     }
     let mut of_disks = Vec::new();
     for link in &in_the_way {
-        let verdict = verdict(facts, &replica.resource, link);
+        let verdict = verdict(facts, name, link);
         if !verdict.allows_start() || !DrbdContact::of(link).allows_bid() {
             return None;
         }
@@ -150,13 +145,12 @@ pub(super) fn proof_despite_absent_peers(
     }
     let is_dead = |(_, runs): &(_, RunsGuest)| *runs == RunsGuest::Dead;
     // Without the quorum that drbd.conf asks for, the guest could not write. Only force gives it.
-    if configured.lacks_quorum(replica) && (of_disks.is_empty() || !of_disks.iter().all(is_dead)) {
+    if resource.lacks_quorum() && (of_disks.is_empty() || !of_disks.iter().all(is_dead)) {
         return None;
     }
     let rests_on_answer = |(link, runs): &(&DrbdLink<'_>, RunsGuest)| {
         *runs == RunsGuest::NotAfterBid
-            || answer_of(facts, link)
-                .is_some_and(|it| has_lost_its_data(facts, it, &replica.resource))
+            || answer_of(facts, link).is_some_and(|it| has_lost_its_data(facts, it, name))
     };
     Some(if of_disks.iter().any(is_dead) {
         Proof::DeclaredDeadEarlier
@@ -190,11 +184,8 @@ pub(super) fn objection_by_answers(facts: &StartFacts<'_>, name: &ResourceName) 
         return Some(Note::new(what, [start.on(&there.host)]));
     }
     let there = answers.find(|it| answer_about(facts, it, name) == SshAnswer::NoReplica)?;
-    Some(outdating::objection_to_lost_disk(
-        facts.domu,
-        name,
-        &there.host,
-    ))
+    let (domu, host) = (facts.domu, &there.host);
+    Some(outdating::objection_to_lost_disk(domu, name, host))
 }
 
 /// Whether the start belongs on that host, because of this resource. No other may speak against it.
@@ -216,31 +207,18 @@ fn is_better_host(facts: &StartFacts<'_>, there: &DomuSnapshot, name: &ResourceN
 /// Whether this start is part of a cold move whose two ends have disconnected all other hosts with
 /// a disk. They did so while the guest still ran, so those hosts cannot have started the domU (see
 /// [`thirds`]). The two ends stay connected, so DRBD keeps them from both becoming Primary.
-fn is_disconnected_for_move(
-    facts: &StartFacts<'_>,
-    replica: &Replica,
-    configured: &ResourceConfig,
-) -> bool {
-    if !facts.cause.is_cold_move() {
-        return false;
-    }
+fn is_disconnected_for_move(resource: ResourceFacts<'_>) -> bool {
+    let (facts, links) = (resource.facts, resource.links());
     // The entry of the move names its other end.
-    let Some(entry) = facts.state_entry else {
+    let Some(entry) = facts.state_entry.filter(|_| facts.cause.is_cold_move()) else {
         return false;
     };
-    let other_end = &entry.host;
-    let links = links(replica, Some(configured));
-    let have_both_ends_disconnected = facts
-        .answers
-        .disconnected_for_move
-        .contains(&replica.resource);
-    let are_connected_peers_secondary = links
-        .iter()
-        .all(|link| link.is_secondary() || !link.is_connected());
-    have_both_ends_disconnected
-        && thirds::are_thirds_disconnected(&links, other_end)
-        && are_connected_peers_secondary
-        && !configured.lacks_quorum(replica)
+    let disconnected_by_both_ends = &facts.answers.disconnected_for_move;
+    let is_harmless = |link: &DrbdLink<'_>| link.is_secondary() || !link.is_connected();
+    disconnected_by_both_ends.contains(resource.name())
+        && thirds::are_thirds_disconnected(&links, &entry.host)
+        && links.iter().all(is_harmless)
+        && !resource.lacks_quorum()
 }
 
 /// The declarations that the host behind this link is dead, for this resource.

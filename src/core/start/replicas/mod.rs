@@ -5,19 +5,16 @@
 //! ([`data`]). A [`Proof`] names the evidence for the first, such as "all peers are connected and
 //! Secondary". If either is in doubt, the result is an *objection*: a [`Note`] that says why, often
 //! with advice.
-//!
-//! Throughout, `replica` is what the kernel shows of the resource, and `configured` is what
-//! drbd.conf says about it.
 
 mod data;
 mod next_step;
 mod peers;
 
-pub(super) use data::{check_usable, objection_to_data};
-pub(super) use peers::{advice_to_fail_over, objection_to_peer};
+pub(super) use data::check_usable;
+pub(super) use peers::advice_to_fail_over;
 
 use crate::core::drbd::links::{DrbdLink, links};
-use crate::core::drbd::{Replica, ResourceConfig, Role};
+use crate::core::drbd::{Peer, Replica, ResourceConfig, Role};
 use crate::core::replication::connect;
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::message::Message;
@@ -25,7 +22,7 @@ use crate::core::report::names::ResourceName;
 use crate::core::start::claim::Proof;
 use crate::core::start::{StartFacts, absent};
 use crate::msg;
-use peers::{missing_peers, proof_by_peers};
+use peers::missing_peers;
 
 /// What proves that no other host uses this resource, or the objection to a start on it.
 pub(super) fn check_resource(facts: &StartFacts<'_>, name: &ResourceName) -> Result<Proof, Note> {
@@ -41,28 +38,29 @@ pub(super) fn check_resource(facts: &StartFacts<'_>, name: &ResourceName) -> Res
     let Some(configured) = facts.resource_config(name) else {
         return Err(Note::new(msg!("DRBD {} is not in drbd.conf", name), None));
     };
+    let resource = ResourceFacts {
+        facts,
+        replica,
+        configured,
+    };
     // A failover may accept old data, so it skips the checks below. How old the data may be is
     // decided in `core/failover/disks.rs`.
     if facts.cause.is_failover() {
-        return proof_for_failover(facts, replica, configured);
+        return resource.proof_for_failover();
     }
-    // The proofs rest on what the kernel shows, so it must show all peers and volumes.
-    if let Some((what, advice)) = configured.describe_missing_in_kernel(replica) {
-        return Err(Note::new(what, advice));
-    }
+    resource.check_all_in_kernel()?;
     // A start may go without absent peers in a few cases, such as when they count as dead. In all
     // others, DRBD's view of the peers decides.
-    let proof = match absent::proof_despite_absent_peers(facts, replica, configured) {
+    let proof = match absent::proof_despite_absent_peers(resource) {
         // No replica is outdated for a start that DRBD's own view allows.
-        Some(over_ssh @ Proof::OutdatedOverSsh) => {
-            proof_by_peers(facts, replica, configured).unwrap_or(over_ssh)
-        }
+        Some(over_ssh @ Proof::OutdatedOverSsh) => resource.proof_by_peers().unwrap_or(over_ssh),
         Some(proof) => proof,
-        None => proof_by_peers(facts, replica, configured)
+        None => resource
+            .proof_by_peers()
             .map_err(|why| absent::objection_by_answers(facts, name).unwrap_or(why))?,
     };
-    data::check_current(facts, replica, configured, proof)
-        .map_err(|objection| next_step::add_to(objection, facts, replica, configured))?;
+    let is_current = resource.check_current(proof);
+    is_current.map_err(|objection| resource.add_next_step(objection))?;
     Ok(proof)
 }
 
@@ -106,37 +104,64 @@ pub(super) fn advice_to_demote(name: &ResourceName) -> Advice {
     Advice::Fix(format!("drbdadm secondary {name}"))
 }
 
-/// The proof for a failover. Peers may be missing, because the operator or the cluster vouches that
-/// they are dead. The disk here must still be usable.
-fn proof_for_failover(
-    facts: &StartFacts<'_>,
-    replica: &Replica,
-    configured: &ResourceConfig,
-) -> Result<Proof, Note> {
-    check_usable(replica)?;
-    check_status_for_failover(replica, configured)?;
-    next_step::check_no_better_peer(facts, replica, configured)?;
-    let links = links(replica, Some(configured));
-    let is_connected = !links.is_empty() && links.iter().all(DrbdLink::is_connected);
-    // The declaration only stands in for what DRBD cannot see. If it sees all peers, or one that is
-    // Primary, its view decides as for any start.
-    if is_connected || replica.peer_is_primary() {
-        proof_by_peers(facts, replica, configured)
-    } else {
-        Ok(Proof::DeadPeers)
-    }
+/// One resource of the domU that is up here and in drbd.conf, with the facts about the start.
+#[derive(Clone, Copy)]
+pub(super) struct ResourceFacts<'a> {
+    pub facts: &'a StartFacts<'a>,
+    /// What the kernel shows of the resource.
+    pub replica: &'a Replica,
+    /// What drbd.conf says about it.
+    pub configured: &'a ResourceConfig,
 }
 
-/// Refuses if DRBD's status has a line that is not understood, or lacks a volume. Unlike any other
-/// start, a failover accepts that the kernel lacks a peer of drbd.conf.
-fn check_status_for_failover(replica: &Replica, configured: &ResourceConfig) -> Result<(), Note> {
-    let is_understood = replica.unrecognized_line.is_none();
-    if is_understood && configured.volumes_missing_in_kernel(replica).is_empty() {
-        return Ok(());
+impl<'a> ResourceFacts<'a> {
+    pub(super) fn name(self) -> &'a ResourceName {
+        &self.replica.resource
     }
-    match configured.describe_missing_in_kernel(replica) {
-        Some((what, advice)) => Err(Note::new(what, advice)),
-        None => Ok(()),
+
+    pub(super) fn links(self) -> Vec<DrbdLink<'a>> {
+        links(self.replica, Some(self.configured))
+    }
+
+    pub(super) fn lacks_quorum(self) -> bool {
+        self.configured.lacks_quorum(self.replica)
+    }
+
+    fn link_to(self, peer: &Peer) -> DrbdLink<'_> {
+        DrbdLink::of(peer, Some(self.configured))
+    }
+
+    /// The proofs rest on what the kernel shows, so it must show all peers and volumes.
+    pub(super) fn check_all_in_kernel(self) -> Result<(), Note> {
+        match self.configured.describe_missing_in_kernel(self.replica) {
+            Some((what, advice)) => Err(Note::new(what, advice)),
+            None => Ok(()),
+        }
+    }
+
+    /// The proof for a failover. Peers may be missing, because the operator or the cluster vouches that
+    /// they are dead. The disk here must still be usable.
+    fn proof_for_failover(self) -> Result<Proof, Note> {
+        check_usable(self.replica)?;
+        // DRBD's status must be understood, and have all volumes. Unlike any other start, a failover
+        // accepts that the kernel lacks a peer of drbd.conf.
+        let lacks_volume = !self
+            .configured
+            .volumes_missing_in_kernel(self.replica)
+            .is_empty();
+        if self.replica.unrecognized_line.is_some() || lacks_volume {
+            self.check_all_in_kernel()?;
+        }
+        self.check_no_better_peer()?;
+        let links = self.links();
+        let is_connected = !links.is_empty() && links.iter().all(DrbdLink::is_connected);
+        // The declaration only stands in for what DRBD cannot see. If it sees all peers, or one that is
+        // Primary, its view decides as for any start.
+        if is_connected || self.replica.peer_is_primary() {
+            self.proof_by_peers()
+        } else {
+            Ok(Proof::DeadPeers)
+        }
     }
 }
 

@@ -1,11 +1,9 @@
 //! Decides from DRBD's view of the peers whether another host may be using a resource, and words
 //! the objection if so.
-//!
-//! Throughout, `replica` is what the kernel shows of the resource, and `configured` is what
-//! drbd.conf says about it.
 
+use super::ResourceFacts;
 use crate::core::drbd::links::DrbdLink;
-use crate::core::drbd::{Connection, Peer, Replica, ResourceConfig, Role};
+use crate::core::drbd::{Connection, Peer, Replica, Role};
 use crate::core::inventory::unfinished_move;
 use crate::core::replication::connect;
 use crate::core::report::advice::{Advice, Note};
@@ -16,126 +14,138 @@ use crate::core::start::claim::{self, Proof};
 use crate::core::start::{StartCause, StartFacts, absent};
 use crate::msg;
 
-/// The proof that DRBD's view of the peers gives, or why it gives none.
-pub(super) fn proof_by_peers(
-    facts: &StartFacts<'_>,
-    replica: &Replica,
-    configured: &ResourceConfig,
-) -> Result<Proof, Note> {
-    let Some(proof) = claim::proof_from_drbd(replica, configured) else {
-        return Err(objection_without_proof(facts, replica, configured));
-    };
-    // DRBD noted that the absent peers were Outdated when it lost them, but an admin may have
-    // forced a promotion there since. So they must confirm it over ssh, as they do for Pacemaker.
-    if proof == Proof::OutdatedPeers && facts.cause != StartCause::ClusterWithOutdatedPeers {
-        return Err(objection_without_proof(facts, replica, configured));
-    }
-    if proof == Proof::Quorum {
-        let mut links = facts.links(&replica.resource);
-        links.retain(|link| !link.is_connected());
-        let mut answers = links
-            .iter()
-            .filter_map(|link| absent::answer_of(facts, link));
-        let has_left = |there: &&DomuSnapshot| {
-            let theirs = there.replica(&replica.resource);
-            theirs.is_some_and(|it| it.replica.is_standalone())
+impl ResourceFacts<'_> {
+    /// The proof that DRBD's view of the peers gives, or why it gives none.
+    pub(super) fn proof_by_peers(self) -> Result<Proof, Note> {
+        let Some(proof) = claim::proof_from_drbd(self.replica, self.configured) else {
+            return Err(self.objection_without_proof());
         };
-        check_quorum_is_enough(facts, replica).map_err(|why| match answers.find(has_left) {
-            Some(there) => objection_to_answering_peer(there, &replica.resource),
-            None => why,
-        })?;
-    }
-    Ok(proof)
-}
-
-/// Refuses a start that rests on a quorum, unless the operator trusts the quorum and DRBD would
-/// promote.
-fn check_quorum_is_enough(facts: &StartFacts<'_>, replica: &Replica) -> Result<(), Note> {
-    let (name, missing) = (&replica.resource, missing_peers(replica));
-    if !facts.trust_quorum {
-        // The advice is not `--trust-quorum`, because that holds for every host, and outlasts
-        // the return of this one.
-        let advice = Advice::failover_if_dead(&missing, facts.domu);
-        let what = msg!(
-            "DRBD {} has quorum without {}, which may be running it",
-            name,
-            missing
-        );
-        return Err(Note::new(what, Some(advice)));
-    }
-    // A DRBD quorum can need more than a majority of the nodes (quorum-minimum-redundancy), so
-    // DRBD's `may_promote` counts as well.
-    if replica.may_promote != Some(true) {
-        let what = msg!(
-            "DRBD {} has quorum without {}, and may not promote",
-            name,
-            missing
-        );
-        let advice = Advice::failover_if_dead(missing, facts.domu);
-        return Err(Note::new(what, Some(advice)));
-    }
-    Ok(())
-}
-
-/// The objection if the peers give no proof. It names one that is not connected or not Secondary,
-/// and if possible one that does not count as dead.
-fn objection_without_proof(
-    facts: &StartFacts<'_>,
-    replica: &Replica,
-    configured: &ResourceConfig,
-) -> Note {
-    let name = &replica.resource;
-    let in_the_way = replica
-        .peers
-        .iter()
-        .filter(|peer| peer.connection != Connection::Connected || peer.role != Role::Secondary);
-    let (dead, others): (Vec<&Peer>, Vec<&Peer>) = in_the_way.partition(|peer| {
-        absent::is_declared_dead(facts, name, &DrbdLink::of(peer, Some(configured)))
-    });
-    match others.first().or(dead.first()) {
-        Some(peer) => objection_to_peer(facts, configured, peer),
-        None => Note::new(msg!("DRBD {} does not show who is Primary", name), None),
-    }
-}
-
-/// The objection to a peer that is not connected or not Secondary, and so may be running the domU.
-pub(in crate::core::start) fn objection_to_peer(
-    facts: &StartFacts<'_>,
-    configured: &ResourceConfig,
-    peer: &Peer,
-) -> Note {
-    let link = DrbdLink::of(peer, Some(configured));
-    let (domu, name, host) = (facts.domu, &configured.resource, link.display_name());
-    match &peer.connection {
-        Connection::StandAlone => objection_to_standalone(facts, configured, &link),
-        Connection::Connected => {
-            Note::new(msg!("DRBD {} is {} on {}", name, peer.role, host), None)
+        // DRBD noted that the absent peers were Outdated when it lost them, but an admin may have
+        // forced a promotion there since. So they must confirm it over ssh, as they do for Pacemaker.
+        if proof == Proof::OutdatedPeers && self.facts.cause != StartCause::ClusterWithOutdatedPeers
+        {
+            return Err(self.objection_without_proof());
         }
-        _ if absent::is_declared_dead(facts, name, &link) => {
-            let what = msg!(
-                "{} was called dead, but the other hosts of DRBD {} have not confirmed that it stayed away",
-                host,
-                name
-            );
-            // `block-drbd` cannot ask the other hosts for that confirmation, but `start` does.
-            let advice = if facts.cause == StartCause::Hotplug {
-                OwnCommand::Start(domu).as_fix()
-            } else {
-                Advice::failover_if_dead(host, domu)
-            };
-            Note::new(what, Some(advice))
+        if proof == Proof::Quorum
+            && let Err(why) = self.check_quorum_is_enough()
+        {
+            return Err(self.objection_to_peer_that_has_left().unwrap_or(why));
         }
-        state => {
-            if let Some(there) = absent::answer_of(facts, &link) {
-                return objection_to_answering_peer(there, name);
+        Ok(proof)
+    }
+
+    /// The objection if an absent peer answers that it is StandAlone.
+    fn objection_to_peer_that_has_left(self) -> Option<Note> {
+        for link in self.links().iter().filter(|link| !link.is_connected()) {
+            if let Some(there) = absent::answer_of(self.facts, link)
+                && let Some(theirs) = there.replica(self.name())
+                && theirs.replica.is_standalone()
+            {
+                return Some(objection_to_answering_peer(there, self.name()));
             }
-            // If the peer was declared dead and that no longer counts, the objection says why.
-            let what = absent::declarations(facts, name, &link)
-                .first()
-                .and_then(|dead| dead.check_still_counts().err())
-                .unwrap_or_else(|| msg!("{} unreachable (DRBD {} {})", host, name, state));
-            Note::new(what, [advice_to_fail_over(facts, &host)])
         }
+        None
+    }
+
+    /// Refuses a start that rests on a quorum, unless the operator trusts the quorum and DRBD would
+    /// promote.
+    fn check_quorum_is_enough(self) -> Result<(), Note> {
+        let (name, missing) = (self.name(), missing_peers(self.replica));
+        if !self.facts.trust_quorum {
+            // The advice is not `--trust-quorum`, because that holds for every host, and outlasts
+            // the return of this one.
+            let advice = Advice::failover_if_dead(&missing, self.facts.domu);
+            let what = msg!(
+                "DRBD {} has quorum without {}, which may be running it",
+                name,
+                missing
+            );
+            return Err(Note::new(what, Some(advice)));
+        }
+        // A DRBD quorum can need more than a majority of the nodes (quorum-minimum-redundancy), so
+        // DRBD's `may_promote` counts as well.
+        if self.replica.may_promote != Some(true) {
+            let what = msg!(
+                "DRBD {} has quorum without {}, and may not promote",
+                name,
+                missing
+            );
+            let advice = Advice::failover_if_dead(missing, self.facts.domu);
+            return Err(Note::new(what, Some(advice)));
+        }
+        Ok(())
+    }
+
+    /// The objection if the peers give no proof. It names one that is not connected or not Secondary,
+    /// and if possible one that does not count as dead.
+    fn objection_without_proof(self) -> Note {
+        let name = self.name();
+        let in_the_way = self.replica.peers.iter().filter(|peer| {
+            peer.connection != Connection::Connected || peer.role != Role::Secondary
+        });
+        let (dead, others): (Vec<&Peer>, Vec<&Peer>) = in_the_way
+            .partition(|peer| absent::is_declared_dead(self.facts, name, &self.link_to(peer)));
+        match others.first().or(dead.first()) {
+            Some(peer) => self.objection_to_peer(peer),
+            None => Note::new(msg!("DRBD {} does not show who is Primary", name), None),
+        }
+    }
+
+    /// The objection to a peer that is not connected or not Secondary, and so may be running the domU.
+    pub(in crate::core::start) fn objection_to_peer(self, peer: &Peer) -> Note {
+        let link = self.link_to(peer);
+        let (domu, name, host) = (self.facts.domu, self.name(), link.display_name());
+        match &peer.connection {
+            Connection::StandAlone => self.objection_to_standalone(&link),
+            Connection::Connected => msg!("DRBD {} is {} on {}", name, peer.role, host).into(),
+            _ if absent::is_declared_dead(self.facts, name, &link) => {
+                let what = msg!(
+                    "{} was called dead, but the other hosts of DRBD {} have not confirmed that it stayed away",
+                    host,
+                    name
+                );
+                // `block-drbd` cannot ask the other hosts for that confirmation, but `start` does.
+                let advice = if self.facts.cause == StartCause::Hotplug {
+                    OwnCommand::Start(domu).as_fix()
+                } else {
+                    Advice::failover_if_dead(host, domu)
+                };
+                Note::new(what, Some(advice))
+            }
+            state => {
+                if let Some(there) = absent::answer_of(self.facts, &link) {
+                    return objection_to_answering_peer(there, name);
+                }
+                // If the peer was declared dead and that no longer counts, the objection says why.
+                let what = absent::declarations(self.facts, name, &link)
+                    .first()
+                    .and_then(|dead| dead.check_still_counts().err())
+                    .unwrap_or_else(|| msg!("{} unreachable (DRBD {} {})", host, name, state));
+                Note::new(what, [advice_to_fail_over(self.facts, &host)])
+            }
+        }
+    }
+
+    /// The objection to a peer to which DRBD does not try to connect.
+    fn objection_to_standalone(self, link: &DrbdLink<'_>) -> Note {
+        let name = self.name();
+        let is_silent = absent::answer_of(self.facts, link).is_none();
+        let failover = is_silent.then(|| advice_to_fail_over(self.facts, &link.display_name()));
+        if let Some(job) = unfinished_move(self.facts.disk_jobs, name) {
+            let mut note = job.note();
+            note.advice.extend(failover);
+            return note;
+        }
+        // The usual cause is a split brain. But if drbd.conf allows two Primaries,
+        // there is another possible cause: a claim switches that option off for a while, and two ends
+        // that differ in it refuse to connect. `drbdadm adjust` mends that, because it restores the
+        // option and connects. If it is a split brain after all, DRBD reports that then.
+        let may_adjust = connect::may_adjust(self.configured, Some(self.replica)).is_ok();
+        let what = msg!("DRBD {} is StandAlone", name);
+        if self.configured.options.two_primaries && may_adjust {
+            return Note::new(what, [Advice::Fix(format!("drbdadm adjust {name}"))]);
+        }
+        Note::new(what, [Advice::compare_sides()].into_iter().chain(failover))
     }
 }
 
@@ -145,40 +155,6 @@ pub(in crate::core::start) fn advice_to_fail_over(facts: &StartFacts<'_>, host: 
         return Advice::bring_back(host);
     }
     Advice::failover_if_dead(host, facts.domu)
-}
-
-/// The objection to a peer to which DRBD does not try to connect.
-fn objection_to_standalone(
-    facts: &StartFacts<'_>,
-    configured: &ResourceConfig,
-    link: &DrbdLink<'_>,
-) -> Note {
-    let name = &configured.resource;
-    if let Some(job) = unfinished_move(facts.disk_jobs, name) {
-        let mut note = job.note();
-        if absent::answer_of(facts, link).is_none() {
-            note.advice
-                .push(advice_to_fail_over(facts, &link.display_name()));
-        }
-        return note;
-    }
-    // The usual cause is a split brain. But if drbd.conf allows two Primaries,
-    // there is another possible cause: a claim switches that option off for a while, and two ends
-    // that differ in it refuse to connect. `drbdadm adjust` mends that, because it restores the
-    // option and connects. If it is a split brain after all, DRBD reports that then.
-    let may_adjust = connect::may_adjust(configured, facts.replica(name)).is_ok();
-    let advice = if configured.options.two_primaries && may_adjust {
-        vec![Advice::Fix(format!("drbdadm adjust {name}"))]
-    } else if absent::answer_of(facts, link).is_some() {
-        vec![Advice::compare_sides()]
-    } else {
-        vec![
-            Advice::compare_sides(),
-            advice_to_fail_over(facts, &link.display_name()),
-        ]
-    };
-    let what = msg!("DRBD {} is StandAlone", name);
-    Note::new(what, advice)
 }
 
 /// The objection when a disconnected peer answers over ssh. It does not advise a failover at once,
@@ -192,10 +168,8 @@ fn objection_to_answering_peer(there: &DomuSnapshot, name: &ResourceName) -> Not
             name
         );
         let condition = msg!("its last writes may be lost");
-        return Note::new(
-            what,
-            [Advice::failover_with_consent(&there.domu, condition)],
-        );
+        let failover = Advice::failover_with_consent(&there.domu, condition);
+        return Note::new(what, [failover]);
     }
     let what = msg!("{} is up, but DRBD {} is not connected to it", host, name);
     let advice = match there.any_replica(name) {

@@ -1,7 +1,7 @@
 //! Decides whether the answers of the other hosts allow a start on a shared resource.
 //!
 //! Each host that could run the domU has to say over ssh that it does not have it, and is not
-//! starting it. [`must_answer`] says which hosts those are.
+//! starting it. [`must_connected_host_answer`] and [`must_absent_host_answer`] say which those are.
 //!
 //! A host that is asked lists its domains first, and reads the domU's lock afterwards. If a start
 //! there ends in between, the answer shows neither the domain nor the lock. So each host is asked
@@ -59,27 +59,22 @@ fn check_does_not_have_domu(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Res
 fn check_all_have_answered(facts: &StartFacts<'_>) -> Result<(), Note> {
     let answers = facts.answers;
     for link in links_of_shared_resources(facts) {
-        if !must_answer(facts, &link) {
-            continue;
-        }
+        let must_answer = if link.is_connected() {
+            must_connected_host_answer(facts, &link)
+        } else {
+            must_absent_host_answer(facts, &link)
+        };
         let has_answered = |snapshots: &[DomuSnapshot]| {
             let mut snapshots = snapshots.iter();
             snapshots.any(|there| link.leads_only_to(&there.host))
         };
-        if !has_answered(&answers.snapshots) || !has_answered(&answers.first_snapshots) {
+        let has_answered_twice =
+            has_answered(&answers.snapshots) && has_answered(&answers.first_snapshots);
+        if must_answer && !has_answered_twice {
             return Err(no_answer_note(facts, &link));
         }
     }
     Ok(())
-}
-
-/// Whether the start needs an answer from the host behind this link.
-fn must_answer(facts: &StartFacts<'_>, link: &DrbdLink<'_>) -> bool {
-    if link.is_connected() {
-        must_connected_host_answer(facts, link)
-    } else {
-        must_absent_host_answer(facts, link)
-    }
 }
 
 fn must_connected_host_answer(facts: &StartFacts<'_>, link: &DrbdLink<'_>) -> bool {

@@ -3,13 +3,10 @@
 //! [`proof`] goes mainly by what DRBD shows here. That can be out of date or incomplete, so
 //! [`check_links`] and [`check_no_writes_missed`] compare it with the answer of each other host.
 //! Whether another host runs the domU is not decided here, but in [`super::answers`].
-//!
-//! Throughout, `replica` is what the kernel shows of the resource, and `file` is what drbd.conf
-//! says about it.
 
 use super::{is_rollback_from, leads_to_this_host};
 use crate::core::drbd::links::{DrbdLink, links};
-use crate::core::drbd::{Peer, Replica, ResourceConfig, Role};
+use crate::core::drbd::{Peer, Replica, Role};
 use crate::core::replication::absent_host::RunsGuest;
 use crate::core::replication::shared::{SharedSplitBrain, how_to_promote};
 use crate::core::report::advice::{Advice, Note};
@@ -18,6 +15,7 @@ use crate::core::report::message::Message;
 use crate::core::report::names::ResourceName;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::claim::Proof;
+use crate::core::start::replicas::ResourceFacts;
 use crate::core::start::{StartCause, StartFacts, absent, replicas};
 use crate::core::storage::{DiskKind, shared_resources_of};
 use crate::msg;
@@ -28,38 +26,35 @@ pub(crate) fn proof(facts: &StartFacts<'_>, name: &ResourceName) -> Result<Proof
     let (Some(replica), Some(file)) = (facts.replica(name), facts.resource_config(name)) else {
         return Err(replicas::objection_to_resource_down(facts, name));
     };
-    if let Some((what, advice)) = file.describe_missing_in_kernel(replica) {
-        return Err(Note::new(what, advice));
-    }
+    let resource = ResourceFacts {
+        facts,
+        replica,
+        configured: file,
+    };
+    resource.check_all_in_kernel()?;
     if replica.role != Role::Primary {
         let what = msg!("DRBD {} is {} here", name, replica.role);
         return Err(Note::new(what, Some(how_to_promote(replica, Some(file)))));
     }
-    if !replica.suspended.is_empty() || file.lacks_quorum(replica) {
+    if !replica.suspended.is_empty() || resource.lacks_quorum() {
         let what = msg!("DRBD {} does not take writes here", name);
-        return Err(Note::new(
-            what,
-            Some(Advice::See(format!("drbdadm status {name}"))),
-        ));
+        let see = Advice::See(format!("drbdadm status {name}"));
+        return Err(Note::new(what, [see]));
     }
-    let proof = proof_by_peers(facts, replica, file)?;
+    let proof = proof_by_peers(resource)?;
     // Other starts wait if the data here may be old. A failover is the way to start all the same,
     // so it only needs a usable disk.
     if facts.cause.is_failover() {
         replicas::check_usable(replica)?;
-    } else if let Some(objection) = replicas::objection_to_data(replica, file, facts) {
+    } else if let Some(objection) = resource.objection_to_data() {
         return Err(objection);
     }
     Ok(proof)
 }
 
 /// The proof that no absent peer of a shared resource has newer data, or why there is none.
-fn proof_by_peers(
-    facts: &StartFacts<'_>,
-    replica: &Replica,
-    file: &ResourceConfig,
-) -> Result<Proof, Note> {
-    let links = links(replica, Some(file));
+fn proof_by_peers(resource: ResourceFacts<'_>) -> Result<Proof, Note> {
+    let (facts, name, links) = (resource.facts, resource.name(), resource.links());
     if links.iter().all(DrbdLink::is_connected) {
         // This proof is named after its use for a domU's own resource. On a shared resource it only
         // means that all peers are connected, whatever their roles.
@@ -74,7 +69,7 @@ fn proof_by_peers(
         return Ok(Proof::DisconnectedForMove);
     }
     // This holds for a failover too: after a split brain, an admin must decide whose data is right.
-    check_not_split(replica, &links)?;
+    check_not_split(name, &links)?;
     // In a failover, the operator or the cluster vouches that the absent hosts are off.
     if facts.cause.is_failover() {
         return Ok(Proof::DeadPeers);
@@ -89,47 +84,34 @@ fn proof_by_peers(
     };
     // No promotion follows that an Outdated mark would protect, so only death counts. Pacemaker has
     // its own rules for that.
-    let is_dead =
-        |link| absent::verdict(facts, &replica.resource, link).runs_guest == RunsGuest::Dead;
+    let is_dead = |link| absent::verdict(facts, name, link).runs_guest == RunsGuest::Dead;
     if !facts.cause.is_for_cluster() && absent.all(is_dead) {
         return Ok(Proof::DeclaredDeadEarlier);
     }
-    Err(objection_to_absent_host(facts, replica, file, absent_link))
+    Err(objection_to_absent_host(resource, absent_link))
 }
 
 /// Explains why a host that has a disk and is not connected prevents the start. If that host has
 /// answered, and its answer shows a split brain, that is the explanation.
-fn objection_to_absent_host(
-    facts: &StartFacts<'_>,
-    replica: &Replica,
-    file: &ResourceConfig,
-    absent_link: &DrbdLink<'_>,
-) -> Note {
-    let answer = absent::answer_of(facts, absent_link);
-    if let Some(split) = answer.and_then(|there| SharedSplitBrain::of(&replica.resource, &[there]))
+fn objection_to_absent_host(resource: ResourceFacts<'_>, link: &DrbdLink<'_>) -> Note {
+    if let Some(there) = absent::answer_of(resource.facts, link)
+        && let Some(split) = SharedSplitBrain::of(resource.name(), &[there])
     {
         return split.note();
     }
-    match absent_link.peer {
-        Some(peer) => replicas::objection_to_peer(facts, file, peer),
-        None => Note::new(msg!("DRBD {} has no peer", replica.resource), None),
+    match link.peer {
+        Some(peer) => resource.objection_to_peer(peer),
+        None => msg!("DRBD {} has no peer", resource.name()).into(),
     }
 }
 
 /// Refuses if the replica is StandAlone towards a host with a disk.
-fn check_not_split(replica: &Replica, links: &[DrbdLink<'_>]) -> Result<(), Note> {
-    if !links
-        .iter()
-        .any(|link| link.is_standalone() && !link.is_diskless)
-    {
-        return Ok(());
+fn check_not_split(name: &ResourceName, links: &[DrbdLink<'_>]) -> Result<(), Note> {
+    if links.iter().any(|it| it.is_standalone() && !it.is_diskless) {
+        let what = msg!("DRBD {} is StandAlone, perhaps a split brain", name);
+        return Err(Note::new(what, [OwnCommand::StatusOfFleet.as_see()]));
     }
-    let what = msg!(
-        "DRBD {} is StandAlone, perhaps a split brain",
-        replica.resource
-    );
-    let see = OwnCommand::StatusOfFleet.as_see();
-    Err(Note::new(what, Some(see)))
+    Ok(())
 }
 
 /// Refuses if the domU writes to a disk that only one host at a time can use, such as a thin
@@ -144,10 +126,9 @@ pub(crate) fn check_one_host_disks_not_split(facts: &StartFacts<'_>) -> Result<(
             continue;
         };
         for name in &stack.resources {
-            if let (Some(replica), Some(file)) = (facts.replica(name), facts.resource_config(name))
-                && file.options.two_primaries
-            {
-                check_not_split(replica, &links(replica, Some(file)))?;
+            let file = facts.resource_config(name);
+            if file.is_some_and(|it| it.options.two_primaries) {
+                check_not_split(name, &facts.links(name))?;
             }
         }
     }

@@ -25,11 +25,8 @@ pub(crate) fn missing_disk(facts: &StartFacts<'_>) -> Option<Note> {
     let disk = facts.disks.iter().find(|disk| disk.is_missing())?;
     let mut advice = Vec::new();
     for name in &disk.may_be_on {
-        advice.extend(how_to_prepare(
-            name,
-            facts.replica(name),
-            facts.resource_config(name),
-        ));
+        let (replica, file) = (facts.replica(name), facts.resource_config(name));
+        advice.extend(how_to_prepare(name, replica, file));
     }
     advice.push(disk.how_to_activate(None));
     let what = msg!("disk {} ({}) is not there", disk.vdev, disk.target);
