@@ -58,19 +58,14 @@ pub(crate) fn start(context: Context<'_>, trigger: RoundTrigger) -> CommandResul
         leave_to_daemon(context, &round.boot_state)?;
     }
     match round.save_error {
-        Some(why) => Err(failed(cannot_save(&why))),
+        // Without the boot state, nothing would show after a crash which DRBD options must be restored.
+        Some(why) => Err(failed(msg!(
+            "cannot write to /run/xen-drbd-auto, so no domU is started: {}\n  Free space in /run, then run: {}",
+            why,
+            OwnCommand::Autostart("reload")
+        ))),
         None => Ok(round.exit.code()),
     }
-}
-
-/// The error when the boot state cannot be written. No domU is started then: after a crash, nothing
-/// would show which DRBD options must be restored.
-fn cannot_save(why: &Message) -> Message {
-    msg!(
-        "cannot write to /run/xen-drbd-auto, so no domU is started: {}\n  Free space in /run, then run: {}",
-        why,
-        OwnCommand::Autostart("reload")
-    )
 }
 
 /// Sends the daemon a signal. Returns whether a daemon is running.

@@ -4,7 +4,7 @@
 use crate::core::domu_config::{self, DrbdUse};
 use crate::core::drbd::{Replica, ResourceConfig, Role};
 use crate::core::report::message::Message;
-use crate::core::report::names::{DomuName, ResourceName};
+use crate::core::report::names::{DomuName, ResourceName, sole};
 use crate::core::stored::dead_host::DiskDeclaration;
 use crate::drbd::{self, DrbdCommandError, DrbdFailureKind};
 use crate::host::demotion;
@@ -86,16 +86,11 @@ impl<'a> LockedResource<'a> {
             domu_config::disks::parse_script_target(target).map_err(Message::plain)?;
         let resource = LockedResource::lock(system, &name, arriving)?;
         // A target without a number matches all volumes, so the resource must have only one.
-        let minors: Vec<u32> = resource
-            .configured
-            .volumes
-            .iter()
-            .filter(|volume| number.is_none_or(|number| volume.number == number))
-            .map(|volume| volume.minor)
-            .collect();
-        match minors[..] {
-            [minor] => Ok((resource, minor)),
-            _ => Err(msg!("{} does not name one volume of DRBD {}", target, name)),
+        let mut volumes = Vec::from_iter(&resource.configured.volumes);
+        volumes.retain(|volume| number.is_none_or(|number| volume.number == number));
+        match sole(&volumes).map(|volume| volume.minor) {
+            Some(minor) => Ok((resource, minor)),
+            None => Err(msg!("{} does not name one volume of DRBD {}", target, name)),
         }
     }
 

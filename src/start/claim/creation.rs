@@ -1,7 +1,7 @@
 //! The step of a claim that creates the domU. Unlike the other steps, it is done for several claims
 //! at once, so that their domUs boot in parallel.
 
-use super::{Claim, StepResult};
+use super::Claim;
 use crate::core::autostart::boot_state::{BootState, StartOutcome};
 use crate::core::report::message::Message;
 use crate::core::start::claim::ClaimStep;
@@ -10,7 +10,7 @@ use crate::host::store::maintenance;
 use crate::msg;
 use crate::start::create::{CreateFailure, Creation, prepare};
 use crate::start::memory;
-use crate::system::{Call, CallError, Output, System};
+use crate::system::{Call, System};
 use std::path::Path;
 
 /// Makes the creation of a domU wait for its turn, when other processes must create theirs first.
@@ -67,7 +67,10 @@ pub(super) fn create_in_turn<'a>(
     for (claim, creation) in claims.iter_mut().zip(creations) {
         let created = creation.and_then(|creation| {
             let answer = answers.next().ok_or_else(|| msg!("nobody created it"))?;
-            claim.note_creation(system, &creation, answer)
+            let result = creation.result(system, answer);
+            let (domain, warning) = result.map_err(|failure| claim.note_create_failure(failure))?;
+            claim.created_domain = domain;
+            Ok(warning)
         });
         claim.finish_step(ClaimStep::Create, created);
         claim.run_steps(boot_state);
@@ -104,22 +107,6 @@ impl<'a> Claim<'a> {
             Ok(bytes) if bytes == self.planned.bytes => Ok(()),
             Ok(_) => Err(msg!("{} has changed meanwhile; checking again", path)),
             Err(why) => Err(msg!("{}: {}", path, why)),
-        }
-    }
-
-    /// Finds out from the toolstack's `answer` whether the domU was created, and notes its domain.
-    fn note_creation(
-        &mut self,
-        system: &dyn System,
-        creation: &Creation<'_>,
-        answer: Result<Output, CallError>,
-    ) -> StepResult {
-        match creation.result(system, answer) {
-            Ok((domain, warning)) => {
-                self.created_domain = domain;
-                Ok(warning)
-            }
-            Err(failure) => Err(self.note_create_failure(failure)),
         }
     }
 

@@ -144,20 +144,11 @@ impl<'a> PeerQuery<'a> {
     }
 
     /// Neither asks nor probes the absent hosts. This is for a failover, which probes them itself.
-    pub(crate) fn skipping_absent_hosts(
-        mut self,
-        host_state: &HostState,
-        planned: &PlannedStart,
-    ) -> Self {
-        for name in all_resources_of(&planned.disks) {
-            for link in host_state.drbd.absent_links(name) {
-                for host in &link.hosts {
-                    // `Skipped` would not do: such a host is still probed if it counts as dead.
-                    self.peers.set_state(host, PeerState::NotReachedByProbe);
-                }
-            }
-        }
-        self
+    pub(crate) fn skipping_absent_hosts(self, here: &HostState, planned: &PlannedStart) -> Self {
+        let resources = all_resources_of(&planned.disks).into_iter();
+        let absent = resources.flat_map(|name| here.drbd.absent_links(name));
+        // `PeerState::Skipped` would not do: such a host is still probed if it counts as dead.
+        self.with_silent_hosts(&Vec::from_iter(absent.flat_map(|link| link.hosts)))
     }
 
     /// Asks the other hosts about the domU. On the way it saves their marks, and brings the

@@ -11,7 +11,6 @@
 //!   [`shared::should_wait_for_rivals`] says which.
 
 use super::PeerQuery;
-use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::{PeerAnswers, StartCause, shared};
 use crate::core::storage::{all_resources_of, start_needs_all_sharing_hosts};
 use crate::fleet::namesakes;
@@ -63,11 +62,20 @@ impl PeerQuery<'_> {
         let here = self
             .host_state
             .minimal_snapshot(self.system, &planned.domu, &[]);
+        let has_rival_to_wait_for =
+            |it: &PeerAnswers| shared::should_wait_for_rivals(&here, &it.snapshots, cause);
         let poll =
             Poll::new(self.system, RIVAL_TIMEOUT, Duration::from_secs(1)).interruptible(None);
         loop {
-            if let Some(answers) = self.complete_answers(planned, cause, &here, first) {
-                return answers;
+            if !has_rival_to_wait_for(&first) {
+                if shared::first_answers_forbid_start(&here, &first.snapshots, cause) {
+                    return first;
+                }
+                let mut second = self.ask(planned);
+                if !has_rival_to_wait_for(&second) {
+                    second.first_snapshots = first.snapshots;
+                    return second;
+                }
             }
             // A rival is expected to give up. After a pause, both answers are needed anew.
             let is_wait_over = !poll.pause();
@@ -78,30 +86,5 @@ impl PeerQuery<'_> {
                 return first;
             }
         }
-    }
-
-    /// Adds the second answers to the `first`, unless these forbid the start already. `None` if
-    /// either show a rival for which this host should wait.
-    fn complete_answers(
-        &mut self,
-        planned: &PlannedStart,
-        cause: StartCause,
-        here: &DomuSnapshot,
-        first: PeerAnswers,
-    ) -> Option<PeerAnswers> {
-        if shared::should_wait_for_rivals(here, &first.snapshots, cause) {
-            return None;
-        }
-        if shared::first_answers_forbid_start(here, &first.snapshots, cause) {
-            return Some(first);
-        }
-        let second = self.ask(planned);
-        if shared::should_wait_for_rivals(here, &second.snapshots, cause) {
-            return None;
-        }
-        Some(PeerAnswers {
-            first_snapshots: first.snapshots,
-            ..second
-        })
     }
 }
