@@ -12,7 +12,7 @@ use crate::core::report::names::DomuName;
 use crate::core::stored::history::Operation;
 use crate::core::stored::state_file::Moment;
 use crate::host::context::Context;
-use crate::host::store::autostart_files::{self};
+use crate::host::store::autostart_files;
 use crate::host::store::config_copies;
 use crate::host::store::history::HistoryRecorder;
 use crate::lifecycle::LockedDomu;

@@ -31,7 +31,7 @@ use crate::host::store::autostart_files;
 use crate::host::store::history::HistoryRecorder;
 use crate::lifecycle::marks;
 use crate::lifecycle::{LockedDomu, inspect, peer, refuse_if_busy, unfinished_migration};
-use crate::migration::{self};
+use crate::migration;
 use crate::msg;
 use crate::start::inquiry::PeerQuery;
 use crate::system::To;
