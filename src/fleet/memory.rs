@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, HashSet};
 use crate::core::drbd::links::{DrbdLink, resource_connected_to};
 use crate::core::fleet::Fleet;
 use crate::core::inventory::{ConfigSummary, Inventory, InventoryScope};
-use crate::core::report::names::{DomuName, HostName, add_host};
+use crate::core::report::names::{DomuName, HostName, add_missing};
 use crate::core::report::xen::Domain;
 use crate::core::stored::dead_host::DeadHost;
 use crate::core::stored::domu_record::{StopMark, Takeover};
@@ -72,13 +72,8 @@ pub(crate) fn ask_past_absent_peers(system: &dyn System, host_state: &HostState)
     let mut next: Vec<HostName> = senders.filter(|host| is_absent(host)).cloned().collect();
     // A host with a disk may never have sent a list.
     for replica in &drbd.replicas {
-        for host in drbd
-            .absent_links(&replica.resource)
-            .iter()
-            .filter_map(DrbdLink::host)
-        {
-            add_host(&mut next, host);
-        }
+        let absent = drbd.absent_links(&replica.resource);
+        add_missing(&mut next, absent.iter().filter_map(DrbdLink::host).cloned());
     }
     let mut known = inventory::peers(host_state);
     known.push(us.clone());
@@ -93,7 +88,7 @@ pub(crate) fn ask_past_absent_peers(system: &dyn System, host_state: &HostState)
         // A host that counts as dead would only cost a timeout each minute.
         let (mut unanswered, to_ask): (Vec<_>, Vec<_>) = next
             .into_iter()
-            .partition(|host| declared.iter().any(|dead| dead.host.same_host(host)));
+            .partition(|host| declared.iter().any(|dead| dead.host == *host));
         let mut answers = Vec::new();
         for (host, answer) in peers.inventories(system, &to_ask, &all_domus, &to_probe) {
             match answer {

@@ -7,7 +7,7 @@
 use super::memory;
 use crate::core::drbd::links::hosts_of_section;
 use crate::core::inventory::InventoryScope;
-use crate::core::report::names::{DomuName, HostName, ResourceName, has_host};
+use crate::core::report::names::{DomuName, HostName, ResourceName};
 use crate::core::stored::remembered_fleet::{OwnGuest, RememberedFleet};
 use crate::host::observe::inspect::HostState;
 use crate::host::observe::inventory;
@@ -47,7 +47,7 @@ pub(crate) fn catch_up(
     let mut asked: Vec<HostName> = Vec::new();
     loop {
         let mut next = remembered.other_hosts(us);
-        let are_all_peers = next.iter().all(|host| has_host(&own_peers, host));
+        let are_all_peers = next.iter().all(|host| own_peers.contains(host));
         if are_all_peers && dead.is_empty() {
             return remembered;
         }
@@ -55,8 +55,8 @@ pub(crate) fn catch_up(
             return remembered;
         }
         next.retain(|host| {
-            !has_host(&asked, host)
-                && !has_host(&dead, host)
+            !asked.contains(host)
+                && !dead.contains(host)
                 && matches!(peers.state(host), PeerState::NotAsked | PeerState::Answered)
         });
         if next.is_empty() {

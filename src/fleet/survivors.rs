@@ -13,7 +13,7 @@
 //! This file does the exchange and saves the notes. [`crate::core::stored::absence`] decides on them.
 
 use crate::core::drbd::links::links;
-use crate::core::report::names::{HostName, ResourceName, has_host, unique};
+use crate::core::report::names::{HostName, ResourceName, unique};
 use crate::core::stored::absence::{AbsentPeer, SurvivorView};
 use crate::core::stored::dead_host::{BitmapUuids, DeadHost};
 use crate::host::observe::inspect::DrbdState;
@@ -112,14 +112,14 @@ fn learn_and_make_view(
     let mut our_view = Vec::new();
     for &name in resources {
         // Views are exchanged only between the survivors of the same resource.
-        if !has_host(&survivors(drbd, name), peer) {
+        if !survivors(drbd, name).contains(peer) {
             continue;
         }
         for mut absent in drbd.absent_peers(system, name) {
             let declared = declared_uuids(&dead_hosts, &absent);
             let theirs = their_view
                 .iter()
-                .find(|theirs| theirs.resource == *name && theirs.host.same_host(&absent.host));
+                .find(|theirs| theirs.resource == *name && theirs.host == absent.host);
             // There is a note to save if the peer has a proof that this host lacks, and both have
             // the same data generation.
             if let Some(rewritten) =
@@ -153,6 +153,6 @@ fn is_resync_target(drbd: &DrbdState, name: &ResourceName) -> bool {
 /// The bitmap UUIDs that were saved for this resource when the absent host was declared dead.
 fn declared_uuids<'a>(dead_hosts: &'a [DeadHost], absent: &AbsentPeer) -> Option<&'a BitmapUuids> {
     let mut dead_hosts = dead_hosts.iter();
-    let dead = dead_hosts.find(|dead| dead.host.same_host(&absent.host))?;
+    let dead = dead_hosts.find(|dead| dead.host == absent.host)?;
     dead.disks.get(&absent.resource)
 }

@@ -39,7 +39,7 @@ pub(crate) fn table_faults(
 fn entry_faults(system: &dyn System, host_state: &HostState, entry: &TableEntry) -> Vec<Fault> {
     let mut faults = Vec::new();
     for (host, column) in entry.hosts.iter().zip(&entry.host_columns) {
-        if host.same_host(&host_state.host) {
+        if *host == host_state.host {
             let found = msg!("{} is this host", host);
             faults.push(Fault::new(entry.line, *column, found, msg!("another host")));
         }

@@ -9,7 +9,7 @@ use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::{Exit, Failure, failed};
 use crate::core::report::message::Message;
-use crate::core::report::names::{DomuName, HostName, ResourceName, has_host, join, unique};
+use crate::core::report::names::{DomuName, HostName, ResourceName, join, unique};
 use crate::core::report::similar::most_similar;
 use crate::host::context::Context;
 use crate::host::observe::inspect::HostState;
@@ -168,7 +168,7 @@ pub(crate) fn check_host_name(fleet: &Fleet, host: &HostName) -> Result<(), Fail
     // With `floating` resources, drbd.conf names no hosts. A peer's name may then be known only
     // because the peer has sent its list of domUs.
     let known = unique(named.chain(fleet.here.received_lists.keys().cloned()));
-    if has_host(&known, host) {
+    if known.contains(host) {
         return Ok(());
     }
     // drbd.conf may have the name, if only it could be read.
@@ -182,12 +182,12 @@ pub(crate) fn check_host_name(fleet: &Fleet, host: &HostName) -> Result<(), Fail
         )));
     }
     // Only a host that is dead too may name it.
-    if has_host(&here.remembered.other_hosts(&here.host), host) {
+    if here.remembered.other_hosts(&here.host).contains(host) {
         return Ok(());
     }
     // Until it is retired, a replaced host can still be switched off.
     let mut former = here.former_replicas.iter();
-    if former.any(|it| it.host.same_host(host) && it.may_run_a_domu(&here.host)) {
+    if former.any(|it| it.host == *host && it.may_run_a_domu(&here.host)) {
         return Ok(());
     }
     let text = match most_similar(host.as_str(), &known) {

@@ -5,7 +5,7 @@ use super::memory;
 use crate::core::fleet::{Fleet, Verdict, WitnessedGuests};
 use crate::core::inventory::{ANSWERS_PING, InventoryScope, Reachability};
 use crate::core::report::message::Message;
-use crate::core::report::names::{HostName, has_host};
+use crate::core::report::names::HostName;
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::drbd_state;
 use crate::host::peers::Peers;
@@ -37,8 +37,8 @@ pub(crate) fn guests_running_on(
     host: &HostName,
 ) -> Result<WitnessedGuests, Message> {
     let us = hostname::host(system)?;
-    let is_in_fleet = has_host(&remembered_fleet::read(system).other_hosts(&us), host)
-        || drbd_state(system, &us).is_in_conf(host);
+    let remembered = remembered_fleet::read(system).other_hosts(&us);
+    let is_in_fleet = remembered.contains(host) || drbd_state(system, &us).is_in_conf(host);
     if !is_in_fleet {
         return Ok(WitnessedGuests::default());
     }

@@ -7,7 +7,7 @@
 
 use crate::core::drbd::links::{DrbdLink, links};
 use crate::core::report::message::Message;
-use crate::core::report::names::{HostName, ResourceName, has_host};
+use crate::core::report::names::{HostName, ResourceName};
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::core::start::{DiskDoubt, PeerAnswers};
 use crate::core::storage::{
@@ -83,7 +83,7 @@ pub(crate) fn filled_peers(
 ) -> Vec<DiskDoubt> {
     let mut doubts = Vec::new();
     for (name, host) in &record::known(system).filled_peers {
-        if names.contains(&name) && !answers.iter().any(|it| it.host.same_host(host)) {
+        if names.contains(&name) && !answers.iter().any(|it| it.host == *host) {
             doubts.push(DiskDoubt::FilledPeer(name.clone(), host.clone()));
         }
     }
@@ -153,7 +153,7 @@ pub(super) fn left_open_by_silent_hosts(
         silent.extend(dead_hosts::read(system).into_iter().map(|it| it.host));
     }
     for former in old_copies::possible_runners(system, us) {
-        if has_host(&silent, &former.host)
+        if silent.contains(&former.host)
             && all_resources_of(&planned.disks).contains(&&former.resource)
             && old_copies::may_have_been_needed(system, &former.resource)
         {

@@ -10,7 +10,7 @@ use crate::core::fleet::is_useless_migration_domain;
 use crate::core::placement::Placement;
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;
-use crate::core::report::names::{DomuName, ResourceName, has_host};
+use crate::core::report::names::{DomuName, ResourceName};
 use crate::core::report::xen::Domain;
 use crate::core::snapshot::{DomuSnapshot, domain_name_kind};
 use crate::core::start::forecast;
@@ -309,7 +309,7 @@ impl<'a> WantedStart<'a> {
         for (host, list) in host_state.received_lists(system) {
             let is_connected =
                 || resource_connected_to(&drbd.replicas, &drbd.conf.resources, host).is_some();
-            if has_host(&answers.unanswered_hosts, host) || (is_by_name && is_connected()) {
+            if answers.unanswered_hosts.contains(host) || (is_by_name && is_connected()) {
                 let replicas = drbd
                     .replicas
                     .iter()

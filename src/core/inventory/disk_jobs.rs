@@ -83,12 +83,12 @@ impl Inventory {
     /// Whether a move has disconnected the disk, and has yet to bring up its new replica.
     pub(crate) fn awaits_new_replica(&self, name: &ResourceName, hosts: &[&Inventory]) -> bool {
         let is_down = |site: &Site| {
-            let there = hosts.iter().find(|it| it.host.same_host(&site.host));
+            let there = hosts.iter().find(|it| it.host == site.host);
             there.is_some_and(|it| !it.replica(name).is_some_and(Replica::is_up))
         };
         // While both drbd.confs still connect the two, a StandAlone link may be a split brain.
         let is_still_a_peer = |old: &HostName| {
-            let there = hosts.iter().find(|it| it.host.same_host(old));
+            let there = hosts.iter().find(|it| it.host == *old);
             there.is_some_and(|it| it.resource_config(name).is_some())
                 && self
                     .resource_config(name)
@@ -115,7 +115,7 @@ impl Inventory {
     pub(crate) fn has_job_with(&self, host: &HostName) -> bool {
         let jobs = self.unfinished_disks.iter();
         let mut sites = jobs.flat_map(|job| job.sites.iter().chain(job.leaving_site()));
-        sites.any(|site| site.host.same_host(host))
+        sites.any(|site| site.host == *host)
     }
 
     /// One for each command, and one for each cancelled job. `hosts` are all that have answered. A

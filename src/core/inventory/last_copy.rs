@@ -49,10 +49,10 @@ impl Inventory {
         let (mut first, mut condition) = (Steps::new(), msg!("the newer data cannot be rescued"));
         for site in &job.sites {
             let mut dead = hosts.iter().flat_map(|it| &it.dead_hosts);
-            match hosts.iter().find(|it| it.host.same_host(&site.host)) {
+            match hosts.iter().find(|it| it.host == site.host) {
                 Some(there) if there.has_lost_data_of(name) => failed = Some(*there),
                 Some(there) => sound = Some(*there),
-                None if dead.any(|it| it.host.same_host(&site.host)) => {}
+                None if dead.any(|it| it.host == site.host) => {}
                 None => {
                     let failover = OwnCommand::failover_fleet(&site.host);
                     first.push((&self.host, vec![failover.to_string()]));

@@ -2,7 +2,7 @@
 
 use super::Inventory;
 use crate::core::drbd::links::{DrbdLink, all_links, hosts_of_section, resource_connected_to};
-use crate::core::report::names::{HostName, ResourceName, add_host, has_host};
+use crate::core::report::names::{HostName, ResourceName, unique};
 
 impl Inventory {
     /// The links of all resources of this host.
@@ -26,12 +26,12 @@ impl Inventory {
         // may also be at the end of an unconnected link for which no host is named, as with
         // `floating`.
         found.retain(|host| {
-            has_host(&named_in_drbd_conf, host)
+            named_in_drbd_conf.contains(host)
                 || unconnected.iter().any(|link| link.may_lead_to(host))
         });
         // A connection rules a host out only if it is certain which host is at its other end.
         for connected_host in connected.iter().filter_map(DrbdLink::host) {
-            found.retain(|host| !host.same_host(connected_host));
+            found.retain(|host| host != connected_host);
         }
         found
     }
@@ -39,11 +39,7 @@ impl Inventory {
     /// The other hosts that drbd.conf names for the resources of this host.
     pub(crate) fn drbd_peer_hosts(&self) -> Vec<HostName> {
         let sections = self.configured.iter().flat_map(|config| &config.peers);
-        let mut hosts = Vec::new();
-        for host in sections.flat_map(hosts_of_section) {
-            add_host(&mut hosts, &host);
-        }
-        hosts
+        unique(sections.flat_map(hosts_of_section))
     }
 }
 
@@ -51,25 +47,21 @@ impl Inventory {
 /// those that may use one of its disks.
 pub(crate) fn hosts_that_may_have_domus(inventory: &Inventory) -> Vec<HostName> {
     let mut hosts = Vec::new();
-    for entry in &inventory.state_entries {
-        add_host(&mut hosts, &entry.host);
-    }
+    hosts.extend(inventory.state_entries.iter().map(|it| it.host.clone()));
     // The peers that the kernel shows, unless it shows them as Secondary.
     for link in inventory.links() {
         let is_in_kernel = link.peer.is_some();
         let peer_may_be_primary = is_in_kernel && !link.is_secondary();
         if peer_may_be_primary {
-            for host in &link.hosts {
-                add_host(&mut hosts, host);
-            }
+            hosts.extend(link.hosts);
         }
     }
     // The peers that drbd.conf names and whose role is unknown, as when the resource is down.
     // One without a host name cannot be asked.
     for (_resource, host) in &inventory.peers_not_shown_by_kernel {
         if let Some(Ok(host)) = host.as_deref().map(str::parse) {
-            add_host(&mut hosts, &host);
+            hosts.push(host);
         }
     }
-    hosts
+    unique(hosts)
 }

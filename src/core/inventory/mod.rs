@@ -36,7 +36,7 @@ use crate::core::inventory::damage::DamagedFile;
 use crate::core::inventory::notifier::Notifier;
 use crate::core::inventory::xendomains::XendomainsSnapshot;
 use crate::core::report::message::Message;
-use crate::core::report::names::{DomuName, HostName, ResourceName, add_host};
+use crate::core::report::names::{DomuName, HostName, ResourceName, unique};
 use crate::core::report::stored_note::StoredNote;
 use crate::core::report::xen::{Domain, Toolstack};
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
@@ -469,7 +469,7 @@ impl Inventory {
     }
 
     pub(crate) fn has_declared_dead(&self, host: &HostName) -> bool {
-        self.dead_hosts.iter().any(|dead| dead.host.same_host(host))
+        self.dead_hosts.iter().any(|dead| dead.host == *host)
     }
 
     /// This host, and all that its table, its state file, its disk jobs and DRBD name.
@@ -478,13 +478,10 @@ impl Inventory {
         let in_table = self.table_entries.iter().flat_map(|entry| &entry.hosts);
         // A member stays one after its last disk has moved away.
         let members = self.cluster.iter().flat_map(|report| &report.members);
-        for host in self.peers.iter().chain(in_table).chain(members) {
-            add_host(&mut hosts, host);
-        }
-        for host in &[hosts_that_may_have_domus(self), self.hosts_of_disk_jobs()].concat() {
-            add_host(&mut hosts, host);
-        }
-        hosts
+        hosts.extend(self.peers.iter().chain(in_table).chain(members).cloned());
+        hosts.extend(hosts_that_may_have_domus(self));
+        hosts.extend(self.hosts_of_disk_jobs());
+        unique(hosts)
     }
 }
 

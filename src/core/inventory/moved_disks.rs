@@ -7,7 +7,7 @@ use crate::core::drbd::{Disk, Replica, ResourceConfig, Role};
 use crate::core::report::advice::Advice;
 use crate::core::report::command::OwnCommand;
 use crate::core::report::message::Message;
-use crate::core::report::names::{DomuName, HostName, ResourceName, has_host, join};
+use crate::core::report::names::{DomuName, HostName, ResourceName, join};
 use crate::core::stored::former_replica::{FormerReplica, MoveNews, was_replaced};
 use crate::msg;
 
@@ -55,7 +55,7 @@ impl Inventory {
         let is_its_move = |job: &UnfinishedDisk| {
             job.resource == *name
                 && job.leaving_site().is_some_and(|it| it.host == self.host)
-                && job.sites.iter().any(|it| it.host.same_host(other))
+                && job.sites.iter().any(|it| it.host == *other)
         };
         self.read_errors.is_empty()
             && self.replica(name).is_none()
@@ -98,7 +98,7 @@ impl Inventory {
     /// The moves away from another host that this one can tell of.
     pub(crate) fn news_for(&self, other: &HostName) -> Vec<MoveNews> {
         let records = self.former_replicas.iter();
-        let about_it = records.filter(|it| it.host.same_host(other));
+        let about_it = records.filter(|it| it.host == *other);
         about_it.filter_map(|it| self.news_of(it)).collect()
     }
 
@@ -178,7 +178,7 @@ impl Inventory {
         let mut problems = Vec::new();
         for config in &self.configs {
             let targets = self.table_hosts(&config.domu);
-            let is_home = !targets.is_empty() && !has_host(targets, &self.host);
+            let is_home = !targets.is_empty() && !targets.contains(&self.host);
             let is_ours = is_home || self.has_domain_of(&config.domu);
             // The job's own problem names the command.
             let is_moving = config
@@ -209,7 +209,7 @@ impl Inventory {
             disks.push((name, hosts));
         }
         let standbys = disks.iter().flat_map(|(_, hosts)| hosts);
-        let has_all = |host: &HostName| disks.iter().all(|(_, hosts)| has_host(hosts, host));
+        let has_all = |host: &HostName| disks.iter().all(|(_, hosts)| hosts.contains(host));
         if standbys.clone().any(has_all) {
             return None;
         }
@@ -218,16 +218,16 @@ impl Inventory {
         // Of two hosts that were left, one with an old copy could not take that disk back.
         let was_left = |host: &HostName| {
             let records = self.former_replicas.iter();
-            let its = records
-                .filter(|it| config.resources.contains(&it.resource) && it.host.same_host(host));
+            let its =
+                records.filter(|it| config.resources.contains(&it.resource) && it.host == *host);
             its.map(|it| it.has_old_copy).max()
         };
-        let is_in_table = |host: &HostName| has_host(self.table_hosts(&config.domu), host);
+        let is_in_table = |host: &HostName| self.table_hosts(&config.domu).contains(host);
         let target = standbys.min_by_key(|host| (was_left(host), !is_in_table(host)))?;
         let (mut places, mut commands) = (Vec::new(), Vec::new());
         for (name, hosts) in &disks {
             places.push(msg!("{} on {}", name, join(hosts, ", ")));
-            if !has_host(hosts, target) {
+            if !hosts.contains(target) {
                 commands.push(OwnCommand::MoveDisk {
                     name: name.as_str(),
                     from: hosts.iter().max_by_key(|host| was_left(host))?,

@@ -5,7 +5,7 @@ use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;
 use crate::core::report::finding::{Finding, Severity};
 use crate::core::report::message::Message;
-use crate::core::report::names::{DomuName, HostName, ResourceName, has_host};
+use crate::core::report::names::{DomuName, HostName, ResourceName};
 use crate::core::stored::former_replica::FormerReplica;
 use crate::core::stored::stale_generations::OldGeneration;
 use crate::msg;
@@ -140,7 +140,7 @@ impl HostProblem {
         let mut note = record.note();
         let is_written = abandoned
             .iter()
-            .any(|it| it.resource == record.resource && has_host(&record.now_on, &it.host));
+            .any(|it| it.resource == record.resource && record.now_on.contains(&it.host));
         if !is_written {
             return HostProblem::new(ProblemKind::OldCopy, note.what, note.advice.pop());
         }

@@ -5,7 +5,7 @@ use crate::core::drbd::policies::SplitBrainPolicies;
 use crate::core::drbd::{Options, Peer, Replica, ResourceConfig, Role};
 use crate::core::report::advice::Advice;
 use crate::core::report::message::Message;
-use crate::core::report::names::{HostName, ResourceName, has_host, unique};
+use crate::core::report::names::{HostName, ResourceName, unique};
 use crate::core::report::similar::did_you_mean;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::storage::{self, DiskSnapshot};
@@ -196,13 +196,13 @@ impl DomuSnapshot {
         let mut hosts_per_disk = self.all_replicas().map(hosts_with_disk);
         let mut hosts = hosts_per_disk.next().unwrap_or_default();
         for others in hosts_per_disk {
-            hosts.retain(|host| has_host(&others, host));
+            hosts.retain(|host| others.contains(host));
         }
         hosts
     }
 
     pub(crate) fn has_all_disks_on(&self, host: &HostName) -> bool {
-        has_host(&self.hosts_with_all_disks(), host)
+        self.hosts_with_all_disks().contains(host)
     }
 
     /// Whether one of its resources has a disk on three or more hosts.

@@ -30,10 +30,7 @@ pub(crate) fn may_fetch_by_files(
     if table_hosts.is_none() && state_entry.is_none() {
         return None;
     }
-    let is_in_table = table_hosts
-        .into_iter()
-        .flatten()
-        .any(|other| other.same_host(host));
+    let is_in_table = table_hosts.is_some_and(|hosts| hosts.contains(host));
     let has_come_from = state_entry.is_some_and(|state_entry| state_entry.is_visiting_from(host));
     Some(is_in_table || has_come_from)
 }

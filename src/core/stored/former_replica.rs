@@ -75,11 +75,11 @@ impl FormerReplica {
 
     /// Whether the host may have failed a domU over onto its old copy. `us` has this record.
     pub(crate) fn may_run_a_domu(&self, us: &HostName) -> bool {
-        self.has_old_copy && !self.is_retired && !self.host.same_host(us)
+        self.has_old_copy && !self.is_retired && self.host != *us
     }
 
     pub(crate) fn is_old_copy(&self, resource: &ResourceName, host: &HostName) -> bool {
-        self.has_old_copy && self.resource == *resource && self.host.same_host(host)
+        self.has_old_copy && self.resource == *resource && self.host == *host
     }
 
     /// What `holder`, which has this record, can tell the former host. `None`: it has no old copy,
@@ -93,7 +93,7 @@ impl FormerReplica {
     ) -> Option<MoveNews> {
         let is_filled = !is_job_unfinished
             || replica.is_some_and(|it| it.is_up_to_date() && it.peers_are_up_to_date());
-        let is_current = !self.host.same_host(holder) && !configured.may_have_host(&self.host);
+        let is_current = self.host != *holder && !configured.may_have_host(&self.host);
         let mut now_on = vec![holder.clone()];
         now_on.extend(configured.hosts().filter_map(|host| host.parse().ok()));
         (self.has_old_copy && is_filled && is_current).then(|| MoveNews {

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::core::config::file_error::printable;
 use crate::core::report::advice::Advice;
-use crate::core::report::names::{DomuName, HostName, ResourceName, add_host, has_host};
+use crate::core::report::names::{DomuName, HostName, ResourceName, unique};
 use crate::core::stored::dead_host::{BitmapUuids, DeadHost};
 use crate::core::stored::domu_record::StopMark;
 use crate::msg;
@@ -89,7 +89,7 @@ impl RememberedHost {
 
     /// Whether the guest of that name on this record's `host` is another one.
     fn has_namesake_of(&self, host: &HostName, guest: &OwnGuest<'_>) -> bool {
-        let has_its_disks = has_host(&guest.disk_hosts, host);
+        let has_its_disks = guest.disk_hosts.contains(host);
         match self.beside_namesakes.get(guest.name) {
             Some(NameClaim { resources, .. }) => {
                 !has_its_disks || !resources.iter().any(|it| guest.resources.contains(it))
@@ -147,22 +147,16 @@ impl RememberedFleet {
 
     /// Whether the host counts as dead on any other.
     pub(crate) fn is_called_dead(&self, host: &HostName) -> bool {
-        let mut dead = self.0.values().flat_map(|record| record.dead.keys());
-        dead.any(|it| it.same_host(host))
+        self.0.values().any(|record| record.dead.contains_key(host))
     }
 
     /// The serial of the dead host's record, if by that record it has called `us` dead too. Both
     /// must have parted at the same generation: otherwise they have been connected in between.
     pub(crate) fn serial_if_mutual(&self, dead: &DeadHost, us: &HostName) -> Option<u32> {
-        let is_mutual = |record: &&RememberedHost| {
-            let about_us = record.dead.iter().filter(|(host, _)| host.same_host(us));
-            let mut disks = about_us.flat_map(|(_, disks)| disks);
-            disks.any(|(name, uuids)| dead.disks.get(name) == Some(uuids))
-        };
-        self.records_of(&dead.host)
-            .filter(is_mutual)
-            .map(|record| record.serial)
-            .max()
+        let record = self.0.get(&dead.host)?;
+        let mut disks = record.dead.get(us)?.iter();
+        let is_mutual = disks.any(|(name, uuids)| dead.disks.get(name) == Some(uuids));
+        is_mutual.then_some(record.serial)
     }
 
     pub(crate) fn note_maintenance(&mut self, host: &HostName, maintenance: Option<String>) {
@@ -235,7 +229,7 @@ impl RememberedFleet {
     ) -> Vec<(&HostName, Option<&NameClaim>)> {
         let mut namesakes = Vec::new();
         for (host, record) in &self.0 {
-            if !host.same_host(us) && record.has_namesake_of(host, guest) {
+            if host != us && record.has_namesake_of(host, guest) {
                 namesakes.push((host, record.beside_namesakes.get(guest.name)));
             }
         }
@@ -249,19 +243,13 @@ impl RememberedFleet {
         domu: &DomuName,
         stop: &StopMark,
     ) -> bool {
-        self.records_of(host).any(|record| {
-            record
-                .starts
-                .get(domu)
-                .is_some_and(|serial| *serial > stop.serial)
-        })
+        let start = self.0.get(host).and_then(|record| record.starts.get(domu));
+        start.is_some_and(|serial| *serial > stop.serial)
     }
 
     /// Tells of the maintenance in which a host was last seen, which may be why it is silent.
     pub(crate) fn maintenance_remark(&self, host: &HostName) -> Option<Advice> {
-        let state = self
-            .records_of(host)
-            .find_map(|record| record.maintenance.as_ref())?;
+        let state = self.0.get(host)?.maintenance.as_ref()?;
         Some(Advice::Do(msg!("It was last seen {}.", printable(state))))
     }
 
@@ -285,7 +273,7 @@ impl RememberedFleet {
     /// Notes the hosts that `setup ALL` has joined to `us`.
     pub(crate) fn note_members(&mut self, us: &HostName, mut members: Vec<HostName>) {
         let near = self.with_peers(vec![us.clone()]);
-        members.retain(|host| !has_host(&near, host));
+        members.retain(|host| !near.contains(host));
         if members != self.distant_members(us) {
             self.update(us, |record| record.distant_members = members);
         }
@@ -305,10 +293,10 @@ impl RememberedFleet {
     /// These hosts, their peers, and so on.
     fn with_peers(&self, mut hosts: Vec<HostName>) -> Vec<HostName> {
         let mut next = 0;
-        while let Some(host) = hosts.get(next).cloned() {
-            for peer in self.records_of(&host).flat_map(|record| &record.peers) {
-                if hosts.len() <= MAX_HOSTS {
-                    add_host(&mut hosts, peer);
+        while let Some(host) = hosts.get(next) {
+            for peer in self.peers_of(host) {
+                if hosts.len() <= MAX_HOSTS && !hosts.contains(peer) {
+                    hosts.push(peer.clone());
                 }
             }
             next += 1;
@@ -318,22 +306,16 @@ impl RememberedFleet {
 
     /// The peers of these hosts, without those that are `known`.
     pub(crate) fn hosts_behind(&self, hosts: &[HostName], known: &[HostName]) -> Vec<HostName> {
-        let mut behind = Vec::new();
-        for record in hosts.iter().flat_map(|host| self.records_of(host)) {
-            for peer in &record.peers {
-                if !has_host(known, peer) && known.len() + behind.len() < MAX_HOSTS {
-                    add_host(&mut behind, peer);
-                }
-            }
-        }
+        let peers = hosts.iter().flat_map(|host| self.peers_of(host));
+        let mut behind = unique(peers.filter(|peer| !known.contains(peer)).cloned());
+        behind.truncate(MAX_HOSTS.saturating_sub(known.len()));
         behind
     }
 
     /// Drops the records of the hosts that no host of the fleet names any more.
     pub(crate) fn forget_retired_hosts(&mut self, us: &HostName) {
         let others = self.other_hosts(us);
-        self.0
-            .retain(|host, _| host == us || has_host(&others, host));
+        self.0.retain(|host, _| host == us || others.contains(host));
     }
 
     pub(crate) fn forget_domu(&mut self, domu: &DomuName) {
@@ -343,13 +325,12 @@ impl RememberedFleet {
     }
 
     pub(crate) fn forget_domu_on(&mut self, host: &HostName, domu: &DomuName) {
-        for (name, record) in &mut self.0 {
-            if name.same_host(host) && (record.wants(domu) || record.starts.contains_key(domu)) {
+        if self.0.contains_key(host) {
+            self.update(host, |record| {
                 record.domus.retain(|other| other != domu);
                 record.down.retain(|other| other != domu);
                 record.starts.remove(domu);
-                record.serial = record.serial.saturating_add(1);
-            }
+            });
         }
     }
 
@@ -369,15 +350,13 @@ impl RememberedFleet {
 
     /// The domUs of the host when it was last seen.
     pub(crate) fn domus_on(&self, host: &HostName) -> Vec<DomuName> {
-        self.records_of(host)
-            .flat_map(|record| record.domus.clone())
-            .collect()
+        self.0.get(host).map_or(Vec::new(), |it| it.domus.clone())
     }
 
     /// The same, and those that no host was running. Their alarm must outlast the host.
     pub(crate) fn domus_wanted_on(&self, host: &HostName) -> Vec<DomuName> {
         let mut domus = self.domus_on(host);
-        for domu in self.records_of(host).flat_map(|record| &record.down) {
+        for domu in self.0.get(host).iter().flat_map(|record| &record.down) {
             if !self.0.values().any(|other| other.domus.contains(domu)) {
                 domus.push(domu.clone());
             }
@@ -393,9 +372,8 @@ impl RememberedFleet {
             .collect()
     }
 
-    fn records_of<'a>(&'a self, host: &'a HostName) -> impl Iterator<Item = &'a RememberedHost> {
-        let records = self.0.iter().filter(|(name, _)| name.same_host(host));
-        records.map(|(_, record)| record)
+    fn peers_of(&self, host: &HostName) -> &[HostName] {
+        self.0.get(host).map_or(&[], |record| &record.peers)
     }
 }
 

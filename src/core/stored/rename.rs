@@ -3,7 +3,7 @@
 
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;
-use crate::core::report::names::{HostName, has_host};
+use crate::core::report::names::HostName;
 use crate::core::stored::state_file::StateFile;
 use crate::msg;
 
@@ -34,17 +34,14 @@ impl HostRename<'_> {
         without_key: &[HostName],
     ) -> Option<Note> {
         let (old, new) = (self.old, self.new);
-        if old == new {
-            return Some(Note::new(
-                msg!("The old and the new name are the same."),
-                None,
-            ));
+        if old.as_str() == new.as_str() {
+            return Some(msg!("The old and the new name are the same.").into());
         }
         // A name that only gains or loses its domain is the same host.
-        if old.same_host(new) {
+        if old == new {
             return None;
         }
-        if old.same_host(this_host) {
+        if old == this_host {
             let advice = Advice::Do(msg!("Change its host name first."));
             return Some(Note::new(
                 msg!("This host is still called {}.", this_host),
@@ -54,9 +51,9 @@ impl HostRename<'_> {
         // drbd.conf must have the new name if this host was renamed, or a peer with a disk. Once
         // drbd.conf has a peer's new name, that peer seems to have no key, as its key still has the
         // old name. So any peer without a key may be the renamed one.
-        let needs_new_name = new.same_host(this_host) || !without_key.is_empty();
-        let lacks_new_name = !configured.is_empty() && !has_host(configured, new);
-        let what = if has_host(configured, old) {
+        let needs_new_name = new == this_host || !without_key.is_empty();
+        let lacks_new_name = !configured.is_empty() && !configured.contains(new);
+        let what = if configured.contains(old) {
             msg!("drbd.conf still has a host {}.", old)
         } else if needs_new_name && lacks_new_name {
             msg!("drbd.conf has no host {}.", new)
@@ -76,7 +73,7 @@ impl HostRename<'_> {
                 entry.previous_host.as_mut(),
             ];
             for host in hosts.into_iter().flatten() {
-                if host.same_host(self.old) {
+                if host == self.old {
                     *host = self.new.clone();
                 }
             }
@@ -86,13 +83,8 @@ impl HostRename<'_> {
     /// Whether the renamed host wrote this state file under its old name. A file that has the new
     /// name as the other host of a migration belongs to a peer.
     pub(crate) fn is_state_file_of_renamed_host(self, file: &StateFile) -> bool {
-        file.written_by
-            .as_ref()
-            .is_some_and(|writer| writer.same_host(self.old))
-            && !file
-                .state_entries
-                .iter()
-                .any(|entry| entry.host.same_host(self.new))
+        file.written_by.as_ref() == Some(self.old)
+            && file.state_entries.iter().all(|it| it.host != *self.new)
     }
 
     /// Binds the migration key of the renamed host to its new name. Nothing else changes.
@@ -109,7 +101,7 @@ impl HostRename<'_> {
     /// The line with the new name. `None` unless it is the migration key of the renamed host.
     fn rename_in_key_line(self, line: &str) -> Option<String> {
         let (start, name) = peer_in_line(line)?;
-        if !name.parse::<HostName>().ok()?.same_host(self.old) {
+        if name.parse::<HostName>().ok()? != *self.old {
             return None;
         }
         let (before, after) = (&line[..start], &line[start + name.len()..]);

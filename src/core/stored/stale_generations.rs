@@ -245,7 +245,7 @@ impl StaleGenerations {
         for entry in entries.iter().filter(|it| !it.calls_it_current()) {
             let has_left_it = |it: &Entry| {
                 it.cause == EntryCause::Failover
-                    && it.data.host.same_host(&entry.data.host)
+                    && it.data.host == entry.data.host
                     && it.data.uuids == entry.data.uuids
             };
             if entry.continued_as.is_none() || entries.iter().any(has_left_it) {
@@ -274,7 +274,7 @@ impl StaleGenerations {
     pub(crate) fn has_outlived(&self, us: &HostName, left: &OldGeneration, is_heard: bool) -> bool {
         let about = |host: &HostName| {
             let mut found = self.entries_of(&left.resource).to_vec();
-            found.retain(|it| it.data.uuids == left.uuids && it.data.host.same_host(host));
+            found.retain(|it| it.data.uuids == left.uuids && it.data.host == *host);
             found.retain(|it| !it.calls_it_current() && it.continued_as.is_none());
             found
         };

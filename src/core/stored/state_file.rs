@@ -194,8 +194,7 @@ impl StateEntry {
     /// Whether the domU is visiting, and came from `host` or has its home there.
     pub(crate) fn is_visiting_from(&self, host: &HostName) -> bool {
         self.state == MigrationState::Visiting
-            && (self.host.same_host(host)
-                || self.home.as_ref().is_some_and(|home| home.same_host(host)))
+            && (self.host == *host || self.home.as_ref() == Some(host))
     }
 
     /// The entry in a few words: `away on dom0-beta`.
@@ -226,7 +225,7 @@ impl StateFile {
     pub(crate) fn other_writer(&self, this_host: &HostName) -> Option<&HostName> {
         self.written_by
             .as_ref()
-            .filter(|writer| !writer.same_host(this_host))
+            .filter(|writer| *writer != this_host)
     }
 
     pub fn state_entry(&self, domu: &DomuName) -> Option<&StateEntry> {

@@ -57,6 +57,6 @@ pub(crate) fn update(
 
 impl WatchedPeer {
     pub(crate) fn is_about(&self, resource: &ResourceName, host: &HostName) -> bool {
-        self.resource == *resource && self.host.same_host(host)
+        self.resource == *resource && self.host == *host
     }
 }

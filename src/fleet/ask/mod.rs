@@ -25,7 +25,7 @@ pub(crate) use transitive::ask_transitively;
 use super::{dependents, local};
 use crate::core::fleet::{Fleet, HostAnswer};
 use crate::core::inventory::{HostProblem, Inventory, InventoryScope, hosts_that_may_have_domus};
-use crate::core::report::names::{DomuName, HostName, add_host, has_host};
+use crate::core::report::names::{DomuName, HostName, add_missing, unique};
 use crate::core::snapshot::DomuSnapshot;
 use crate::fleet::{memory, own_inventory};
 use crate::host::context::Context;
@@ -171,19 +171,12 @@ pub(crate) fn ask_with_optional_hosts(
     // A member without disks has no peers, and may yet have to do the cluster's failover.
     let members = cluster_status::members(system);
     let optional_hosts = &[optional_hosts, &members, &here.hosts_of_disk_jobs()].concat();
-    let mut needed = here.peers.clone();
-    for host in hosts_that_may_have_domus(&here).iter().chain(also) {
-        add_host(&mut needed, host);
-    }
-    let mut asked_first = needed.clone();
+    let mut needed = [&here.peers, &hosts_that_may_have_domus(&here), also].concat();
     // The remembered hosts may lie behind one that is dead, and cannot name them.
     let remembered_hosts = memory::other_hosts(system, &here);
-    for host in optional_hosts.iter().chain(&remembered_hosts) {
-        add_host(&mut asked_first, host);
-    }
-    for former in old_copies::possible_runners(system, &here.host) {
-        add_host(&mut asked_first, &former.host);
-    }
+    let mut asked_first = unique([&needed[..], optional_hosts, &remembered_hosts].concat());
+    let former_hosts = old_copies::possible_runners(system, &here.host).into_iter();
+    add_missing(&mut asked_first, former_hosts.map(|it| it.host));
     let mut peers = Peers::new(system, &here.host);
     let all_answers =
         transitive::ask_through(system, &mut peers, &here, asked_first, request, |there| {
@@ -191,15 +184,12 @@ pub(crate) fn ask_with_optional_hosts(
             [there.known_hosts(), remembered_there].concat()
         });
     for there in all_answers.iter().flat_map(|asked| &asked.answer) {
-        for host in &hosts_that_may_have_domus(there) {
-            add_host(&mut needed, host);
-        }
+        needed.extend(hosts_that_may_have_domus(there));
     }
 
-    let is_needed = |host: &HostName| needed.iter().any(|name| name.same_host(host));
     let (answers, unrelated_hosts) = all_answers
         .into_iter()
-        .partition(|asked: &HostAnswer| asked.answer.is_ok() || is_needed(&asked.host));
+        .partition(|asked: &HostAnswer| asked.answer.is_ok() || needed.contains(&asked.host));
     let mut fleet = Fleet {
         unrelated_hosts,
         ..Fleet::new(here, answers)
@@ -228,7 +218,7 @@ pub(crate) fn ask_with_optional_hosts(
         still_named.extend(fleet.inventories().iter().flat_map(|it| it.known_hosts()));
         fleet
             .unrelated_hosts
-            .retain(|asked| has_host(&still_named, &asked.host));
+            .retain(|asked| still_named.contains(&asked.host));
     } else {
         fleet.here.remembered = memory::recall(&fleet.inventories(), &request.scopes);
         fleet.need_last_hosts_of_unseen_domus();

@@ -4,7 +4,7 @@
 use super::{FleetRequest, WithoutKey};
 use crate::core::fleet::{HostAnswer, NoAnswer, NoAnswerKind, mark_mistyped_hosts};
 use crate::core::inventory::Inventory;
-use crate::core::report::names::{HostName, add_host};
+use crate::core::report::names::{HostName, add_missing};
 use crate::core::stored::rename::HostRename;
 use crate::host::observe::renames;
 use crate::host::peers::Peers;
@@ -42,7 +42,7 @@ pub(super) fn ask_through(
     mut hosts_named_by: impl FnMut(&Inventory) -> Vec<HostName>,
 ) -> Vec<HostAnswer> {
     let this_host = &here.host;
-    hosts.retain(|host| !host.same_host(this_host));
+    hosts.retain(|host| host != this_host);
     if request.without_key == WithoutKey::AskNobody && !peers.has_key() {
         let old_name = renames::own_old_name(system, this_host);
         let new = this_host;
@@ -68,11 +68,9 @@ pub(super) fn ask_through(
         for host in named_hosts {
             // A host that was asked by its address is in `hosts` under that, while the others give
             // its name. Its inventory shows that it is not new.
-            let has_answered = inventories
-                .iter()
-                .any(|inventory| inventory.host.same_host(&host));
-            if !has_answered && !host.same_host(this_host) && hosts.len() < limit {
-                add_host(&mut hosts, &host);
+            let has_answered = inventories.iter().any(|inventory| inventory.host == host);
+            if !has_answered && host != *this_host && hosts.len() < limit {
+                add_missing(&mut hosts, [host]);
             }
         }
     }
@@ -107,7 +105,7 @@ fn ask_unless_known(
     let mut to_ask = Vec::new();
     for host in hosts {
         let mut known = request.earlier_failures.iter().chain(&request.surveyed);
-        match known.find(|known| known.host.same_host(host)) {
+        match known.find(|known| known.host == *host) {
             Some(known) => answers.push(known.clone()),
             None => to_ask.push(host.clone()),
         }

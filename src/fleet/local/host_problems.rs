@@ -85,7 +85,7 @@ impl LocalStatus {
     /// which its failover has left down.
     fn unstarted_guest_problem(&self, system: &dyn System) -> Option<HostProblem> {
         let (here, host_state) = (&self.fleet.here, &self.host_state);
-        let has_list = |host: &HostName| here.received_lists.keys().any(|it| it.same_host(host));
+        let has_list = |host: &HostName| here.received_lists.contains_key(host);
         let dead = here.dead_hosts.iter().find(|it| !has_list(&it.host))?;
         let mut left = Vec::new();
         for replica in &here.replicas {

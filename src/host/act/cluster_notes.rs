@@ -50,11 +50,7 @@ pub(crate) fn note_old_data_of_all(
     resources: &[ResourceName],
 ) -> Result<(), Message> {
     let members = our_config(system).map_or(Vec::new(), |config| config.members);
-    let Some(id) = members
-        .iter()
-        .find(|it| it.name.same_host(host))
-        .map(|it| it.id)
-    else {
+    let Some(id) = members.iter().find(|it| it.name == *host).map(|it| it.id) else {
         return Err(msg!("cannot read the cluster's configuration"));
     };
     let value = author_and_time(system, us);

@@ -10,7 +10,7 @@ use crate::core::cluster::unattended::is_stalled_by_fencing;
 use crate::core::drbd::links::DrbdLink;
 use crate::core::drbd::{DrbdVersion, ResourceConfig};
 use crate::core::report::message::Message;
-use crate::core::report::names::{HostName, ResourceName, has_host};
+use crate::core::report::names::{HostName, ResourceName};
 use crate::drbd;
 use crate::host::observe::cluster_status;
 use crate::host::observe::inspect::DrbdState;
@@ -83,7 +83,7 @@ impl Stall<'_> {
         status: &ClusterStatus,
         vouched_for: &[HostName],
     ) -> bool {
-        let is_dead = |host: &HostName| status.is_down(host) || has_host(vouched_for, host);
+        let is_dead = |host: &HostName| status.is_down(host) || vouched_for.contains(host);
         self.lost_links
             .iter()
             .all(|link| link.host().is_some_and(is_dead))

@@ -14,7 +14,7 @@ use crate::core::drbd::Role;
 use crate::core::inventory::domu_of;
 use crate::core::placement::{HostRecords, Placement};
 use crate::core::report::check::Check;
-use crate::core::report::names::{DomuName, HostName, ResourceName, add_host, has_host, unique};
+use crate::core::report::names::{DomuName, HostName, ResourceName, add_missing, unique};
 use crate::core::standby::describe::InOtherLists;
 use crate::core::storage::{all_resources_of, own_resources_of};
 use crate::core::stored::domu_list::KeptConfig;
@@ -143,7 +143,7 @@ impl HostState {
             .iter()
             .filter(|listed| !listed.is_removed)
             .filter_map(|listed| listed.entry.as_ref())
-            .filter(|entry| has_host(&entry.hosts, &self.host))
+            .filter(|entry| entry.hosts.contains(&self.host))
             .any(|entry| self.has_ignore_disks_option(&entry.options))
     }
 
@@ -166,9 +166,10 @@ impl HostState {
         peer: &HostName,
         domu: &DomuName,
     ) -> Option<KeptConfig> {
-        let mut lists = self.received_lists(system).iter();
-        let (_, list) = lists.find(|(host, _)| host.same_host(peer))?;
-        let record = list.current_record(domu)?;
+        let record = self
+            .received_lists(system)
+            .get(peer)?
+            .current_record(domu)?;
         Some(KeptConfig {
             version: record.config.clone()?,
             resources: record.resources.clone(),
@@ -258,9 +259,7 @@ impl HostState {
         let mut hosts: Vec<HostName> = takeover.home.into_iter().collect();
         let (_, disks) = self.find_config(system, domu);
         let snapshot = self.minimal_snapshot_for_disks(system, domu, &disks);
-        for host in snapshot.hosts_with_all_disks() {
-            add_host(&mut hosts, &host);
-        }
+        add_missing(&mut hosts, snapshot.hosts_with_all_disks());
         hosts
     }
 }

@@ -34,7 +34,7 @@ pub(crate) fn read(system: &dyn System, us: &HostName, members: &[HostName]) -> 
             readiness.ways.push((host.clone(), way.to_string()));
         }
     }
-    for host in members.iter().filter(|host| !host.same_host(us)) {
+    for host in members.iter().filter(|host| *host != us) {
         for way in table.ways_of(host) {
             let check = checks.of(way).filter(|it| !it.is_overdue(now));
             match check.map(|it| it.fault.clone()) {

@@ -2,7 +2,7 @@
 
 use crate::core::inventory::{HostProblem, ProblemKind};
 use crate::core::login::AUTHORIZED_KEYS;
-use crate::core::report::names::{HostName, has_host};
+use crate::core::report::names::HostName;
 use crate::core::stored::rename::{HostRename, peer_of_key};
 use crate::host::observe::inspect::{DrbdState, HostState};
 use crate::host::store::domu_lists;
@@ -38,7 +38,7 @@ fn names_of_renamed_peer(system: &dyn System, state: &HostState) -> Option<(Host
     let new = peers_without_key(system, &state.drbd).pop()?;
     let former = record::known(system).former_replicas.clone();
     let old = domu_lists::all_received(system).into_keys().find(|host| {
-        let has_moved = former.iter().any(|it| it.host.same_host(host));
+        let has_moved = former.iter().any(|it| it.host == *host);
         !state.drbd.is_in_conf(host) && ssh::rights_of_peer(system, host).is_some() && !has_moved
     })?;
     Some((old, new))
@@ -51,7 +51,7 @@ pub(crate) fn peers_without_key(system: &dyn System, drbd: &DrbdState) -> Vec<Ho
     let peers_with_key: Vec<HostName> = keys.lines().filter_map(peer_of_key).collect();
     let hosts = drbd.peer_names().filter_map(|name| name.parse().ok());
     hosts
-        .filter(|host| !has_host(&peers_with_key, host))
+        .filter(|host| !peers_with_key.contains(host))
         .collect()
 }
 

@@ -8,7 +8,7 @@ use crate::core::cluster::status::{ClusterStatus, NodeState};
 use crate::core::cluster::unattended::FenceReport;
 use crate::core::cluster::watchdog::START_DELAY_SECONDS;
 use crate::core::drbd::links::links;
-use crate::core::report::names::{HostName, ResourceName, has_host, unique};
+use crate::core::report::names::{HostName, ResourceName, unique};
 use crate::host::observe::cluster_status::{self, NoStatus};
 use crate::host::observe::inspect::DrbdState;
 use crate::host::store::fences;
@@ -43,8 +43,8 @@ pub(crate) fn end_own_fence(
 ) -> Option<HostName> {
     let config = cluster_status::our_config(system).filter(|_| may_count_as_fenced(system))?;
     let (mut near, mut far) = (Vec::new(), Vec::new());
-    for member in config.names().into_iter().filter(|it| !it.same_host(us)) {
-        if has_host(standbys, &member) {
+    for member in config.names().into_iter().filter(|it| it != us) {
+        if standbys.contains(&member) {
             near.push(member);
         } else {
             far.push(member);
@@ -94,7 +94,7 @@ pub(crate) fn may_fence_be_hidden(
     let others = status
         .nodes
         .iter()
-        .filter(|it| it.state == NodeState::Online && !it.name.same_host(us));
+        .filter(|it| it.state == NodeState::Online && it.name != *us);
     let others = Vec::from_iter(others.map(|it| it.name.clone()));
     let reports = ping(system, us, &others);
     // By then such a fence has ended, so a broken ssh does not keep the host out for good.

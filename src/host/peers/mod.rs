@@ -17,7 +17,7 @@ pub(crate) use probe::{ask_witnesses, ping, reachability};
 
 use crate::core::fleet::ProbeResult;
 use crate::core::inventory::{Inventory, InventoryScope, Reachability};
-use crate::core::report::names::{DomuName, HostName, has_host};
+use crate::core::report::names::{DomuName, HostName};
 use crate::core::snapshot::DomuSnapshot;
 use crate::peer::ssh::{self, SshFailure};
 use crate::peer::{DomuAndResources, PeerError, PeerFault, RemoteHost, retry};
@@ -95,7 +95,7 @@ impl Peers {
     /// Whether the host has shown a sign of life, under any of its names.
     pub(crate) fn has_responded(&self, host: &HostName) -> bool {
         let mut responders = self.hosts.iter().filter(|peer| peer.has_responded);
-        responders.any(|peer| peer.address.same_host(host) || peer.has_own_name(host))
+        responders.any(|peer| peer.address == *host || peer.has_own_name(host))
     }
 
     /// The hosts, by the names under which they were asked.
@@ -138,7 +138,7 @@ impl Peers {
         // The table may have this very host under another name, so that it has asked itself. That
         // answer is left out. It has exactly the name `us`.
         snapshots
-            .filter(|snapshot| snapshot.host != self.us)
+            .filter(|snapshot| snapshot.host.as_str() != self.us.as_str())
             .cloned()
             .collect()
     }
@@ -152,12 +152,9 @@ impl Peers {
     ) {
         let mut questions: Vec<(HostName, Vec<DomuAndResources>)> = Vec::new();
         for (host, domu) in wanted {
-            match questions
-                .iter_mut()
-                .find(|(asked, _)| asked.same_host(&host))
-            {
+            match questions.iter_mut().find(|(asked, _)| *asked == host) {
                 Some((_, domus)) => domus.push(domu),
-                None if host.same_host(&self.us) => {}
+                None if host == self.us => {}
                 None => questions.push((host, vec![domu])),
             }
         }
@@ -219,7 +216,7 @@ impl Peers {
     ) -> Vec<(HostName, Result<Inventory, PeerError>)> {
         let remotes = self.remotes(system, hosts);
         let is_witness =
-            |remote: &&RemoteHost<'_>| !to_probe.is_empty() && !has_host(to_probe, &remote.host);
+            |remote: &&RemoteHost<'_>| !to_probe.is_empty() && !to_probe.contains(&remote.host);
         let witnesses: Vec<_> = remotes.iter().filter(is_witness).collect();
         // The probes take longest, so they begin first.
         let mut calls = Vec::from_iter(witnesses.iter().map(|it| it.probe_call(to_probe)));
@@ -282,16 +279,13 @@ impl Peers {
 
     /// A host by the name under which it was asked, or else by its own.
     fn find(&self, host: &HostName) -> Option<&KnownPeer> {
-        let asked = self.hosts.iter().find(|peer| peer.address.same_host(host));
+        let asked = self.hosts.iter().find(|peer| peer.address == *host);
         asked.or_else(|| self.hosts.iter().find(|peer| peer.has_own_name(host)))
     }
 
     /// The record of the host that is asked under this name. It is added if there is none.
     fn entry(&mut self, host: &HostName) -> &mut KnownPeer {
-        let known = self
-            .hosts
-            .iter()
-            .position(|other| other.address.same_host(host));
+        let known = self.hosts.iter().position(|other| other.address == *host);
         let index = known.unwrap_or(self.hosts.len());
         if known.is_none() {
             self.hosts.push(KnownPeer {
@@ -318,7 +312,7 @@ impl Peers {
 impl KnownPeer {
     /// Whether the host has answered that this is its name.
     fn has_own_name(&self, name: &HostName) -> bool {
-        self.name.as_ref().is_some_and(|own| own.same_host(name))
+        self.name.as_ref() == Some(name)
     }
 }
 

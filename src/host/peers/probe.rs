@@ -52,9 +52,7 @@ pub(crate) fn reachability(
     let mut probed = Vec::new();
     for ((peer, answer), address_probes) in peers.iter().zip(answers).zip(address_probes) {
         let pong = peer.parse_pong(answer);
-        let has_answered = pong
-            .as_ref()
-            .is_ok_and(|pong| pong.host.same_host(&peer.host));
+        let has_answered = pong.as_ref().is_ok_and(|pong| pong.host == peer.host);
         let result = match connected_resource(&peer.host) {
             Some(name) if !has_answered => {
                 Reachability::Alive(format!("{name} is connected to it"))
@@ -107,7 +105,7 @@ pub(super) fn read_witness(
     let probed = witness.parse_probe_results(output);
     for host in silent {
         let reachability = match &probed {
-            Ok(probed) => match probed.iter().find(|(about, _)| about.same_host(host)) {
+            Ok(probed) => match probed.iter().find(|(about, _)| about == host) {
                 Some((_, reachability)) => reachability.clone(),
                 None => Reachability::Unknown(format!("{} does not say", witness.host)),
             },
@@ -136,7 +134,7 @@ fn reachability_from_ping(
         return Reachability::Alive(format!("it responds at {address}"));
     }
     match answer {
-        Ok(pong) if pong.host.same_host(host) => Reachability::Alive(ANSWERS_PING.to_string()),
+        Ok(pong) if pong.host == *host => Reachability::Alive(ANSWERS_PING.to_string()),
         Ok(pong) => Reachability::Unknown(format!("it answers that it is {}", pong.host)),
         Err(error) if signs_of_life::may_only_have_new_key(system, host, &error) => {
             Reachability::Alive(error.reason())

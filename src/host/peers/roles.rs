@@ -57,11 +57,11 @@ pub(crate) fn note_of_domu(system: &dyn System, snapshot: &DomuSnapshot) {
 pub(crate) fn note_news_from(system: &dyn System, host: &HostName) {
     let _ = record::note(system, |record| {
         let records = &mut record.last_primaries;
-        records.retain(|_, last| !last.has_let_go() || !last.host.same_host(host));
+        records.retain(|_, last| !last.has_let_go() || last.host != *host);
     });
     let _ = boot_record::update(system, |record| {
         let all = &mut record.watched_peers;
-        all.retain(|it| it.lost_at.is_none() || !it.host.same_host(host));
+        all.retain(|it| it.lost_at.is_none() || it.host != *host);
     });
 }
 

@@ -5,7 +5,7 @@ use super::record;
 use crate::core::drbd::links::DrbdLink;
 use crate::core::fleet::Domu;
 use crate::core::lifecycle::events::PlacementEvent;
-use crate::core::report::names::{DomuName, HostName, add_host, has_host};
+use crate::core::report::names::{DomuName, HostName, add_missing};
 use crate::core::snapshot::DomuSnapshot;
 use crate::host::context::Context;
 use crate::host::observe::inspect::{self, HostState, SnapshotPurpose};
@@ -118,11 +118,8 @@ fn connected_hosts(host_state: &HostState, snapshots_here: &[DomuSnapshot]) -> V
             .map(|resource| &resource.replica.resource);
         let absent_links = names.flat_map(|name| host_state.drbd.absent_links(name));
         let absent: Vec<HostName> = absent_links.flat_map(|link| link.hosts).collect();
-        for host in &here.hosts_with_all_disks() {
-            if !has_host(&absent, host) {
-                add_host(&mut hosts, host);
-            }
-        }
+        let with_disks = here.hosts_with_all_disks().into_iter();
+        add_missing(&mut hosts, with_disks.filter(|host| !absent.contains(host)));
     }
     hosts
 }

@@ -84,7 +84,6 @@ pub(crate) fn save(
     let mut failed_writes = Vec::new();
     let mut may_have_changed = false;
     for host_write in &change.writes {
-        // `us` and the host of a write for this one come from the same name, so `==` is enough.
         let saved = if host_write.host == change.us {
             save_here(system, &change.domu, &host_write.write).map_err(|why| {
                 SaveError::Here(record::damage(system).map_or(why, |it| it.to_message()))

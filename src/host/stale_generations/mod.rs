@@ -95,7 +95,7 @@ impl<'a> Disks<'a> {
             return Ok(None);
         }
         generation.current = generation.bitmap_uuids.clone();
-        let mut own = old.into_iter().filter(|it| it.host.same_host(self.us));
+        let mut own = old.into_iter().filter(|it| it.host == *self.us);
         Ok(own.find(|it| it.uuids.is_current_in(&generation)))
     }
 

@@ -180,7 +180,7 @@ pub(crate) fn note_failover(
     // The operator has chosen the data of a fork here.
     for fork in read(system).entries_of(&left.resource) {
         if let Some(uuids) = &fork.continued_as
-            && !fork.data.host.same_host(&left.host)
+            && fork.data.host != left.host
         {
             let (uuids, data) = (uuids.clone(), fork.data.clone());
             entries.push(Entry::new(

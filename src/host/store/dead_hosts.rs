@@ -16,7 +16,7 @@ pub(crate) fn read(system: &dyn System) -> Vec<DeadHost> {
 }
 
 pub(crate) fn is_declared(system: &dyn System, host: &HostName) -> bool {
-    read(system).iter().any(|dead| dead.host.same_host(host))
+    read(system).iter().any(|dead| dead.host == *host)
 }
 
 /// Saves a declaration. If there is one about that host already, its time and reason stay on
@@ -25,7 +25,7 @@ pub(crate) fn add(system: &dyn System, new: DeadHost, is_in_cluster: bool) -> Re
     let add = |record: &mut HostRecord| match record
         .dead_hosts
         .iter_mut()
-        .find(|known| known.host.same_host(&new.host))
+        .find(|known| known.host == new.host)
     {
         Some(known) => {
             // The workers of a failover come first, and may not know who has typed it.
@@ -63,7 +63,7 @@ pub(crate) fn remove_within(
         return Ok(false);
     }
     record::note_within(system, lock_wait, |record| {
-        record.dead_hosts.retain(|dead| !dead.host.same_host(host))
+        record.dead_hosts.retain(|dead| dead.host != *host)
     })?;
     system.log(&format!("{host} no longer counts as dead: {why}"));
     Ok(true)

@@ -36,10 +36,7 @@ pub(crate) fn save(system: &dyn System, name: &str, job: &impl Serialize) -> Res
 pub(crate) fn with_old_volumes(system: &dyn System, us: &HostName) -> Vec<UnfinishedDisk> {
     let mut jobs: Vec<UnfinishedDisk> = read_all(system);
     for job in &mut jobs {
-        let own = job
-            .leaving_site()
-            .filter(|it| it.host.same_host(us))
-            .cloned();
+        let own = job.leaving_site().filter(|it| it.host == *us).cloned();
         for volume in own.into_iter().flat_map(|it| it.volumes) {
             let renamed = VolumeName::of_path(&volume.disk).map(|it| it.left_behind(job.id).path());
             let mut paths = renamed.into_iter().chain([volume.disk]);

@@ -16,6 +16,7 @@ use crate::core::stored::domu_list::{ConfigTexts, DomuList, ReceivedLists};
 use crate::core::stored::state_file::Moment;
 use crate::host::store::audit::FileAudit;
 use crate::host::store::brief_lock::brief_lock;
+use crate::host::store::json_file::owners;
 use crate::msg;
 use crate::system::{LockError, LockGuard, System};
 use serde::Serialize;
@@ -134,12 +135,15 @@ fn configs_path(host: &HostName) -> String {
     format!("{RECEIVED_FOLDER}/{host}.configs")
 }
 
+/// The hosts as their files spell them. One that has gained or lost its domain may have two lists.
+fn senders(system: &dyn System) -> Vec<HostName> {
+    owners(system, RECEIVED_FOLDER, ".list")
+}
+
 pub(crate) fn all_received(system: &dyn System) -> ReceivedLists {
     let mut lists = ReceivedLists::new();
-    for name in system.list(Path::new(RECEIVED_FOLDER)).unwrap_or_default() {
-        if let Some(Ok(host)) = name.strip_suffix(".list").map(str::parse)
-            && let Some(list) = read_received(system, &host)
-        {
+    for host in senders(system) {
+        if let Some(list) = read_received(system, &host) {
             lists.insert(host, list);
         }
     }
@@ -201,10 +205,7 @@ pub(crate) fn update_received(
 
 /// Removes the list of a host that has gone back to a release without lists.
 pub(crate) fn discard_received(system: &dyn System, host: &HostName) -> Result<(), Message> {
-    for known in all_received(system)
-        .keys()
-        .filter(|name| name.same_host(host))
-    {
+    for known in senders(system).iter().filter(|name| *name == host) {
         let _lock = lock_received(system)?;
         system.remove(Path::new(&list_path(known)))?;
         system.remove(Path::new(&configs_path(known)))?;
@@ -219,8 +220,9 @@ pub(crate) fn drop_record(
     domu: &DomuName,
 ) -> Result<(), Message> {
     let _lock = lock_received(system)?;
-    for (host, mut list) in all_received(system) {
-        if host.same_host(sender)
+    for host in senders(system) {
+        if host == *sender
+            && let Some(mut list) = read_received(system, &host)
             && let Some(record) = list.domus.remove(domu)
         {
             let mut configs = received_configs(system, &host);
@@ -240,9 +242,11 @@ pub(crate) fn forget(system: &dyn System, domu: &DomuName) -> Result<(), Message
     if read_own(system).list.current_record(domu).is_some() {
         update_own(system, |own| own.deliveries.clear())?;
     }
-    let mut lists_with_domu = all_received(system);
-    lists_with_domu.retain(|_, list| list.current_record(domu).is_some());
-    for host in lists_with_domu.keys() {
+    let has_domu = |list: DomuList| list.current_record(domu).is_some();
+    for host in &senders(system) {
+        if !read_received(system, host).is_some_and(has_domu) {
+            continue;
+        }
         // The list is read again under the lock, because the host may have sent a new one.
         let _lock = lock_received(system)?;
         let mut list = read_received(system, host).unwrap_or_default();

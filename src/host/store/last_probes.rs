@@ -7,7 +7,7 @@
 //! A process that finds no recent probe in the boot record makes its own.
 
 use crate::core::failover::LastProbe;
-use crate::core::report::names::{HostName, ResourceName, has_host};
+use crate::core::report::names::{HostName, ResourceName};
 use crate::host::store::boot_record;
 use crate::system::System;
 use std::time::SystemTime;
@@ -28,10 +28,7 @@ pub(crate) fn of_running_failover(system: &dyn System, host: &HostName) -> Optio
 
 pub(crate) fn find(system: &dyn System, host: &HostName) -> Option<LastProbe> {
     let probes = &boot_record::read(system).last_probes;
-    probes
-        .iter()
-        .find(|probe| probe.host.same_host(host))
-        .cloned()
+    probes.iter().find(|probe| probe.host == *host).cloned()
 }
 
 /// Starts an empty record for each of these hosts, in place of any earlier one. Probes and signs of
@@ -40,7 +37,7 @@ pub(crate) fn find(system: &dyn System, host: &HostName) -> Option<LastProbe> {
 /// life.
 pub(crate) fn begin(system: &dyn System, hosts: &[HostName], already_primary: &[ResourceName]) {
     update(system, |probes| {
-        probes.retain(|probe| !has_host(hosts, &probe.host));
+        probes.retain(|probe| !hosts.contains(&probe.host));
         for host in hosts {
             probes.push(LastProbe {
                 host: host.clone(),
@@ -55,7 +52,7 @@ pub(crate) fn begin(system: &dyn System, hosts: &[HostName], already_primary: &[
 
 pub(crate) fn forget(system: &dyn System, hosts: &[HostName]) {
     update(system, |probes| {
-        probes.retain(|probe| !has_host(hosts, &probe.host))
+        probes.retain(|probe| !hosts.contains(&probe.host))
     });
 }
 
@@ -64,7 +61,7 @@ pub(crate) fn note_silence(system: &dyn System, hosts: &[HostName], ended: Syste
     update(system, |probes| {
         for probe in probes
             .iter_mut()
-            .filter(|probe| has_host(hosts, &probe.host))
+            .filter(|probe| hosts.contains(&probe.host))
         {
             probe.last_silent_at = Some(ended);
         }
@@ -77,7 +74,7 @@ pub(crate) fn note_response(system: &dyn System, host: &HostName) {
         return;
     }
     update(system, |probes| {
-        for probe in probes.iter_mut().filter(|probe| probe.host.same_host(host)) {
+        for probe in probes.iter_mut().filter(|probe| probe.host == *host) {
             probe.has_responded = true;
         }
     });
@@ -85,7 +82,7 @@ pub(crate) fn note_response(system: &dyn System, host: &HostName) {
 
 pub(crate) fn note_silence_to_handler(system: &dyn System, host: &HostName) {
     update(system, |probes| {
-        for probe in probes.iter_mut().filter(|probe| probe.host.same_host(host)) {
+        for probe in probes.iter_mut().filter(|probe| probe.host == *host) {
             probe.was_silent_to_handler = true;
         }
     });

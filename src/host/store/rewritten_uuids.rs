@@ -16,7 +16,7 @@ pub(crate) fn find(
     host: &HostName,
 ) -> Option<RewrittenUuids> {
     let mut all = record::known(system).rewritten_uuids.clone().into_iter();
-    all.find(|noted| noted.resource == *resource && noted.host.same_host(host))
+    all.find(|noted| noted.resource == *resource && noted.host == *host)
 }
 
 /// Replaces what was noted for that resource and peer. An error is only logged: without the note, a
@@ -24,7 +24,7 @@ pub(crate) fn find(
 pub(crate) fn save(system: &dyn System, new: RewrittenUuids) {
     let saved = record::update(system, |record| {
         let all = &mut record.rewritten_uuids;
-        all.retain(|old| old.resource != new.resource || !old.host.same_host(&new.host));
+        all.retain(|old| old.resource != new.resource || old.host != new.host);
         all.push(new.clone());
     });
     system.log_error(saved);

@@ -101,7 +101,7 @@ fn check_no_entry_names_us(
     us: &HostName,
 ) -> Result<(), InspectError> {
     let mut entries = file.state_entries.iter();
-    match entries.find(|entry| entry.host.same_host(us)) {
+    match entries.find(|entry| entry.host == *us) {
         Some(entry) => Err(self_reference_error(path, &entry.domu)),
         None => Ok(()),
     }
@@ -155,8 +155,8 @@ pub(crate) fn rename_host(
         let mut after = before.clone();
         rename.rename_in_entries(&mut after);
         // A file from before this host's renaming is written even if no entry changes, because
-        // that gives it the new name as its writer.
-        is_changed = after != before || is_foreign(&before, us);
+        // that gives it the new name as its writer. The texts also differ if only a spelling does.
+        is_changed = after.to_text() != before.to_text() || is_foreign(&before, us);
         Ok(is_changed.then_some(after))
     })?;
     Ok(is_changed)
@@ -173,7 +173,7 @@ fn read_under_old_name(
     for path in paths(system) {
         files.extend(read_file(system, path)?);
     }
-    let is_this_host_renamed = rename.new.same_host(us);
+    let is_this_host_renamed = rename.new == us;
     if !is_this_host_renamed {
         return Ok(None);
     }

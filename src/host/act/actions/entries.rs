@@ -95,7 +95,7 @@ pub(super) fn record_arrival(
         let is_home = match (entry.state, &entry.home) {
             (MigrationState::Returning | MigrationState::Cleanup, _) => true,
             // The source has said where the home is.
-            (_, Some(home)) => home.same_host(this_host),
+            (_, Some(home)) => home == this_host,
             // An entry may lack that, and then the table here decides.
             (_, None) => is_in_table,
         };
@@ -116,7 +116,7 @@ pub(super) fn record_arrival(
 /// kept a `Cleanup` entry since. When the peer is back and has cleaned up its side, it asks for
 /// [`record_arrival`] to end that entry.
 fn waits_since_failover_for(entry: &StateEntry, peer: &HostName) -> bool {
-    entry.state == MigrationState::Cleanup && entry.host.same_host(peer)
+    entry.state == MigrationState::Cleanup && entry.host == *peer
 }
 
 /// Notes that the domU is not on this host, and is not coming. A migration to this host is taken
@@ -163,7 +163,7 @@ pub(super) fn end_arrival_or_visit(
 /// restored, it goes on naming the home, so that this host is not taken for it.
 fn end_keeping_home(entry: &mut StateEntry, us: &HostName) {
     let home = entry.home_for(us);
-    entry.home = (!home.same_host(us)).then(|| home.clone());
+    entry.home = (home != us).then(|| home.clone());
     entry.state = MigrationState::Cleanup;
 }
 

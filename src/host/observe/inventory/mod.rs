@@ -9,7 +9,7 @@ mod scope_filter;
 
 use crate::core::config::migrate_tab::TableEntry;
 use crate::core::inventory::{ConfigSummary, Inventory, InventoryScope, InventoryTableEntry};
-use crate::core::report::names::{DomuName, HostName, ResourceName, has_host};
+use crate::core::report::names::{DomuName, HostName, ResourceName};
 use crate::core::snapshot::PROTOCOL;
 use crate::core::standby::selection::last_seen_elsewhere;
 use crate::core::stored::state_file::{Moment, StateFile};
@@ -75,8 +75,10 @@ pub(crate) fn take_inventory(
     // A declaration without disks cannot lapse, so it ends when its host is retired.
     dead_hosts.retain(|dead| {
         !dead.disks.is_empty()
-            || has_host(&peers, &dead.host)
-            || has_host(&remembered.other_hosts(&host_state.host), &dead.host)
+            || peers.contains(&dead.host)
+            || remembered
+                .other_hosts(&host_state.host)
+                .contains(&dead.host)
     });
     let mut taken_over = host_state.takeovers_in_force(system).clone();
     taken_over.retain(|domu, _| filter.has_domu(domu));

@@ -1,39 +1,23 @@
 //! Finds the other hosts that this host's files name, and those whose DRBD role it cannot see.
 
 use crate::core::drbd::{Peer, Replica, ResourceConfig, Role};
-use crate::core::report::names::{HostName, ResourceName, add_host};
+use crate::core::report::names::{HostName, ResourceName, unique};
 use crate::host::observe::inspect::HostState;
 use std::collections::HashMap;
 
 /// The other hosts of the table, of the state file and of drbd.conf.
 pub(crate) fn peers(host_state: &HostState) -> Vec<HostName> {
     let mut hosts = Vec::new();
-    for host in host_state
-        .table
-        .entries
-        .iter()
-        .flat_map(|entry| &entry.hosts)
-    {
-        add_host(&mut hosts, host);
+    for entry in &host_state.table.entries {
+        hosts.extend_from_slice(&entry.hosts);
     }
     for entry in &host_state.state_file.state_entries {
-        for host in [&entry.host]
-            .into_iter()
-            .chain(&entry.home)
-            .chain(&entry.previous_host)
-        {
-            add_host(&mut hosts, host);
-        }
+        hosts.push(entry.host.clone());
+        hosts.extend(entry.home.iter().chain(&entry.previous_host).cloned());
     }
-    for host in host_state
-        .drbd
-        .peer_names()
-        .filter_map(|name| name.parse().ok())
-    {
-        add_host(&mut hosts, &host);
-    }
-    hosts.retain(|host| !host.same_host(&host_state.host));
-    hosts
+    hosts.extend(host_state.drbd.peer_names().flat_map(|name| name.parse()));
+    hosts.retain(|host| *host != host_state.host);
+    unique(hosts)
 }
 
 /// The hosts that may be using a resource without the kernel here showing it, each with that
