@@ -5,7 +5,6 @@ use crate::core::inventory::{ConfigSummary, HostProblem, ProblemKind, domu_of};
 use crate::core::placement::Home;
 use crate::core::report::names::DomuName;
 use crate::host::observe::config_search::is_named_after;
-use crate::host::observe::domu_configs::ConfigText;
 use crate::host::observe::inspect::HostState;
 use crate::host::placement;
 use crate::host::store::autostart_files;
@@ -75,12 +74,7 @@ pub(super) fn failed_configs(
     }
     // A domU needs no report if it is shown, has a domain, or is off on purpose.
     let mut accounted_for = shown.to_vec();
-    accounted_for.extend(
-        host_state
-            .domains
-            .iter()
-            .filter_map(|domain| domu_of(&domain.name)),
-    );
+    accounted_for.extend(host_state.domains.iter().filter_map(|it| domu_of(&it.name)));
     let marks = placement::marks(system).into_iter();
     accounted_for.extend(marks.filter(|(_, mark)| mark.off).map(|(domu, _)| domu));
     // Nor does a config that could be read and has a disk on DRBD.
@@ -88,10 +82,9 @@ pub(super) fn failed_configs(
     for config in host_state.all_configs(system) {
         // `all_resources` lacks the resource below a disk that only one host at a time can use,
         // such as a thin volume. That disk lies on DRBD all the same.
-        let is_on_drbd = config.all_resources().next().is_some() || config.one_host_disk.is_some();
+        let is_on_drbd = config.is_on_drbd() || config.one_host_disk.is_some();
         if is_on_drbd || accounted_for.contains(&config.domu) {
-            // `other_paths` are the further files that define the same domU.
-            harmless_paths.extend(config.other_paths.iter().chain([&config.path]));
+            harmless_paths.extend(config.files());
         }
     }
     let mut paths = Vec::new();
@@ -99,18 +92,9 @@ pub(super) fn failed_configs(
         let path = format!("{}/{file}", autostart_files::FOLDER);
         // A mistyped resource is reported at once, and all else when `xen-drbd-auto` has tried it.
         let is_mistyped = || {
-            if !host_state
-                .all_configs(system)
-                .iter()
-                .any(|it| it.path == path)
-            {
-                return false;
-            }
-            let text = Vec::from_iter(ConfigText::open(system, &path));
-            let read = host_state
-                .config_reader
-                .read(system, host_state.toolstack, text);
-            matches!(&read[..], [(_, Ok(config))] if config.names_drbd())
+            let mut configs = host_state.all_configs(system).iter();
+            let read = || host_state.read_config(system, &path);
+            configs.any(|it| it.path == path) && read().is_some_and(|config| config.names_drbd())
         };
         let is_due = || boot_state.last_entry(&file).is_some() || is_mistyped();
         // A config with an error is not among `all_configs`, so only its file name tells its domU.

@@ -24,12 +24,8 @@ pub(crate) fn dependents(
     if facts.dependents().is_empty() && !facts.may_have_unconnected_dependents() {
         return Ok(Vec::new());
     }
-    let here = own_inventory::from_host_state(
-        context,
-        host_state.clone(),
-        &InventoryScope::default(),
-        None,
-    )?;
+    let all_domus = &InventoryScope::default();
+    let here = own_inventory::from_host_state(context, host_state.clone(), all_domus, None)?;
     let request = FleetRequest::about(&here, &[], WithoutKey::AskNobody);
     let fleet = ask(context.system, here, &request, &facts.tiebreakers());
     Ok(dependents_in(&fleet, host_state, planned_uses))

@@ -19,9 +19,7 @@ use crate::system::System;
 /// Asks the other hosts where the domU is, and tells where to type the command that has named it.
 /// `None`: they do not know, the command belongs here, or no person has typed it.
 pub(crate) fn redirect_to_right_host(context: Context<'_>, domu: &DomuName) -> Option<Failure> {
-    let typed = context
-        .typed_command
-        .filter(|typed| typed.domus.contains(domu))?;
+    let typed = context.typed_command.filter(|it| it.domus.contains(domu))?;
     let fleet = ask_all(context, &typed.domus).ok()?;
     // This host may be the right one, and have lost the domU's entry in its table. That would not
     // explain why a failover fails, which needs no entry.

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, HashSet};
 
-use crate::core::drbd::links::{DrbdLink, resource_connected_to};
+use crate::core::drbd::links::DrbdLink;
 use crate::core::fleet::Fleet;
 use crate::core::inventory::{ConfigSummary, Inventory, InventoryScope};
 use crate::core::report::names::{DomuName, HostName, add_missing};
@@ -63,9 +63,7 @@ pub(crate) fn ask_past_absent_peers(system: &dyn System, host_state: &HostState)
     let remembered = remembered_fleet::read(system);
     let is_absent = |host: &HostName| {
         let mut replicas = drbd.replicas.iter();
-        let has_no_connection =
-            resource_connected_to(&drbd.replicas, &drbd.conf.resources, host).is_none();
-        (drbd.is_in_conf(host) && has_no_connection)
+        (drbd.is_in_conf(host) && drbd.resource_connected_to(host).is_none())
             || replicas.any(|it| !it.is_connected() && drbd.is_cut_off_from(&it.resource, host))
     };
     let senders = host_state.received_lists(system).keys();
@@ -211,8 +209,7 @@ fn wanted_domus(host: &SeenHost<'_>) -> Vec<DomuName> {
     for config in host.configs {
         let domu = &config.domu;
         let is_off = host.marks.get(domu).is_some_and(|mark| mark.off);
-        let is_on_drbd = config.all_resources().next().is_some();
-        if is_on_drbd && !is_off && (config.is_for_boot() || host.keeps(domu)) {
+        if config.is_on_drbd() && !is_off && (config.is_for_boot() || host.keeps(domu)) {
             domus.push(domu.clone());
         }
     }
@@ -236,8 +233,7 @@ fn domus_to_miss(host: &SeenHost<'_>) -> Vec<DomuName> {
     }
     host.configs
         .iter()
-        .filter(|config| config.all_resources().next().is_some())
-        .filter(|config| names.contains(config.domu.as_str()))
+        .filter(|config| config.is_on_drbd() && names.contains(config.domu.as_str()))
         .map(|config| config.domu.clone())
         .collect()
 }

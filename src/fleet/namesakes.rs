@@ -15,6 +15,7 @@ use crate::host::peers::{PeerState, Peers};
 use crate::host::store::record;
 use crate::host::store::{dead_hosts, remembered_fleet};
 use crate::system::System;
+use std::slice;
 
 /// Notes which of the guests that run here have a namesake.
 pub(super) fn note_own(
@@ -48,10 +49,7 @@ pub(crate) fn catch_up(
     loop {
         let mut next = remembered.other_hosts(us);
         let are_all_peers = next.iter().all(|host| own_peers.contains(host));
-        if are_all_peers && dead.is_empty() {
-            return remembered;
-        }
-        if !peers.has_key() {
+        if (are_all_peers && dead.is_empty()) || !peers.has_key() {
             return remembered;
         }
         next.retain(|host| {
@@ -95,12 +93,8 @@ pub(crate) fn silent_host_with_the_name(
     let remembered = remembered_fleet::read(system);
     let host = host_that_took_the_name(system, host_state, &remembered, peers, domu, resources)?;
     if matches!(peers.state(&host), PeerState::NotAsked) {
-        peers.inventories(
-            system,
-            std::slice::from_ref(&host),
-            &[InventoryScope::default()],
-            &[],
-        );
+        let all_domus = [InventoryScope::default()];
+        peers.inventories(system, slice::from_ref(&host), &all_domus, &[]);
     }
     (!matches!(peers.state(&host), PeerState::Answered)).then_some(host)
 }

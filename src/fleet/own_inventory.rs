@@ -3,13 +3,13 @@
 //!
 //! [`add_failover_refusals`] then adds which domUs a failover could not start here.
 
-use crate::core::inventory::{Inventory, InventoryScope, domu_of};
+use crate::core::inventory::{Inventory, InventoryScope};
 use crate::core::report::names::{HostName, ResourceName};
 use crate::core::report::stored_note::StoredNote;
 use crate::core::start::{Decision, PeerAnswers, StartCause};
 use crate::host::context::Context;
 use crate::host::observe::inspect::{HostState, InspectError};
-use crate::host::observe::inventory;
+use crate::host::observe::inventory::take_inventory;
 use crate::host::remember::inspect_host;
 use crate::host::start_facts::WantedStart;
 use crate::host::store::{autostart_files, resyncs};
@@ -21,8 +21,7 @@ pub(crate) fn inspect(
     scope: &InventoryScope,
     asker: Option<&HostName>,
 ) -> Result<Inventory, InspectError> {
-    let host_state = inspect_host(context)?;
-    from_host_state(context, host_state, scope, asker)
+    from_host_state(context, inspect_host(context)?, scope, asker)
 }
 
 /// Like `inspect`, from a [`HostState`] that was read before.
@@ -33,8 +32,7 @@ pub(crate) fn from_host_state(
     asker: Option<&HostName>,
 ) -> Result<Inventory, InspectError> {
     resyncs::note_progress(context.system, &host_state.drbd.replicas);
-    let wants_metadata = |_: &ResourceName| true;
-    take_inventory(context, host_state, scope, asker, wants_metadata)
+    take_inventory(context, &host_state, scope, asker, |_| true)
 }
 
 /// The inventory of all domUs, for the start of one. Reading DRBD's metadata runs a program for
@@ -45,32 +43,8 @@ pub(crate) fn for_start(
     disks: &[ResourceName],
 ) -> Result<Inventory, InspectError> {
     resyncs::note_progress(context.system, &host_state.drbd.replicas);
-    let wants_metadata = |name: &ResourceName| disks.contains(name);
-    take_inventory(
-        context,
-        host_state,
-        &InventoryScope::default(),
-        None,
-        wants_metadata,
-    )
-}
-
-/// The inventory, without Xen's service domains.
-fn take_inventory(
-    context: Context<'_>,
-    host_state: HostState,
-    scope: &InventoryScope,
-    asker: Option<&HostName>,
-    wants_metadata: impl Fn(&ResourceName) -> bool,
-) -> Result<Inventory, InspectError> {
-    let mut services = host_state.domains.clone();
-    services.retain(|domain| {
-        domu_of(&domain.name).is_none_or(|domu| scope.includes(&domu))
-            && !host_state.is_guest(context.system, domain)
-    });
-    let mut taken = inventory::take_inventory(context, host_state, scope, asker, wants_metadata)?;
-    taken.domains.retain(|domain| !services.contains(domain));
-    Ok(taken)
+    let scope = &InventoryScope::default();
+    take_inventory(context, &host_state, scope, None, |it| disks.contains(it))
 }
 
 /// Asks the gate about each domU that `failover ALL` might start here, and adds its refusals to the
@@ -94,8 +68,7 @@ pub(crate) fn add_failover_refusals(
         // No peer is asked, so the gate decides by what this host shows.
         let decision =
             wanted.preview_decision(system, host_state, &boot_state, &PeerAnswers::default());
-        let may_start = matches!(decision, Decision::MayStart(_));
-        if !may_start {
+        if !matches!(decision, Decision::MayStart(_)) {
             let refusals = &mut inventory.failover_refusals;
             refusals.insert(config.domu.clone(), StoredNote::of(&decision.evidence()));
         }

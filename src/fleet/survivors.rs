@@ -12,7 +12,6 @@
 //!
 //! This file does the exchange and saves the notes. [`crate::core::stored::absence`] decides on them.
 
-use crate::core::drbd::links::links;
 use crate::core::report::names::{HostName, ResourceName, unique};
 use crate::core::stored::absence::{AbsentPeer, SurvivorView};
 use crate::core::stored::dead_host::{BitmapUuids, DeadHost};
@@ -34,7 +33,7 @@ pub(crate) fn renew_absence_proofs(
 ) -> Vec<ResourceName> {
     let mut resources = resources.to_vec();
     resources.retain(|name| !drbd.absent_links(name).is_empty());
-    let hosts = unique(resources.iter().flat_map(|name| survivors(drbd, name)));
+    let hosts = unique(resources.iter().flat_map(|name| drbd.connected_hosts(name)));
     if hosts.is_empty() || !ssh::has_key(system, this_host) {
         return Vec::new();
     }
@@ -55,7 +54,10 @@ pub(crate) fn renew_absence_proofs(
         }
     }
     // Without a declaration there is no proof to keep.
-    resources.retain(|name| with_dead_host.contains(name) && is_resync_target(drbd, name));
+    resources.retain(|name| {
+        let replica = drbd.kernel_replica(name);
+        with_dead_host.contains(name) && replica.is_some_and(|it| it.is_resync_target())
+    });
     resources.into_iter().cloned().collect()
 }
 
@@ -79,7 +81,7 @@ fn exchange_views(
     };
     // There is nothing to learn from an equal view.
     if their_view != our_view {
-        learn_and_make_view(system, drbd, peer, &resources_in(&their_view), &their_view);
+        answer_absences(system, drbd, peer, &their_view);
     }
     their_view
 }
@@ -92,11 +94,8 @@ pub(crate) fn answer_absences(
     peer: &HostName,
     their_view: &[SurvivorView],
 ) -> Vec<SurvivorView> {
-    learn_and_make_view(system, drbd, peer, &resources_in(their_view), their_view)
-}
-
-fn resources_in(view: &[SurvivorView]) -> Vec<&ResourceName> {
-    unique(view.iter().map(|absence| &absence.resource))
+    let resources = unique(their_view.iter().map(|absence| &absence.resource));
+    learn_and_make_view(system, drbd, peer, &resources, their_view)
 }
 
 /// Saves a note for each proof that this host can adopt from `their_view`, which is that of `peer`.
@@ -112,7 +111,7 @@ fn learn_and_make_view(
     let mut our_view = Vec::new();
     for &name in resources {
         // Views are exchanged only between the survivors of the same resource.
-        if !survivors(drbd, name).contains(peer) {
+        if !drbd.connected_hosts(name).contains(peer) {
             continue;
         }
         for mut absent in drbd.absent_peers(system, name) {
@@ -132,22 +131,6 @@ fn learn_and_make_view(
         }
     }
     our_view
-}
-
-/// The hosts that have a disk of the resource and are connected.
-fn survivors(drbd: &DrbdState, name: &ResourceName) -> Vec<HostName> {
-    let Some(replica) = drbd.kernel_replica(name) else {
-        return Vec::new();
-    };
-    links(replica, drbd.configured_resource(name))
-        .iter()
-        .filter_map(|link| link.connected_host_with_disk().cloned())
-        .collect()
-}
-
-fn is_resync_target(drbd: &DrbdState, name: &ResourceName) -> bool {
-    drbd.kernel_replica(name)
-        .is_some_and(|replica| replica.is_resync_target())
 }
 
 /// The bitmap UUIDs that were saved for this resource when the absent host was declared dead.

@@ -18,11 +18,7 @@ pub(crate) fn table_faults(
 ) -> Vec<Fault> {
     let table = &host_state.table;
     let mut faults: Vec<Fault> = match only {
-        Some(domus) => domus
-            .iter()
-            .flat_map(|domu| table.faults_of(domu))
-            .cloned()
-            .collect(),
+        Some(domus) => Vec::from_iter(domus.iter().flat_map(|it| table.faults_of(it)).cloned()),
         None => table.faults.clone(),
     };
     for entry in &table.entries {

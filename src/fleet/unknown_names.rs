@@ -161,10 +161,8 @@ fn unknown_domu(domu: &DomuName, known: &[DomuName]) -> Message {
 
 /// Refuses a host name that no host knows. A mistyped name must not pass for a host without domUs.
 pub(crate) fn check_host_name(fleet: &Fleet, host: &HostName) -> Result<(), Failure> {
-    let named = fleet
-        .inventories()
-        .into_iter()
-        .flat_map(|inventory| inventory.known_hosts());
+    let inventories = fleet.inventories();
+    let named = inventories.iter().flat_map(|it| it.known_hosts());
     // With `floating` resources, drbd.conf names no hosts. A peer's name may then be known only
     // because the peer has sent its list of domUs.
     let known = unique(named.chain(fleet.here.received_lists.keys().cloned()));

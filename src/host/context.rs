@@ -120,10 +120,8 @@ impl<'a> Context<'a> {
 
     /// Whether SIGINT or SIGTERM was received, or the time of `--deadline` is over.
     pub fn should_stop(&self) -> bool {
-        self.system.is_stop_requested()
-            || self
-                .deadline
-                .is_some_and(|until| self.system.clock() >= until)
+        let is_over = |until| self.system.clock() >= until;
+        self.system.is_stop_requested() || self.deadline.is_some_and(is_over)
     }
 
     /// Prints a warning that the operator sees even if a peer has sent the command. That peer shows

@@ -12,10 +12,11 @@ use crate::core::report::message::Message;
 use crate::core::report::names::{HostName, ResourceName, unique};
 use crate::core::stored::stale_generations::{OldGeneration, StaleGenerations};
 use crate::core::stored::state_file::Moment;
-use crate::host::act::services::{delete, exists};
+use crate::host::act::services::delete_or_log;
 use crate::host::observe::inspect::{DrbdState, drbd_state};
 use crate::host::stale_generations::{Disks, own_notes};
 use crate::host::store::boot_record;
+use crate::host::store::boot_record::BootRecord;
 use crate::host::store::brief_lock::brief_lock;
 use crate::host::store::record;
 use crate::host::store::refused_resyncs;
@@ -78,21 +79,14 @@ pub(crate) fn forget_lifted_marks(system: &dyn System, here: &DrbdState) {
         let volumes = here.kernel_replica(&own.resource).map(|it| &it.volumes);
         volumes.is_some_and(|all| all.iter().all(|it| it.disk == Disk::Outdated))
     };
-    if !boot_record::read(system).unwritten.is_empty() {
-        system.log_error(boot_record::update(system, |record| {
-            record.unwritten.retain(is_marked)
-        }));
-    }
+    let forget = |record: &mut BootRecord| record.unwritten.retain(is_marked);
+    system.log_error(boot_record::update(system, forget));
 }
 
 /// Held to make a bid and to answer a request, so that neither overlooks the other.
 fn lock(system: &dyn System) -> Result<Box<dyn LockGuard + '_>, Message> {
-    Ok(brief_lock(
-        system,
-        "outdating",
-        "outdating",
-        Duration::from_secs(20),
-    )?)
+    let limit = Duration::from_secs(20);
+    Ok(brief_lock(system, "outdating", "outdating", limit)?)
 }
 
 /// Answers the request of `asker`. It succeeds only when DRBD shows all its resources as outdated,
@@ -140,11 +134,8 @@ pub(crate) fn answer(
     }
     let noted = disks.note_outdated(request);
     drbd::outdate(system, before.major_version, &Vec::from_iter(&due))?;
-    for file in &due {
-        system.log(&format!(
-            "{}: outdated, {asker} goes on alone",
-            file.resource
-        ));
+    for name in due.iter().map(|file| &file.resource) {
+        system.log(&format!("{name}: outdated, {asker} goes on alone"));
     }
     if due.is_empty() || judge(&read())?.is_empty() {
         noted
@@ -170,10 +161,8 @@ pub(crate) fn outdate_for_claim(
     let here = before.clone().with_current_replicas(system);
     let generations = here.generations(system, names);
     for name in names {
-        let is_current = here
-            .kernel_replica(name)
-            .is_some_and(|it| it.may_be_newest());
-        if !is_current || !generations.contains_key(name) {
+        let replica = here.kernel_replica(name);
+        if !replica.is_some_and(Replica::may_be_newest) || !generations.contains_key(name) {
             return Err(msg!("the data of DRBD {} here may be old", name));
         }
     }
@@ -213,11 +202,8 @@ pub(crate) fn tell_of_rollback(
         let is_idle = ours.replica.role == Role::Secondary && !ours.replica.peer_is_primary();
         if is_idle && ours.replica.may_be_newest() && ours.kib_written_without(host) == Some(0) {
             let generations = here.generations(system, slice::from_ref(name));
-            system.log_error(ask(
-                &RemoteHost::new(system, us, host),
-                generations,
-                OutdateKind::Unwritten,
-            ));
+            let peer = RemoteHost::new(system, us, host);
+            system.log_error(ask(&peer, generations, OutdateKind::Unwritten));
         }
     }
 }
@@ -278,8 +264,7 @@ pub(crate) fn outdate_own_replicas(
     };
     for replica in &there.replicas {
         let name = &replica.resource;
-        let mut files = there.configured.iter();
-        let Some(configured) = files.find(|it| it.resource == *name) else {
+        let Some(configured) = there.resource_config(name) else {
             continue;
         };
         let theirs = HostReplica {
@@ -292,9 +277,8 @@ pub(crate) fn outdate_own_replicas(
         }
         let _lock = lock(system)?;
         let now = here.clone().with_current_replicas(system);
-        if let Some(file) = now
-            .configured_resource(name)
-            .filter(|_| is_behind(&now, theirs))
+        if let Some(file) = now.configured_resource(name)
+            && is_behind(&now, theirs)
         {
             drbd::outdate(system, now.major_version, &[file])?;
             system.log(&format!("{name}: outdated, {} goes on alone", there.host));
@@ -320,9 +304,8 @@ pub(crate) fn note_connections(system: &dyn System, here: &DrbdState) {
     let now = Moment::from(system.now());
     for replica in &here.replicas {
         // A consent to a discard that has not happened must not cover later writes.
-        let consent = consent_path(&replica.resource);
-        if replica.role == Role::Primary && exists(system, &consent) {
-            system.log_error(delete(system, &consent));
+        if replica.role == Role::Primary {
+            delete_or_log(system, &consent_path(&replica.resource));
         }
     }
     let may_exist = |name: &ResourceName| {

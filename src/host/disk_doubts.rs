@@ -172,16 +172,12 @@ pub(super) fn unverified_disks(
     system: &dyn System,
     host_state: &HostState,
     planned: &PlannedStart,
-    others: &[&DomuSnapshot],
+    others: &[DomuSnapshot],
 ) -> Vec<DiskDoubt> {
-    let mut found = Vec::new();
-    for name in own_resources_of(&planned.disks) {
-        let Some(here) = host_state.drbd.resource_without_options(name) else {
-            continue;
-        };
-        found.extend(unverified_disk(system, &here, others));
-    }
-    found
+    let others = Vec::from_iter(others);
+    let names = own_resources_of(&planned.disks).into_iter();
+    let resources = names.filter_map(|name| host_state.drbd.resource_without_options(name));
+    Vec::from_iter(resources.flat_map(|here| unverified_disk(system, &here, &others)))
 }
 
 /// The same for one resource, with the snapshots of the `others` that were asked.

@@ -33,10 +33,10 @@ pub(crate) fn doubt(
     if !records.is_empty()
         && let Ok(us) = hostname::host(system)
         && let Some(own) = records
-            .into_iter()
+            .iter()
             .find(|it| it.bars(&us, configured, Some(replica)))
     {
-        return Some(DiskDoubt::OldCopy(own));
+        return Some(DiskDoubt::OldCopy(own.clone()));
     }
     // The other hosts never connect to an old copy again.
     if replica.is_up_to_date() || replica.is_connected() || record::is_writable(system) {
@@ -85,9 +85,9 @@ pub(crate) fn abandoned_by_failovers(system: &dyn System, drbd: &DrbdState) -> V
     // A note outlasts the return of its host, but the bitmap's UUIDs do not.
     notes.retain(|note| {
         let name = &note.resource;
-        let now = drbd.bitmap_uuids_of_each(system, &[name], &note.host);
+        let now = drbd.bitmap_uuids(system, name, &note.host);
         let is_up = drbd.kernel_replica(name).is_some_and(Replica::is_up);
-        now.get(name) == Some(&note.uuids) || (!is_up && drbd.configured_resource(name).is_some())
+        now.as_ref() == Some(&note.uuids) || (!is_up && drbd.configured_resource(name).is_some())
     });
     notes
 }

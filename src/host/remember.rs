@@ -27,11 +27,8 @@ fn forget_regained_replicas(system: &dyn System, drbd: &DrbdState) {
     }
     let _ = record::note(system, |record| {
         record.lost_replicas.names.retain(|name| {
-            let mut volumes = drbd
-                .kernel_replica(name)
-                .into_iter()
-                .flat_map(|it| &it.volumes);
-            volumes.all(|volume| volume.disk.is_lost())
+            let replica = drbd.kernel_replica(name);
+            replica.is_none_or(|it| it.volumes.iter().all(|volume| volume.disk.is_lost()))
         });
     });
 }

@@ -5,7 +5,6 @@
 //! saves what the answers tell of old data, notes forks, and ends this host's own fence.
 
 use crate::core::autostart::boot_state::BootState;
-use crate::core::drbd::links::resource_connected_to;
 use crate::core::fleet::is_useless_migration_domain;
 use crate::core::placement::Placement;
 use crate::core::report::advice::{Advice, Note};
@@ -116,7 +115,8 @@ impl<'a> WantedStart<'a> {
         answers: &PeerAnswers,
         ask_gate: impl FnOnce(&StartFacts<'_>) -> T,
     ) -> T {
-        let domu = &self.planned.domu;
+        let (planned, domu) = (self.planned, &self.planned.domu);
+        let (others, shared) = (&answers.snapshots, shared_resources_of(&planned.disks));
         // A failover destroys the domain that an interrupted migration has left, but only when all
         // checks have passed. So the gate is shown this host as if that domain were gone already.
         let without_leftover_domain = leftover_migration_domain(host_state, domu)
@@ -132,7 +132,7 @@ impl<'a> WantedStart<'a> {
         let declarations = self.dead_host_declarations(declared_here, answers);
         let resources = all_resources_of(&self.planned.disks);
         let mut dead_peers = drbd.dead_peers(system, &declarations, &resources);
-        for there in &answers.snapshots {
+        for there in others {
             let lost = &there.lost_replicas;
             dead_peers.extend(drbd.blank_peers(system, &there.host, lost, &resources));
         }
@@ -143,8 +143,7 @@ impl<'a> WantedStart<'a> {
 
         // On a shared resource the gate checks that no other guest here uses the domU's volumes.
         // Finding those guests reads all configs.
-        let is_on_shared_resource = !shared_resources_of(&self.planned.disks).is_empty();
-        let local_disk_users = if is_down_here && is_on_shared_resource {
+        let local_disk_users = if is_down_here && !shared.is_empty() {
             host_state.running_and_imminent_disk_users(system)
         } else {
             Vec::new()
@@ -153,41 +152,25 @@ impl<'a> WantedStart<'a> {
         // The doubts are what speaks against the disks, whatever DRBD says. One kind is a disk with
         // old data, according to the records here and on the other hosts.
         let disks = drbd.disks(system, &host_state.host);
-        let told = answers.snapshots.iter();
-        let told = Vec::from_iter(told.map(|it| (&it.host, it.left_behind.clone())));
-        let mut record = host_state
-            .left_behind(system)
-            .about(|it| resources.contains(&it));
+        let told = Vec::from_iter(others.iter().map(|it| (&it.host, it.left_behind.clone())));
+        let known = host_state.left_behind(system);
+        let mut record = known.about(|it| resources.contains(&it));
         for (_, of_other) in &told {
             record.merge(of_other);
         }
-        let record = record.for_domu(domu, &shared_resources_of(&self.planned.disks));
+        let record = record.for_domu(domu, &shared);
         let mut doubts = Vec::new();
         if is_down_here {
-            let other_hosts = Vec::from_iter(&answers.snapshots);
             for name in &resources {
                 doubts.extend(disk_doubts::old_data_doubt(disks, &record, name));
             }
             if answers.were_asked {
-                doubts.extend(disk_doubts::filled_peers(
-                    system,
-                    &resources,
-                    &answers.snapshots,
-                ));
+                doubts.extend(disk_doubts::filled_peers(system, &resources, others));
             }
-            doubts.extend(DiskDoubt::by_lost_notes(answers.snapshots.iter()));
-            doubts.extend(disk_doubts::newer_config(
-                system,
-                host_state,
-                self.planned,
-                &answers.snapshots,
-            ));
-            doubts.extend(disk_doubts::unverified_disks(
-                system,
-                host_state,
-                self.planned,
-                &other_hosts,
-            ));
+            doubts.extend(DiskDoubt::by_lost_notes(others.iter()));
+            let newer_config = disk_doubts::newer_config(system, host_state, planned, others);
+            let unverified = disk_doubts::unverified_disks(system, host_state, planned, others);
+            doubts.extend(newer_config.into_iter().chain(unverified));
         }
         // The other kind, in a failover, is a config that may be out of date. If this host has
         // taken the domU over before, its config is newer than the lists that would suggest so.
@@ -198,12 +181,7 @@ impl<'a> WantedStart<'a> {
         doubts.extend(self.doubts_by_silent_hosts(system, host_state, &placement, answers));
         // `failover ALL` starts what a boot would, so it must not start a clone either.
         if self.cause == StartCause::FailoverAll {
-            let why = host_state.why_disks_are_foreign(
-                system,
-                domu,
-                &self.planned.path,
-                &self.planned.disks,
-            );
+            let why = host_state.why_disks_are_foreign(system, domu, &planned.path, &planned.disks);
             doubts.extend(why.map(DiskDoubt::DiskOfOther));
         }
         let mut busy = None;
@@ -264,10 +242,8 @@ impl<'a> WantedStart<'a> {
         let standbys = before_joining::connected_hosts(&host_state.drbd, &resources);
         let peer = before_joining::end_own_fence(system, &host_state.host, &standbys);
         if self.cause.is_automatic() || self.cause == StartCause::Operator {
-            own_notes::note_forks(
-                host_state.drbd.disks(system, &host_state.host),
-                &self.own_resources(),
-            );
+            let disks = host_state.drbd.disks(system, &host_state.host);
+            own_notes::note_forks(disks, &self.own_resources());
         }
         peer.map(DiskDoubt::FenceMayStand)
     }
@@ -298,22 +274,15 @@ impl<'a> WantedStart<'a> {
         let resources = Vec::from_iter(all_resources_of(&self.planned.disks).into_iter().cloned());
         let mut found = Vec::new();
         if !is_by_name {
-            let us = &host_state.host;
-            found.extend(disk_doubts::left_open_by_silent_hosts(
-                system,
-                us,
-                self.planned,
-                answers,
-            ));
+            let (us, planned) = (&host_state.host, self.planned);
+            let doubt = disk_doubts::left_open_by_silent_hosts(system, us, planned, answers);
+            found.extend(doubt);
         }
         for (host, list) in host_state.received_lists(system) {
-            let is_connected =
-                || resource_connected_to(&drbd.replicas, &drbd.conf.resources, host).is_some();
+            let is_connected = || drbd.resource_connected_to(host).is_some();
             if answers.unanswered_hosts.contains(host) || (is_by_name && is_connected()) {
-                let replicas = drbd
-                    .replicas
-                    .iter()
-                    .map(|it| (it, drbd.configured_resource(&it.resource)));
+                let replicas = drbd.replicas.iter();
+                let replicas = replicas.map(|it| (it, drbd.configured_resource(&it.resource)));
                 found.extend(DiskDoubt::by_list_of_silent_host(
                     (host, list),
                     domu,
@@ -358,15 +327,8 @@ impl<'a> WantedStart<'a> {
         // count as busy.
         let busy =
             domu_lock_holder(system, &self.planned.domu).filter(|_| !self.cause.is_failover());
-        let occasion = Occasion::Start(busy);
-        self.with_facts(
-            system,
-            host_state,
-            boot_state,
-            occasion,
-            answers,
-            start::decide,
-        )
+        let (occasion, gate) = (Occasion::Start(busy), start::decide);
+        self.with_facts(system, host_state, boot_state, occasion, answers, gate)
     }
 }
 
@@ -417,11 +379,8 @@ pub(crate) fn domu_lock_holder(system: &dyn System, domu: &DomuName) -> Option<L
 /// The domains of the domU on this host, including those with the names that a migration gives
 /// them.
 pub(crate) fn domains_of_domu<'a>(host_state: &'a HostState, domu: &DomuName) -> Vec<&'a Domain> {
-    host_state
-        .domains
-        .iter()
-        .filter(|d| domain_name_kind(domu, &d.name).is_some())
-        .collect()
+    let domains = host_state.domains.iter();
+    Vec::from_iter(domains.filter(|it| domain_name_kind(domu, &it.name).is_some()))
 }
 
 /// The domain that the migration in the state file has left behind, if the domU has no other one

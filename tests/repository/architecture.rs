@@ -256,7 +256,7 @@ fn core_touches_nothing() {
 }
 
 /// The calls that change a file, take a lock, or start a daemon.
-const CHANGING_CALLS: [&str; 11] = [
+const CHANGING_CALLS: [&str; 12] = [
     "system.replace(",
     "system.overwrite(",
     "system.remove(",
@@ -265,6 +265,7 @@ const CHANGING_CALLS: [&str; 11] = [
     "write(system",
     "delete(system",
     ".save(system",
+    ".save_if_changed(system",
     ".save_or_log(system",
     ".update(system",
     ".remove(system",

@@ -252,34 +252,20 @@ const MAX_FEATURES: usize = 6;
 impl CpuMismatch {
     pub(crate) fn describe(&self, domu: &DomuName, to: &HostName) -> Message {
         match self {
-            CpuMismatch::Vendor {
-                domu: domu_vendor,
-                host: target_vendor,
-            } => {
-                msg!(
-                    "{} booted on a CPU of {}, {} has {}",
-                    domu,
-                    domu_vendor,
-                    to,
-                    target_vendor
-                )
+            CpuMismatch::Vendor { domu: old, host } => {
+                msg!("{} booted on a CPU of {}, {} has {}", domu, old, to, host)
             }
-            CpuMismatch::Features(names) | CpuMismatch::SpeculationControls(names) => {
-                let names = abridged_list(names);
-                msg!(
-                    "the CPU of {} lacks what {} booted with: {}",
-                    to,
-                    domu,
-                    names
-                )
-            }
-            CpuMismatch::HighestLeaf => {
-                msg!(
-                    "the CPU of {} is older than the one that {} booted on",
-                    to,
-                    domu
-                )
-            }
+            CpuMismatch::Features(names) | CpuMismatch::SpeculationControls(names) => msg!(
+                "the CPU of {} lacks what {} booted with: {}",
+                to,
+                domu,
+                abridged_list(names)
+            ),
+            CpuMismatch::HighestLeaf => msg!(
+                "the CPU of {} is older than the one that {} booted on",
+                to,
+                domu
+            ),
         }
     }
 }

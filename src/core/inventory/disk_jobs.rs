@@ -90,9 +90,7 @@ impl Inventory {
         let is_still_a_peer = |old: &HostName| {
             let there = hosts.iter().find(|it| it.host == *old);
             there.is_some_and(|it| it.resource_config(name).is_some())
-                && self
-                    .resource_config(name)
-                    .is_some_and(|it| it.has_host(old))
+                && self.shares_with(old, name)
         };
         let Some(job) = unfinished_move(&self.unfinished_disks, name) else {
             return false;

@@ -46,22 +46,17 @@ impl Inventory {
 /// The hosts that must be asked to find the domUs of this inventory: those of its state file, and
 /// those that may use one of its disks.
 pub(crate) fn hosts_that_may_have_domus(inventory: &Inventory) -> Vec<HostName> {
-    let mut hosts = Vec::new();
-    hosts.extend(inventory.state_entries.iter().map(|it| it.host.clone()));
+    let mut hosts = Vec::from_iter(inventory.state_entries.iter().map(|it| it.host.clone()));
     // The peers that the kernel shows, unless it shows them as Secondary.
     for link in inventory.links() {
-        let is_in_kernel = link.peer.is_some();
-        let peer_may_be_primary = is_in_kernel && !link.is_secondary();
-        if peer_may_be_primary {
+        if link.peer.is_some() && !link.is_secondary() {
             hosts.extend(link.hosts);
         }
     }
     // The peers that drbd.conf names and whose role is unknown, as when the resource is down.
     // One without a host name cannot be asked.
     for (_resource, host) in &inventory.peers_not_shown_by_kernel {
-        if let Some(Ok(host)) = host.as_deref().map(str::parse) {
-            hosts.push(host);
-        }
+        hosts.extend(host.as_deref().and_then(|it| it.parse().ok()));
     }
     unique(hosts)
 }

@@ -64,6 +64,14 @@ pub struct InventoryScope {
 }
 
 impl InventoryScope {
+    /// These domUs, or all if there are none, without any known resources.
+    pub(crate) fn of_domus(domus: &[DomuName]) -> InventoryScope {
+        InventoryScope {
+            domus: domus.iter().map(|domu| (domu.clone(), vec![])).collect(),
+            includes_health: false,
+        }
+    }
+
     pub fn includes(&self, domu: &DomuName) -> bool {
         self.domus.is_empty() || self.domus.iter().any(|(name, _)| name == domu)
     }
@@ -436,6 +444,10 @@ impl ConfigSummary {
         self.path.starts_with(BOOT_FOLDER)
     }
 
+    pub(crate) fn is_on_drbd(&self) -> bool {
+        self.all_resources().next().is_some()
+    }
+
     /// The domU's own resources, and the shared ones.
     pub(crate) fn all_resources(&self) -> impl Iterator<Item = &ResourceName> {
         self.resources.iter().chain(&self.shared_resources)
@@ -445,15 +457,12 @@ impl ConfigSummary {
 impl Inventory {
     /// Whether drbd.conf may give `host` one of the resources in the domU's config.
     pub(crate) fn may_have_disk_on(&self, domu: &DomuName, host: &HostName) -> bool {
-        let Some(config) = self.config(domu) else {
-            return false;
-        };
-        self.configured.iter().any(|configured| {
-            configured.may_have_host(host)
-                && config
-                    .all_resources()
-                    .any(|name| *name == configured.resource)
-        })
+        let names = self
+            .config(domu)
+            .into_iter()
+            .flat_map(ConfigSummary::all_resources);
+        let mut configured = names.filter_map(|name| self.resource_config(name));
+        configured.any(|it| it.may_have_host(host))
     }
 
     pub fn state_entry(&self, domu: &DomuName) -> Option<&StateEntry> {

@@ -8,12 +8,19 @@ use crate::core::report::advice::Advice;
 use crate::core::report::command::OwnCommand;
 use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, HostName, ResourceName, join};
+use crate::core::snapshot::hosts_with_disk;
 use crate::core::stored::former_replica::{FormerReplica, MoveNews, was_replaced};
 use crate::msg;
 
 impl Inventory {
     pub(crate) fn resource_config(&self, name: &ResourceName) -> Option<&ResourceConfig> {
         self.configured.iter().find(|it| it.resource == *name)
+    }
+
+    /// Whether drbd.conf here has that host for the resource.
+    pub(super) fn shares_with(&self, other: &HostName, name: &ResourceName) -> bool {
+        let configured = self.resource_config(name);
+        configured.is_some_and(|it| it.has_host(other))
     }
 
     pub(super) fn has_domain_of(&self, domu: &DomuName) -> bool {
@@ -33,14 +40,10 @@ impl Inventory {
             None => configured.is_some_and(|it| !it.may_have_host(&former.host)),
         };
         let mut volumes = replica.into_iter().flat_map(|it| &it.volumes);
+        let (its_records, own_records) = (&former.former_replicas, &self.former_replicas);
         has_turned_away
             && volumes.all(|volume| volume.disk != Disk::Inconsistent)
-            && was_replaced(
-                name,
-                &former.host,
-                &former.former_replicas,
-                &self.former_replicas,
-            )
+            && was_replaced(name, &former.host, its_records, own_records)
     }
 
     /// Whether a move has taken this disk from the host, or has yet to bring it there.
@@ -65,32 +68,25 @@ impl Inventory {
 
     /// Whether this host has a whole replica of a disk of that one.
     pub(crate) fn is_standby_for(&self, other: &HostName, name: &ResourceName) -> bool {
-        self.replica(name).is_some_and(Replica::may_be_newest)
-            && self
-                .resource_config(name)
-                .is_some_and(|it| it.has_host(other))
+        self.replica(name).is_some_and(Replica::may_be_newest) && self.shares_with(other, name)
     }
 
     /// The host that an unfinished move has left with an old copy of the disk.
     pub(crate) fn holder_of_old_copy(&self, name: &ResourceName) -> Option<&HostName> {
-        let jobs = self
-            .unfinished_disks
-            .iter()
-            .filter(|it| it.resource == *name);
-        let mut holders = jobs.filter_map(|it| Some(&it.leaving_site()?.host));
-        holders.find(|host| {
-            self.former_replicas
-                .iter()
-                .any(|it| it.is_old_copy(name, host))
-        })
+        let jobs = self.unfinished_disks.iter();
+        let sites = jobs.filter_map(|it| it.leaving_site().filter(|_| it.resource == *name));
+        let records = self.former_replicas.iter();
+        let mut holders = sites.map(|site| &site.host);
+        holders.find(|host| records.clone().any(|it| it.is_old_copy(name, host)))
     }
 
     fn news_of(&self, record: &FormerReplica) -> Option<MoveNews> {
         let name = &record.resource;
+        let (configured, replica) = (self.resource_config(name)?, self.replica(name));
         record.news(
             &self.host,
-            self.resource_config(name)?,
-            self.replica(name),
+            configured,
+            replica,
             self.has_unfinished_job(name),
         )
     }
@@ -119,11 +115,7 @@ impl Inventory {
     /// give those a second home. What is in use stays in sight. Returns the domUs that are gone.
     pub(crate) fn drop_old_copies(&mut self, records: &[FormerReplica]) -> Vec<DomuName> {
         let mut old = Vec::from_iter(records.iter().map(|it| &it.resource));
-        old.retain(|name| {
-            !self
-                .replica(name)
-                .is_some_and(|it| it.role == Role::Primary)
-        });
+        old.retain(|name| self.replica(name).is_none_or(|it| it.role != Role::Primary));
         let mut gone = Vec::new();
         for config in &self.configs {
             if config.resources.iter().any(|name| old.contains(&name))
@@ -162,11 +154,12 @@ impl Inventory {
                 && !self.has_unfinished_job(&record.resource)
                 && let Some(news) = self.news_of(record)
             {
-                let cleanup = record.cleanup().as_fix_if(msg!("{} is up", record.host));
+                let what = record.describe(&news.now_on);
+                let cleanup = Some(record.cleanup().as_fix_if(msg!("{} is up", record.host)));
                 problems.push(HostProblem::new(
                     ProblemKind::OldCopyElsewhere,
-                    record.describe(&news.now_on),
-                    Some(cleanup),
+                    what,
+                    cleanup,
                 ));
             }
         }
@@ -181,11 +174,8 @@ impl Inventory {
             let is_home = !targets.is_empty() && !targets.contains(&self.host);
             let is_ours = is_home || self.has_domain_of(&config.domu);
             // The job's own problem names the command.
-            let is_moving = config
-                .resources
-                .iter()
-                .any(|it| self.has_unfinished_job(it));
-            if is_ours && !is_moving {
+            let is_moving = |name| self.has_unfinished_job(name);
+            if is_ours && !config.resources.iter().any(is_moving) {
                 problems.extend(self.split_disk_problem(config));
             }
         }
@@ -200,9 +190,7 @@ impl Inventory {
     fn split_disk_problem(&self, config: &ConfigSummary) -> Option<HostProblem> {
         let mut disks: Vec<(&ResourceName, Vec<HostName>)> = Vec::new();
         for name in &config.resources {
-            let peers = self.resource_config(name)?.peers.iter();
-            let names = peers.filter(|it| !it.diskless).flat_map(|it| &it.hosts);
-            let hosts = Vec::from_iter(names.filter_map(|host| host.parse().ok()));
+            let hosts = hosts_with_disk(self.resource_config(name)?);
             if hosts.is_empty() {
                 return None;
             }
@@ -236,17 +224,12 @@ impl Inventory {
             }
         }
         let what = describe_split_disks(&config.domu, places);
-        let advice = Advice::If(
-            msg!("{} is to be its standby", target),
-            join(commands, " && "),
-        );
+        let condition = msg!("{} is to be its standby", target);
+        let advice = Advice::If(condition, join(commands, " && "));
         // A move copies from the disks here, whose own problem comes first.
         let is_source = |name| self.replica(name).is_some_and(|it| it.is_up_to_date());
-        Some(HostProblem::new(
-            ProblemKind::SplitDisks,
-            what,
-            config.resources.iter().all(is_source).then_some(advice),
-        ))
+        let advice = config.resources.iter().all(is_source).then_some(advice);
+        Some(HostProblem::new(ProblemKind::SplitDisks, what, advice))
     }
 }
 

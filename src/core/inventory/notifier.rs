@@ -74,14 +74,10 @@ impl Notifier {
     ) -> NotifyTurn {
         let mut active = others.iter().filter_map(|(_, notifier)| notifier.as_ref());
         let has_active = active.clone().next().is_some();
+        let waited_runs = self.waiting.get(key).copied().unwrap_or(0);
         if active.any(|other| other.told.contains(key) || other.told_by_others.contains(key)) {
             NotifyTurn::ToldByOther
-        } else if has_active
-            && self
-                .waiting
-                .get(key)
-                .is_none_or(|runs| *runs < MAX_WAITED_RUNS)
-        {
+        } else if has_active && waited_runs < MAX_WAITED_RUNS {
             NotifyTurn::Wait
         } else {
             NotifyTurn::Tell

@@ -127,11 +127,8 @@ impl HostProblem {
             "{} was started in a login session: a shutdown of the host kills its qemu before it can migrate or shut down",
             domu
         );
-        HostProblem::new(
-            ProblemKind::LoginSession,
-            what,
-            Some(OwnCommand::Start(domu).as_fix()),
-        )
+        let start = OwnCommand::Start(domu).as_fix();
+        HostProblem::new(ProblemKind::LoginSession, what, Some(start))
     }
 
     /// The problem of a host that has this record about itself. `abandoned` is what its failovers
@@ -164,12 +161,8 @@ impl HostProblem {
         } else {
             Severity::Warning
         };
-        Finding::new(
-            host,
-            self.kind.code(),
-            severity,
-            Note::new(self.what.clone(), advice),
-        )
+        let note = Note::new(self.what.clone(), advice);
+        Finding::new(host, self.kind.code(), severity, note)
     }
 
     /// Like `advice`, with the alternatives that `host` has no field to send.

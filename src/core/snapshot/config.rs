@@ -12,7 +12,7 @@ use crate::core::storage::{DiskSnapshot, Promoter, own_resources_of, writable_di
 use serde::{Deserialize, Serialize};
 
 /// The config file of a domU on one host.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ConfigSnapshot {
     pub path: String,
     /// SHA-256 of its bytes, in hex; empty where they could not be read.

@@ -1,6 +1,6 @@
 //! The disks of a domU on one host, and the DRBD resources below them.
 
-use crate::core::drbd::links::{DrbdLink, links};
+use crate::core::drbd::links::{DrbdLink, hosts_of_section, links};
 use crate::core::drbd::policies::SplitBrainPolicies;
 use crate::core::drbd::{Options, Peer, Replica, ResourceConfig, Role};
 use crate::core::report::advice::Advice;
@@ -45,6 +45,12 @@ pub(crate) fn verify_is_owed(resource: &ResourceName) -> Message {
         "{} was attached anew while it grew, and its replicas have not been compared since",
         resource
     )
+}
+
+/// The other hosts that drbd.conf gives a disk of the resource.
+pub(crate) fn hosts_with_disk(configured: &ResourceConfig) -> Vec<HostName> {
+    let with_disk = configured.peers.iter().filter(|peer| !peer.diskless);
+    with_disk.flat_map(hosts_of_section).collect()
 }
 
 impl ResourceSnapshot {
@@ -183,17 +189,9 @@ impl DomuSnapshot {
 
     /// The other hosts that have a replica of each of the disks, by drbd.conf.
     pub(crate) fn hosts_with_all_disks(&self) -> Vec<HostName> {
-        let hosts_with_disk = |resource: &ResourceSnapshot| -> Vec<HostName> {
-            resource
-                .configured
-                .peers
-                .iter()
-                .filter(|peer| !peer.diskless)
-                .flat_map(|peer| &peer.hosts)
-                .filter_map(|name| name.parse().ok())
-                .collect()
-        };
-        let mut hosts_per_disk = self.all_replicas().map(hosts_with_disk);
+        let mut hosts_per_disk = self
+            .all_replicas()
+            .map(|it| hosts_with_disk(&it.configured));
         let mut hosts = hosts_per_disk.next().unwrap_or_default();
         for others in hosts_per_disk {
             hosts.retain(|host| others.contains(host));
@@ -213,10 +211,8 @@ impl DomuSnapshot {
 
     /// The connected hosts whose disks may disagree with those here although DRBD does not show it.
     pub(crate) fn hosts_to_compare_with(&self) -> Vec<HostName> {
-        unique(
-            self.all_replicas()
-                .flat_map(ResourceSnapshot::hosts_to_compare_with),
-        )
+        let replicas = self.all_replicas();
+        unique(replicas.flat_map(ResourceSnapshot::hosts_to_compare_with))
     }
 
     /// The advice "Did you mean …?", if `name` is no host of the disks in drbd.conf but is similar
@@ -224,8 +220,7 @@ impl DomuSnapshot {
     pub(crate) fn suggest_similar_disk_host(&self, name: &HostName) -> Option<Advice> {
         let configs = || self.all_replicas().map(|resource| &resource.configured);
         let hosts: Vec<&String> = configs().flat_map(ResourceConfig::hosts).collect();
-        let is_known = configs().any(|config| config.has_host(name));
-        if is_known {
+        if configs().any(|config| config.has_host(name)) {
             return None;
         }
         did_you_mean(name.as_str(), &hosts)

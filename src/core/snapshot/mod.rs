@@ -34,7 +34,7 @@ mod options;
 pub use config::{ConfigRequirements, ConfigSnapshot};
 pub(crate) use config::{config_disks, has_other_disks_in_copy};
 pub use disks::ResourceSnapshot;
-pub(crate) use disks::verify_is_owed;
+pub(crate) use disks::{hosts_with_disk, verify_is_owed};
 pub(crate) use domains::domain_name_kind;
 pub use domains::{Crash, DomainNameKind, DomainSnapshot};
 pub(crate) use fetch::may_fetch_by_files;
@@ -330,8 +330,8 @@ impl DomuSnapshot {
 
     /// Whether the domU is visiting this host, by the state file.
     pub(crate) fn is_visiting(&self) -> bool {
-        let visits = |entry: &StateEntry| entry.state == MigrationState::Visiting;
-        self.state_entry.as_ref().is_some_and(visits)
+        let state = self.state_entry.as_ref().map(|entry| entry.state);
+        state == Some(MigrationState::Visiting)
     }
 
     /// How this host gets the migration key that it lacks.

@@ -89,20 +89,13 @@ pub(crate) fn bridge_warnings(source: &DomuSnapshot, target: &DomuSnapshot) -> V
 /// address at each start, and a router goes on sending to the old one. The present addresses come
 /// from the snapshot `running`, and the config from `with_config`, which may be the same snapshot.
 pub(crate) fn cards_without_mac(running: &DomuSnapshot, with_config: &DomuSnapshot) -> Vec<Note> {
-    let (Some(config), Some(at_next_start)) = (
-        with_config.config.found(),
-        with_config.config_requirements(),
-    ) else {
+    let config = with_config.config.found();
+    let Some((config, at_next_start)) = config.zip(with_config.config_requirements()) else {
         return Vec::new();
     };
     let mut notes = Vec::new();
-    for (number, (present, configured)) in running
-        .needs
-        .macs
-        .iter()
-        .zip(&at_next_start.needs.macs)
-        .enumerate()
-    {
+    let cards = running.needs.macs.iter().zip(&at_next_start.needs.macs);
+    for (number, (present, configured)) in cards.enumerate() {
         if let (Some(mac), None) = (present, configured) {
             let what = msg!(
                 "network card {} gets another MAC address at each start, which routers may not notice",

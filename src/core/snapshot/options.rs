@@ -102,14 +102,11 @@ impl ResourceSnapshot {
             wanted: wanted(connection.map(String::as_str), current),
         };
         // `connections` is filled only if DRBD 9 has the resource on more than two hosts.
-        let mut changes: Vec<OptionChange> = if self.connections.is_empty() {
-            vec![change(None, of_resource)]
-        } else {
-            self.connections
-                .iter()
-                .map(|(name, current)| change(Some(name), current))
-                .collect()
-        };
+        let connections = self.connections.iter();
+        let mut changes = Vec::from_iter(connections.map(|(name, it)| change(Some(name), it)));
+        if changes.is_empty() {
+            changes.push(change(None, of_resource));
+        }
         // Without a disk, DRBD 8 cannot set `fencing`, so it is left as it is.
         if self.is_drbd_8_without_disk() {
             for change in &mut changes {
@@ -155,9 +152,8 @@ mod tests {
                 options: Some(options(false, fencing.clone())),
                 ..ConfiguredPeer::default()
             });
-            resource
-                .connections
-                .insert(name.into(), options(false, fencing));
+            let in_force = options(false, fencing);
+            resource.connections.insert(name.into(), in_force);
         }
         resource
     }

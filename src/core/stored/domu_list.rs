@@ -244,11 +244,11 @@ pub(crate) fn other_owners_of<'a>(
         !has_entry || record.is_from_home() || record.starts_at_boot || record.is_visitor
     });
     // A disk that was only attached by hand is not the domU's.
-    users.retain(|(_, record)| {
+    users.retain(|(_, it)| {
         disks
             .resources
             .iter()
-            .all(|name| record.resources.contains(name))
+            .all(|name| it.resources.contains(name))
     });
     users
 }
@@ -308,12 +308,11 @@ impl ListedDomu {
     /// peer, so it is used only in the boot folder. In `/etc/xen` it could name an unrelated file.
     /// A name with `=` is never used, because the toolstack would take it for an assignment.
     pub(crate) fn config_path_at_home(&self, domu: &DomuName) -> String {
+        let name = &self.config_file_name;
         if !self.starts_at_boot {
             format!("/etc/xen/{domu}.cfg")
-        } else if is_config_file_name(&self.config_file_name)
-            && !self.config_file_name.contains('=')
-        {
-            format!("{BOOT_FOLDER}/{}", self.config_file_name)
+        } else if is_config_file_name(name) && !name.contains('=') {
+            format!("{BOOT_FOLDER}/{name}")
         } else {
             format!("{BOOT_FOLDER}/{domu}.cfg")
         }

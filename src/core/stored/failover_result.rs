@@ -74,43 +74,32 @@ impl DomuOutcome {
 }
 
 pub(crate) fn why_excepted(domu: &DomuName) -> Note {
-    let text = msg!(
-        "{} is not started: {}",
-        domu,
-        msg!("--except has left it out")
-    );
-    Note::new(
-        text,
-        [OwnCommand::failover(domu).as_fix_if(msg!("it should run"))],
-    )
+    let why = msg!("--except has left it out");
+    let failover = OwnCommand::failover(domu).as_fix_if(msg!("it should run"));
+    Note::new(msg!("{} is not started: {}", domu, why), [failover])
 }
 
 impl FailoverResult {
+    fn set(&mut self, domu: &DomuName, outcome: DomuOutcome) {
+        self.domus.insert(domu.clone(), outcome);
+    }
+
     pub(crate) fn started(&mut self, domu: &DomuName, host: &HostName) {
-        self.domus
-            .insert(domu.clone(), DomuOutcome::Started(host.clone()));
+        self.set(domu, DomuOutcome::Started(host.clone()));
     }
 
     pub(crate) fn left_off(&mut self, domu: &DomuName, why: &Note) {
-        self.domus
-            .insert(domu.clone(), DomuOutcome::LeftOff(StoredNote::of(why)));
+        self.set(domu, DomuOutcome::LeftOff(StoredNote::of(why)));
     }
 
     pub(crate) fn not_tried(&mut self, domu: &DomuName, why: Note) {
-        let why = Failure::of_note(Exit::PartlyFailed, why);
-        self.domus.insert(
-            domu.clone(),
-            DomuOutcome::Refused {
-                why,
-                tried_on: None,
-            },
-        );
+        let (why, tried_on) = (Failure::of_note(Exit::PartlyFailed, why), None);
+        self.set(domu, DomuOutcome::Refused { why, tried_on });
     }
 
     pub(crate) fn tried_in_vain(&mut self, domu: &DomuName, host: &HostName, why: Failure) {
         let tried_on = Some(host.clone());
-        self.domus
-            .insert(domu.clone(), DomuOutcome::Refused { why, tried_on });
+        self.set(domu, DomuOutcome::Refused { why, tried_on });
     }
 
     /// Adds a later result, whose outcomes replace the earlier ones.
@@ -121,18 +110,12 @@ impl FailoverResult {
     }
 
     pub(crate) fn started_domus(&self) -> Vec<DomuName> {
-        let started = self
-            .domus
-            .iter()
-            .filter(|(_, outcome)| outcome.is_started());
+        let started = self.domus.iter().filter(|(_, it)| it.is_started());
         started.map(|(domu, _)| domu.clone()).collect()
     }
 
     pub(crate) fn open_count(&self) -> usize {
-        self.domus
-            .values()
-            .filter(|outcome| outcome.is_open())
-            .count()
+        self.domus.values().filter(|it| it.is_open()).count()
     }
 
     pub(crate) fn is_complete(&self) -> bool {

@@ -6,12 +6,14 @@ use crate::core::report::names::{DomuName, HostName};
 use crate::core::stored::state_file::Moment;
 use serde::{Deserialize, Serialize};
 use std::fmt;
+use strum::IntoStaticStr;
 
 /// The largest size of the file in bytes, which is about 3,000 entries. The oldest go first.
 pub(crate) const MAX_FILE_BYTES: usize = 512 * 1024;
 
-/// What was done to a domU.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+/// What was done to a domU. The name of a variant is its word in the file.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
 pub(crate) enum Operation {
     Migrate,
     Reverse,
@@ -40,30 +42,7 @@ pub(crate) enum Operation {
 
 impl Operation {
     pub(crate) fn word(self) -> &'static str {
-        match self {
-            Operation::Migrate => "migrate",
-            Operation::Reverse => "reverse",
-            Operation::MigrateCold => "migrate-cold",
-            Operation::ReverseCold => "reverse-cold",
-            Operation::Receive => "receive",
-            Operation::Recover => "recover",
-            Operation::Failover => "failover",
-            Operation::Start => "start",
-            Operation::Stop => "stop",
-            Operation::Restart => "restart",
-            Operation::Forget => "forget",
-            Operation::ReplaceConfig => "replace-config",
-            Operation::DiskAdd => "disk-add",
-            Operation::DiskGrow => "disk-grow",
-            Operation::DiskMove => "disk-move",
-            Operation::DiskRebuild => "disk-rebuild",
-            Operation::Snapshot => "snapshot",
-            Operation::Rollback => "rollback",
-            Operation::Create => "create",
-            Operation::Edit => "edit",
-            Operation::MakeHome => "make-home",
-            Operation::Remove => "remove",
-        }
+        self.into()
     }
 }
 
@@ -142,10 +121,8 @@ impl fmt::Display for HistoryRecord {
 pub(crate) fn parse(file: &[u8]) -> (Vec<HistoryRecord>, usize) {
     let mut records = Vec::new();
     let mut damaged = 0;
-    for line in file
-        .split(|byte| *byte == b'\n')
-        .filter(|line| !line.trim_ascii().is_empty())
-    {
+    let lines = file.split(|byte| *byte == b'\n');
+    for line in lines.filter(|line| !line.trim_ascii().is_empty()) {
         match serde_json::from_slice(line) {
             Ok(record) => records.push(record),
             Err(_) => damaged += 1,

@@ -80,11 +80,11 @@ pub(crate) fn update(before: &LastPrimaries, seen: &SeenRoles<'_>) -> LastPrimar
 
 pub(crate) fn update_writers(writers: &mut LastWriters, us: &HostName, seen: &SeenRoles<'_>) {
     for replica in seen.replicas {
-        let configured = seen
-            .configured
-            .iter()
-            .find(|it| it.resource == replica.resource);
-        let links = links(replica, configured);
+        let mut configured = seen.configured.iter();
+        let links = links(
+            replica,
+            configured.find(|it| it.resource == replica.resource),
+        );
         let primary = links.iter().find(|link| link.is_primary());
         if replica.role == Role::Primary {
             writers.insert(replica.resource.clone(), us.clone());

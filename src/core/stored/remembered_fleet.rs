@@ -138,10 +138,8 @@ impl RememberedFleet {
     }
 
     pub(crate) fn note_dead(&mut self, host: &HostName, declarations: &[DeadHost]) {
-        let dead = declarations
-            .iter()
-            .map(|it| (it.host.clone(), it.disks.clone()))
-            .collect();
+        let disks_by_host = |it: &DeadHost| (it.host.clone(), it.disks.clone());
+        let dead = declarations.iter().map(disks_by_host).collect();
         self.update(host, |record| record.dead = dead);
     }
 

@@ -17,11 +17,8 @@ pub(crate) struct HostRename<'a> {
 impl HostRename<'_> {
     /// For a host whose files still have the old name.
     pub(crate) fn advice(self) -> Advice {
-        OwnCommand::Rename(self.old, self.new).as_fix_if(msg!(
-            "{} is called {} now",
-            self.old,
-            self.new
-        ))
+        let condition = msg!("{} is called {} now", self.old, self.new);
+        OwnCommand::Rename(self.old, self.new).as_fix_if(condition)
     }
 
     /// Why this cannot be a rename: the names are equal, or something shows that they are two
@@ -42,11 +39,9 @@ impl HostRename<'_> {
             return None;
         }
         if old == this_host {
+            let what = msg!("This host is still called {}.", this_host);
             let advice = Advice::Do(msg!("Change its host name first."));
-            return Some(Note::new(
-                msg!("This host is still called {}.", this_host),
-                [advice],
-            ));
+            return Some(Note::new(what, [advice]));
         }
         // drbd.conf must have the new name if this host was renamed, or a peer with a disk. Once
         // drbd.conf has a peer's new name, that peer seems to have no key, as its key still has the
@@ -91,9 +86,7 @@ impl HostRename<'_> {
     pub(crate) fn rename_in_authorized_keys(self, text: &str) -> String {
         let mut renamed = String::new();
         for line in text.split_inclusive('\n') {
-            renamed += &self
-                .rename_in_key_line(line)
-                .unwrap_or_else(|| line.to_string());
+            renamed += self.rename_in_key_line(line).as_deref().unwrap_or(line);
         }
         renamed
     }

@@ -215,11 +215,8 @@ impl StaleGenerations {
     /// The part that is about these resources.
     pub(crate) fn about(&self, is_wanted: impl Fn(&ResourceName) -> bool) -> StaleGenerations {
         let wanted = self.0.iter().filter(|(name, _)| is_wanted(name));
-        StaleGenerations(
-            wanted
-                .map(|(name, all)| (name.clone(), all.clone()))
-                .collect(),
-        )
+        let copies = wanted.map(|(name, all)| (name.clone(), all.clone()));
+        StaleGenerations(copies.collect())
     }
 
     /// The part that counts for a domU with these `shared` resources.

@@ -228,17 +228,19 @@ impl StateFile {
             .filter(|writer| *writer != this_host)
     }
 
+    /// The domUs that have an entry.
+    pub(crate) fn domus(&self) -> impl Iterator<Item = &DomuName> {
+        self.state_entries.iter().map(|entry| &entry.domu)
+    }
+
     pub fn state_entry(&self, domu: &DomuName) -> Option<&StateEntry> {
         self.state_entries.iter().find(|entry| &entry.domu == domu)
     }
 
     /// Replaces the entry of the domU, or appends it.
     pub fn set_entry(&mut self, entry: StateEntry) {
-        match self
-            .state_entries
-            .iter_mut()
-            .find(|old| old.domu == entry.domu)
-        {
+        let mut entries = self.state_entries.iter_mut();
+        match entries.find(|old| old.domu == entry.domu) {
             Some(existing) => *existing = entry,
             None => self.state_entries.push(entry),
         }
@@ -343,12 +345,8 @@ pub fn parse(text: &str) -> Result<StateFile, Vec<Fault>> {
     };
     if faults.is_empty() && !is_whole {
         let what = "the record is empty or cut off";
-        faults.push(Fault::new(
-            last_line,
-            1,
-            what,
-            "as many rows as `# EOF rows=…` says",
-        ));
+        let expected = "as many rows as `# EOF rows=…` says";
+        faults.push(Fault::new(last_line, 1, what, expected));
     }
     if faults.is_empty() {
         Ok(state_file)
@@ -427,19 +425,10 @@ mod tests {
     #[test]
     fn empty_newer_or_unknown_files_are_refused_with_a_place() {
         assert_eq!(parse("").unwrap_err()[0].line, 1);
-        assert!(
-            parse("\n \n").unwrap_err()[0]
-                .what
-                .english()
-                .contains("empty")
-        );
+        let fault = |text: &str| parse(text).unwrap_err()[0].what.english();
+        assert!(fault("\n \n").contains("empty"));
         let newer = sample().to_text().replace("version 1", "version 2");
-        assert!(
-            parse(&newer).unwrap_err()[0]
-                .what
-                .english()
-                .contains("newer")
-        );
+        assert!(fault(&newer).contains("newer"));
         for entry in [
             "web gone beta 2026-01-01T00:00:00Z",
             "web away -beta 2026-01-01T00:00:00Z",

@@ -6,7 +6,6 @@ use crate::core::stored::dead_host::DeadHost;
 use crate::host::peers::signs_of_life;
 use crate::host::store::dead_hosts;
 use crate::system::System;
-use std::mem;
 
 /// Ends the declarations of all hosts that have responded, on this host and on each that has
 /// answered. The inventories in `fleet` were taken before, so they are corrected too.
@@ -30,33 +29,20 @@ fn end_here(system: &dyn System, fleet: &mut Fleet) {
 /// Sends a peer one request for each of its declarations that has to end. If the request fails,
 /// the declaration stays on the peer, and so also in its inventory.
 fn end_on_peers(system: &dyn System, fleet: &mut Fleet) {
-    let alive = wrongly_declared_by_peers(fleet);
+    let answers = fleet.others.iter().flat_map(|other| &other.answer);
+    let declared = answers.flat_map(|there| &there.dead_hosts);
+    let mut alive = Vec::from_iter(declared.map(|dead| dead.host.clone()));
+    alive.retain(|host| has_responded(fleet, host));
     let us = &fleet.here.host;
     for other in &mut fleet.others {
         let Ok(there) = &mut other.answer else {
             continue;
         };
-        for dead in mem::take(&mut there.dead_hosts) {
-            let is_ended = alive.contains(&dead.host)
-                && signs_of_life::report_to_peer(system, us, &other.host, &dead.host);
-            if !is_ended {
-                there.dead_hosts.push(dead);
-            }
-        }
+        let report = |host: &_| signs_of_life::report_to_peer(system, us, &other.host, host);
+        there
+            .dead_hosts
+            .retain(|dead| !(alive.contains(&dead.host) && report(&dead.host)));
     }
-}
-
-/// The hosts that have responded, although a peer counts them as dead.
-fn wrongly_declared_by_peers(fleet: &Fleet) -> Vec<HostName> {
-    let mut alive = Vec::new();
-    for there in fleet.others.iter().flat_map(|other| &other.answer) {
-        for dead in &there.dead_hosts {
-            if has_responded(fleet, &dead.host) {
-                alive.push(dead.host.clone());
-            }
-        }
-    }
-    alive
 }
 
 /// Whether anything has come back from the host, to this one or to a witness.

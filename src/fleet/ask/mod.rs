@@ -44,11 +44,7 @@ const NO_ASKER: Option<&HostName> = None;
 /// are then asked, as witnesses, whether they can reach the silent ones. It also saves what they
 /// know of old data, and ends the declarations of dead hosts that respond.
 pub(crate) fn ask_all(context: Context<'_>, domus: &[DomuName]) -> Result<Fleet, InspectError> {
-    let scope = InventoryScope {
-        domus: domus.iter().map(|domu| (domu.clone(), vec![])).collect(),
-        includes_health: false,
-    };
-    let here = local::full_inventory(context, &scope, NO_ASKER)?;
+    let here = local::full_inventory(context, &InventoryScope::of_domus(domus), NO_ASKER)?;
     let request = FleetRequest::about(&here, domus, WithoutKey::AskNobody);
     let mut fleet = ask(context.system, here, &request, &[]);
     let silent: Vec<HostName> = fleet
@@ -74,11 +70,7 @@ pub(crate) fn ask_about_dead(system: &dyn System, here: Inventory, dead: &[HostN
 /// Asks the hosts with the disks of a domU about it, and all hosts only if none of those has it.
 pub(crate) fn locate(context: Context<'_>, domu: &DomuName) -> Result<Fleet, InspectError> {
     let domus = slice::from_ref(domu);
-    let scope = InventoryScope {
-        domus: vec![(domu.clone(), vec![])],
-        includes_health: false,
-    };
-    let here = local::full_inventory(context, &scope, NO_ASKER)?;
+    let here = local::full_inventory(context, &InventoryScope::of_domus(domus), NO_ASKER)?;
     let mut hosts = here.peers.clone();
     hosts.retain(|host| here.may_have_disk_on(domu, host));
     let request = FleetRequest::about(&here, domus, WithoutKey::AskNobody);
@@ -235,9 +227,8 @@ fn drop_old_copies_of_others(fleet: &mut Fleet) {
         let records = former.unknown_old_copies(&fleet.inventories());
         if let Ok(former) = &mut fleet.others[position].answer {
             former.drop_old_copies(&records);
-            former
-                .problems
-                .extend(records.iter().map(|it| HostProblem::of_old_copy(it, &[])));
+            let problems = records.iter().map(|it| HostProblem::of_old_copy(it, &[]));
+            former.problems.extend(problems);
         }
     }
 }

@@ -46,18 +46,13 @@ pub(super) fn share(system: &dyn System, fleet: &mut Fleet) {
 
 /// A failover compares the replicas here with those of the hosts that only ssh reaches.
 fn add_generations_for_cut_off_hosts(system: &dyn System, fleet: &mut Fleet) {
-    let mut names = Vec::new();
-    for replica in fleet
-        .here
-        .replicas
-        .iter()
-        .filter(|it| it.data_generation.is_none())
-    {
-        let file = fleet.here.resource_config(&replica.resource);
-        let mut absent = links(replica, file)
-            .into_iter()
-            .filter(|it| !it.is_connected());
-        if file.is_some_and(|it| replica.may_meet_third_over_ssh(it))
+    let (here, mut names) = (&fleet.here, Vec::new());
+    for replica in &here.replicas {
+        let file = here.resource_config(&replica.resource);
+        let links = links(replica, file);
+        let mut absent = links.iter().filter(|it| !it.is_connected());
+        if replica.data_generation.is_none()
+            && file.is_some_and(|it| replica.may_meet_third_over_ssh(it))
             && absent.any(|link| link.hosts.iter().any(|it| fleet.has_answered(it)))
         {
             names.push(replica.resource.clone());

@@ -37,14 +37,14 @@ impl FleetRequest {
     ) -> FleetRequest {
         // The request names each domU's resources, because a peer without its config would not know
         // them.
-        let domus = domus.iter().map(|domu| {
-            let resources = here.config(domu).map(|config| config.resources.clone());
-            (domu.clone(), resources.unwrap_or_default())
-        });
-        let scope = InventoryScope {
-            domus: domus.collect(),
-            includes_health: false,
-        };
+        let mut scope = InventoryScope::of_domus(domus);
+        for (domu, resources) in &mut scope.domus {
+            resources.extend(
+                here.config(domu)
+                    .into_iter()
+                    .flat_map(|it| it.resources.clone()),
+            );
+        }
         FleetRequest::new(vec![scope], without_key)
     }
 

@@ -47,10 +47,7 @@ pub(super) fn ask_through(
         let old_name = renames::own_old_name(system, this_host);
         let new = this_host;
         let rename = old_name.as_ref().map(|old| HostRename { old, new });
-        return hosts
-            .iter()
-            .map(|host| no_key(system, host, rename))
-            .collect();
+        return Vec::from_iter(hosts.iter().map(|host| no_key(system, host, rename)));
     }
     let limit = hosts.len() + MAX_FOLLOWED_HOSTS;
     let mut answers: Vec<HostAnswer> = Vec::new();
@@ -58,14 +55,10 @@ pub(super) fn ask_through(
     // `answers.len()` are yet to be asked.
     while answers.len() < hosts.len() {
         let unasked = &hosts[answers.len()..];
-        let new_answers = ask_unless_known(system, peers, here, unasked, request);
-        answers.extend(new_answers);
+        answers.extend(ask_unless_known(system, peers, here, unasked, request));
 
         let inventories: Vec<&Inventory> = answers.iter().flat_map(|asked| &asked.answer).collect();
-        let named_hosts = inventories
-            .iter()
-            .flat_map(|inventory| hosts_named_by(inventory));
-        for host in named_hosts {
+        for host in inventories.iter().flat_map(|it| hosts_named_by(it)) {
             // A host that was asked by its address is in `hosts` under that, while the others give
             // its name. Its inventory shows that it is not new.
             let has_answered = inventories.iter().any(|inventory| inventory.host == host);
@@ -92,8 +85,9 @@ fn advise_on_denied_keys(system: &dyn System, answers: &mut [HostAnswer]) {
     }
 }
 
-/// Returns an answer or an error for each of `hosts`. One that has failed earlier in this command
-/// is not asked again, and keeps that error. Nor is one that another host has just surveyed.
+/// Asks the `hosts` in parallel, and returns an answer or an error for each. One that has failed
+/// earlier in this command is not asked again, and keeps that error. Nor is one that another host
+/// has just surveyed.
 fn ask_unless_known(
     system: &dyn System,
     peers: &mut Peers,
@@ -110,21 +104,8 @@ fn ask_unless_known(
             None => to_ask.push(host.clone()),
         }
     }
-    answers.extend(ask_together(system, peers, here, &to_ask, request));
-    answers
-}
-
-/// Asks these hosts in parallel for their inventories. Returns an answer or an error for each.
-fn ask_together(
-    system: &dyn System,
-    peers: &mut Peers,
-    here: &Inventory,
-    hosts: &[HostName],
-    request: &FleetRequest,
-) -> Vec<HostAnswer> {
-    let probes = probe_other_addresses(system, here, hosts);
-    let inventories = peers.inventories(system, hosts, &request.scopes, &request.said_to_be_dead);
-    let mut answers = Vec::new();
+    let probes = probe_other_addresses(system, here, &to_ask);
+    let inventories = peers.inventories(system, &to_ask, &request.scopes, &request.said_to_be_dead);
     for ((host, answer), probes) in inventories.into_iter().zip(probes) {
         let answer = answer.map_err(|error| with_probe_result(system, no_answer(error), probes));
         answers.push(HostAnswer { host, answer });

@@ -15,7 +15,7 @@ use crate::host::store::notifier;
 use crate::host::store::record;
 use crate::msg;
 use crate::system::System;
-use std::collections::HashSet;
+use std::collections::HashMap;
 
 /// The answer of this host to `status --fleet`, `where`, `failover` and `check`. `asker`: the peer
 /// that has sent the request, or `None` on the host where the command runs.
@@ -65,9 +65,8 @@ fn inventory_for_status(
         status.host_problems(context.system)
     } else {
         let is_wanted = |domu: &_| scope.includes(domu);
-        status
-            .host_state
-            .rival_config_problems(context.system, is_wanted)
+        let host_state = &status.host_state;
+        host_state.rival_config_problems(context.system, is_wanted)
     };
 
     // What a failover to this host needs to know: what fits here, and what the gate would refuse.
@@ -143,19 +142,16 @@ impl LocalStatus {
     /// disks that the domU's config lacks, a reboot, a lost uplink, lost notes, or a problem.
     fn snapshots_worth_sending(&self) -> Vec<DomuSnapshot> {
         let here = &self.fleet.here;
-        let configured: HashSet<_> = here
-            .configs
-            .iter()
-            .flat_map(|config| config.all_resources().map(|name| (&config.domu, name)))
-            .collect();
+        let configs: HashMap<_, _> = here.configs.iter().map(|it| (&it.domu, it)).collect();
         let mut snapshots = Vec::new();
         for domu in self.domus() {
             let Some(snapshot) = domu.here().snapshot else {
                 continue;
             };
-            let has_other_disks = snapshot
-                .all_replicas()
-                .any(|resource| !configured.contains(&(&domu.name, &resource.replica.resource)));
+            let config = configs.get(&domu.name);
+            let configured = Vec::from_iter(config.iter().flat_map(|it| it.all_resources()));
+            let mut in_use = snapshot.all_replicas();
+            let has_other_disks = in_use.any(|it| !configured.contains(&&it.replica.resource));
             if has_other_disks
                 || snapshot.is_rebooting
                 || (snapshot.has_no_key && snapshot.has_three_or_more_replicas())

@@ -16,11 +16,8 @@ use std::collections::HashSet;
 /// started at boot.
 pub(super) fn default_listed_domus(context: Context<'_>, host_state: &HostState) -> Vec<DomuName> {
     let mut domus = known_domus(context, host_state);
-    domus.extend(boot_domus::expected_to_run(
-        context.system,
-        host_state,
-        &domus,
-    ));
+    let expected = boot_domus::expected_to_run(context.system, host_state, &domus);
+    domus.extend(expected);
     domus
 }
 
@@ -39,21 +36,10 @@ pub(crate) fn known_domus(context: Context<'_>, host_state: &HostState) -> Vec<D
 /// The domUs of the table, also of its faulty lines, those of the state file, and those that this
 /// host has taken over.
 fn domus_in_files(system: &dyn System, host_state: &HostState) -> Vec<DomuName> {
-    let HostState {
-        table, state_file, ..
-    } = host_state;
-    let mut domus: Vec<DomuName> = table
-        .entries
-        .iter()
-        .map(|entry| entry.domu.clone())
-        .collect();
+    let table = &host_state.table;
+    let mut domus = Vec::from_iter(table.entries.iter().map(|entry| entry.domu.clone()));
     domus.extend(table.faulty_domus());
-    domus.extend(
-        state_file
-            .state_entries
-            .iter()
-            .map(|entry| entry.domu.clone()),
-    );
+    domus.extend(host_state.state_file.domus().cloned());
     domus.extend(host_state.takeovers_in_force(system).keys().cloned());
     domus
 }
@@ -86,11 +72,8 @@ fn further_domus_with_domain(
 /// The domUs whose replica here is StandAlone, which may be a split brain. They count even if this
 /// host is only their standby. A replica with several peers is left to `stray_replica_problems`.
 fn domus_with_standalone_replica(system: &dyn System, host_state: &HostState) -> Vec<DomuName> {
-    let standalone = host_state
-        .drbd
-        .replicas
-        .iter()
-        .filter(|replica| replica.is_standalone() && replica.peers.len() == 1);
+    let replicas = host_state.drbd.replicas.iter();
+    let standalone = replicas.filter(|replica| replica.is_standalone() && replica.peers.len() == 1);
     let owned = owners(system, host_state, standalone);
     owned.into_iter().map(|(_, domu)| domu).collect()
 }
@@ -115,11 +98,10 @@ pub(crate) fn unmanaged_domains(
 ) -> Vec<UnmanagedDomain> {
     let skipped: HashSet<&DomuName> = skipped.iter().collect();
     let mut found = Vec::new();
-    for domain in host_state
-        .domains
-        .iter()
-        .filter(|domain| !domain.is_nameless_or_dying() && host_state.is_guest(system, domain))
-    {
+    for domain in &host_state.domains {
+        if domain.is_nameless_or_dying() || !host_state.is_guest(system, domain) {
+            continue;
+        }
         // `None`: its disks are such that xen-drbd can manage it.
         let why = match domu_of(&domain.name) {
             Some(domu) if skipped.contains(&domu) => continue,

@@ -48,20 +48,17 @@ impl LocalStatus {
     fn config_problems(&self, system: &dyn System) -> Vec<HostProblem> {
         let (host_state, snapshots) = (&self.host_state, &self.fleet.here.snapshots);
         let failed = boot_domus::failed_configs(system, host_state, &self.listed);
-        let mut problems: Vec<HostProblem> = failed
-            .iter()
-            .map(|path| boot_domus::failed_config_problem(path))
-            .collect();
+        let mut problems = Vec::from_iter(
+            failed
+                .iter()
+                .map(|it| boot_domus::failed_config_problem(it)),
+        );
         problems.extend(host_state.faulty_config_problems(system, snapshots, &failed));
         problems.extend(host_state.rival_config_problems(system, |_| true));
         if conflicts::is_drbd_left_down(system) && !host_state.drbd.conf.resources.is_empty() {
             let what = msg!("DRBD is not started at boot, so no domU on it is");
-            let fix = Advice::Fix("systemctl enable drbd".to_string());
-            problems.push(HostProblem::new(
-                ProblemKind::DrbdNotAtBoot,
-                what,
-                Some(fix),
-            ));
+            let fix = Some(Advice::Fix("systemctl enable drbd".to_string()));
+            problems.push(HostProblem::new(ProblemKind::DrbdNotAtBoot, what, fix));
         }
         problems
     }

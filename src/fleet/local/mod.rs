@@ -152,12 +152,7 @@ impl LocalStatus {
         if !self.listed.is_empty() {
             return None;
         }
-        let configs = self
-            .fleet
-            .here
-            .configs
-            .iter()
-            .filter(|config| config.is_for_boot());
+        let configs = self.fleet.here.configs.iter().filter(|it| it.is_for_boot());
         let mut domus: Vec<&DomuName> = configs.map(|config| &config.domu).collect();
         domus.retain(|domu| {
             !self.host_state.has_domain(domu) && !self.host_state.has_moved_elsewhere(system, domu)
@@ -176,11 +171,8 @@ impl LocalStatus {
     /// Whether this host has anything under the domU's name, so that it is no typing error.
     pub(crate) fn knows(&self, domu: &Domu<'_>) -> bool {
         let here = domu.here();
-        let has_table_entry = here.table_hosts.is_some();
-        // A domain, a state entry, a config or a disk.
-        let has_other_traces = here.has_more_than_table_entry();
-        has_table_entry
-            || has_other_traces
+        here.table_hosts.is_some()
+            || here.has_more_than_table_entry()
             || self.host_state.table.faulty_line(&domu.name).is_some()
     }
 }

@@ -30,10 +30,7 @@ impl LocalStatus {
     /// newest data of some of its guests.
     fn standalone_problems(&self, system: &dyn System, stray: &[&Replica]) -> Vec<ResourceProblem> {
         let HostState { host, drbd, .. } = &self.host_state;
-        let standalone = stray
-            .iter()
-            .copied()
-            .filter(|replica| replica.is_standalone());
+        let standalone = stray.iter().copied().filter(|it| it.is_standalone());
         let owned_by_domus = owners(system, &self.host_state, standalone.clone());
         let mut found = Vec::new();
         for resource in
@@ -48,9 +45,8 @@ impl LocalStatus {
                 found.extend(self.shared_split_brain_problem(system, &resource));
             } else {
                 let domu = owner.map(|(_, domu)| domu);
-                found.extend(split_brain::standalone_replica_problem(
-                    &resource, host, domu,
-                ));
+                let problem = split_brain::standalone_replica_problem(&resource, host, domu);
+                found.extend(problem);
             }
         }
         found
@@ -87,18 +83,12 @@ impl LocalStatus {
     ) -> Vec<ResourceProblem> {
         let drbd = &self.host_state.drbd;
         let mut found = Vec::new();
-        let primary = stray
-            .iter()
-            .copied()
-            .filter(|replica| replica.role == Role::Primary);
+        let primary = stray.iter().copied().filter(|it| it.role == Role::Primary);
         let busy: HashSet<&DomuName> = self.fleet.here.busy_domus.iter().collect();
         for (name, domu) in owners(system, &self.host_state, primary) {
             if !busy.contains(&domu) {
-                found.push(split_brain::unused_primary_problem(
-                    &name,
-                    &domu,
-                    drbd.configured_resource(&name),
-                ));
+                let file = drbd.configured_resource(&name);
+                found.push(split_brain::unused_primary_problem(&name, &domu, file));
             }
         }
         found
@@ -106,17 +96,13 @@ impl LocalStatus {
 
     /// The problems of the stray replicas that have lost their disk.
     pub(super) fn failed_disk_problems(&self) -> Vec<HostProblem> {
-        let problem = |replica: &Replica| {
-            let configured = self
-                .host_state
-                .drbd
-                .configured_resource(&replica.resource)?;
-            failed_disk_problem(replica, configured)
-        };
-        self.stray_replicas()
-            .into_iter()
-            .filter_map(problem)
-            .collect()
+        let stray = self.stray_replicas().into_iter();
+        stray.filter_map(|it| self.failed_disk(it)).collect()
+    }
+
+    fn failed_disk(&self, replica: &Replica) -> Option<HostProblem> {
+        let drbd = &self.host_state.drbd;
+        failed_disk_problem(replica, drbd.configured_resource(&replica.resource)?)
     }
 
     /// The peers and disks that the stray replicas miss.
@@ -129,10 +115,8 @@ impl LocalStatus {
     /// The peers and disks that any replica here misses.
     pub(crate) fn all_gaps(&self) -> Vec<Note> {
         let mut gaps = self.fleet.gaps_here(&[], |_| true);
-        let drbd = &self.host_state.drbd;
-        for replica in &drbd.replicas {
-            let configured = drbd.configured_resource(&replica.resource);
-            let failed = configured.and_then(|it| failed_disk_problem(replica, it));
+        for replica in &self.host_state.drbd.replicas {
+            let failed = self.failed_disk(replica);
             let see = OwnCommand::StatusOfFleet.as_see();
             gaps.extend(failed.map(|problem| Note::new(problem.what, [see])));
         }

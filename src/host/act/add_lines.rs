@@ -1,6 +1,7 @@
 //! Adds lines to a file that the administrator edits as well.
 
 use crate::core::config::plain_text::FileText;
+use crate::core::report::names::join;
 use crate::system::System;
 use std::io;
 use std::path::Path;
@@ -22,13 +23,11 @@ pub(crate) fn add_lines(
         text.push(b'\n');
     }
     let existing = String::from_utf8_lossy(&text).into_owned();
-    let is_new = |line: &&String| !existing.lines().any(|old| old == *line);
-    let new: Vec<&String> = lines.iter().filter(is_new).collect();
+    let mut new = Vec::from_iter(lines);
+    new.retain(|line| !existing.lines().any(|old| old == *line));
     if new.is_empty() {
         return Ok(());
     }
-    for line in new {
-        text.extend(format!("{line}\n").into_bytes());
-    }
+    text.extend(format!("{}\n", join(new, "\n")).into_bytes());
     system.replace(path, &text)
 }

@@ -99,12 +99,8 @@ impl<'a> Throttle<'a> {
         let Some(record) = &mut self.record else {
             return Ok(());
         };
-        scheduler::set_cap(
-            self.system,
-            record.scheduler,
-            self.domain_id,
-            record.original_cap,
-        )?;
+        let own_cap = record.original_cap;
+        scheduler::set_cap(self.system, record.scheduler, self.domain_id, own_cap)?;
         // From now on, `lift_leftover_cap` takes any cap of this domain for the operator's.
         record.is_lifted = true;
         caps::record(&self.domu).save_or_log(self.system, record);
@@ -116,8 +112,7 @@ impl<'a> Throttle<'a> {
     /// fails, or our cap has not been lifted, the file stays. The `xen-migrate` that has started
     /// the migration then tries again, and reports a failure.
     pub(crate) fn finish(self) {
-        let has_own_cap = self.record.is_none();
-        if has_own_cap {
+        if self.record.is_none() {
             // This also checks the new domain of a guest that has rebooted.
             let _ = lift_leftover_cap(self.system, &self.domu);
         }

@@ -34,12 +34,8 @@ pub(crate) fn note_old_data(
     node: &HostName,
     resource: &ResourceName,
 ) -> Result<(), Message> {
-    set_attribute(
-        system,
-        node,
-        &old_data_name(resource),
-        &author_and_time(system, us),
-    )
+    let name = old_data_name(resource);
+    set_attribute(system, node, &name, &author_and_time(system, us))
 }
 
 /// Like [`note_old_data`], in one change. The ids are those that `crm_attribute` would choose.

@@ -1,7 +1,7 @@
 //! Starts the tasks that `block-drbd` does in the background.
 
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::storage::{Promoter, own_resources_of};
+use crate::core::storage::{DiskSnapshot, Promoter, own_resources_of};
 use crate::host::context::Context;
 use std::io;
 
@@ -21,11 +21,8 @@ pub(crate) fn spawn(
 /// `xl migrate` goes on. If the task cannot be started, that is only logged, and the migration goes
 /// ahead.
 pub(crate) fn spawn_demote_after_migration(context: Context<'_>, here: &DomuSnapshot) {
-    let phy_disks = here
-        .disks
-        .iter()
-        .filter(|disk| disk.promoter != Promoter::HotplugScript);
-    let resources = own_resources_of(phy_disks);
+    let is_phy = |disk: &&DiskSnapshot| disk.promoter != Promoter::HotplugScript;
+    let resources = own_resources_of(here.disks.iter().filter(is_phy));
     if resources.is_empty() {
         return;
     }

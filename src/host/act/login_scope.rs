@@ -101,13 +101,8 @@ fn new_scope_call(pids: &[u32], description: &str) -> Call {
 
 /// A property whose value is an array, as `busctl` wants it: name, type, length and elements.
 fn array<T: ToString>(name: &str, dbus_type: &str, values: &[T]) -> Vec<String> {
-    let mut words = vec![
-        name.to_string(),
-        dbus_type.to_string(),
-        values.len().to_string(),
-    ];
-    words.extend(values.iter().map(T::to_string));
-    words
+    let head = [name, dbus_type, &values.len().to_string()].map(String::from);
+    Vec::from_iter(head.into_iter().chain(values.iter().map(T::to_string)))
 }
 
 #[cfg(test)]

@@ -59,11 +59,8 @@ pub(crate) fn delete(system: &dyn System, path: &str) -> Result<(), Message> {
 }
 
 pub(crate) fn make_folder(system: &dyn System, path: &str) -> Result<(), Message> {
-    run(
-        system,
-        "mkdir",
-        &["-p", "-m", "755", "--", &system.real_path(path)],
-    )
+    let path = system.real_path(path);
+    run(system, "mkdir", &["-p", "-m", "755", "--", &path])
 }
 
 pub(crate) fn folder_of(path: &str) -> &str {
@@ -81,5 +78,12 @@ pub(crate) fn write_unit_file(system: &dyn System, path: &str, text: &str) -> Re
 pub(crate) fn discard(system: &dyn System, path: &str) {
     if exists(system, path) {
         let _ = delete(system, path);
+    }
+}
+
+/// Removes a file if it exists, and logs a failure.
+pub(crate) fn delete_or_log(system: &dyn System, path: &str) {
+    if exists(system, path) {
+        system.log_error(delete(system, path));
     }
 }

@@ -132,10 +132,8 @@ fn was_of_domu(before: &DomuSnapshot, domain: &Domain) -> bool {
 pub(crate) fn release_disks(context: Context<'_>, here: &DomuSnapshot) -> Result<(), Message> {
     for resource in &here.replicas {
         let name = &resource.replica.resource;
-        let is_used_by_others = here
-            .resources_used_by_others
-            .iter()
-            .any(|(used, _)| used == name);
+        let mut used_by_others = here.resources_used_by_others.iter();
+        let is_used_by_others = used_by_others.any(|(used, _)| used == name);
         if resource.replica.role == Role::Primary && !is_used_by_others {
             actions::demote(context.system, name)?;
         }

@@ -30,14 +30,12 @@ fn parse_address(line: &str) -> Option<(IpAddr, AddressHolder)> {
     let name = words.next()?.to_string();
     let address = words.nth(1)?.split('/').next()?.parse().ok()?;
     let can_bind = !words.any(|flag| ["tentative", "dadfailed"].contains(&flag));
-    Some((
-        address,
-        AddressHolder {
-            index,
-            name,
-            can_bind,
-        },
-    ))
+    let holder = AddressHolder {
+        index,
+        name,
+        can_bind,
+    };
+    Some((address, holder))
 }
 
 /// What a program says about the network.

@@ -11,6 +11,7 @@ use crate::core::storage::{Layer, LayerKind};
 use crate::system::System;
 use std::io;
 use std::path::Path;
+use std::str::FromStr;
 
 const BLOCK: &str = "/sys/class/block";
 
@@ -91,9 +92,7 @@ fn mapped_group(name: &str) -> Option<String> {
 /// could be mounted later.
 pub(super) fn has_cluster_tools(system: &dyn System) -> bool {
     let tools = ["/sbin/fsck.ocfs2", "/sbin/fsck.gfs2"];
-    tools
-        .iter()
-        .any(|tool| system.access(Path::new(tool)).is_ok())
+    tools.iter().any(|it| system.access(Path::new(it)).is_ok())
 }
 
 /// Whether a volume on this DRBD device is active, or a file system on it is mounted.
@@ -103,10 +102,8 @@ pub(super) fn has_active_volume_or_mount(system: &dyn System, minor: u32) -> boo
 
 fn is_held_or_mounted(system: &dyn System, name: &str) -> bool {
     let is_on_it = |mount: &Mount| {
-        let device = mount
-            .device()
-            .and_then(|it| system.resolve(Path::new(it)).ok());
-        device.is_some_and(|it| device_name(system, &it).as_deref() == Some(name))
+        let device = mount.device().and_then(|path| device_at(system, path));
+        device.as_deref() == Some(name)
     };
     !holders(system, name).is_empty() || mounts(system).iter().any(is_on_it)
 }
@@ -114,13 +111,10 @@ fn is_held_or_mounted(system: &dyn System, name: &str) -> bool {
 /// Whether this host may write to the block device, or to one of its partitions. A peer can write
 /// to a device on DRBD at any time.
 pub(crate) fn is_claimed(system: &dyn System, path: &str) -> bool {
-    let device = system.resolve(Path::new(path)).ok();
-    let Some(name) = device.and_then(|it| device_name(system, &it)) else {
+    let Some(name) = device_at(system, path) else {
         return true;
     };
-    let mut parts = system
-        .list(&Path::new(BLOCK).join(&name))
-        .unwrap_or_default();
+    let mut parts = entries(system, &name);
     parts.retain(|entry| entry.starts_with(&name));
     parts.push(name);
     lies_on_drbd(system, path) || parts.iter().any(|it| is_held_or_mounted(system, it))
@@ -140,8 +134,13 @@ pub(super) fn logical_volumes_on(system: &dyn System, minor: u32) -> Vec<(String
 
 /// The kernel's names of the devices that lie directly on this one.
 fn holders(system: &dyn System, name: &str) -> Vec<String> {
-    let folder = format!("{BLOCK}/{name}/holders");
-    system.list(Path::new(&folder)).unwrap_or_default()
+    entries(system, &format!("{name}/holders"))
+}
+
+/// The names in a folder below [`BLOCK`].
+fn entries(system: &dyn System, folder: &str) -> Vec<String> {
+    let path = Path::new(BLOCK).join(folder);
+    system.list(&path).unwrap_or_default()
 }
 
 /// Whether a domU's disk `path` may lie on the DRBD device whose lower disk is `lower`. The lower
@@ -152,10 +151,8 @@ pub(super) fn may_contain_disk(system: &dyn System, lower: &str, path: &str) -> 
     if !lower.starts_with('/') {
         return false;
     }
-    let Some((folder, name)) = path
-        .strip_prefix("/dev/")
-        .and_then(|rest| rest.split_once('/'))
-    else {
+    let below_dev = path.strip_prefix("/dev/");
+    let Some((folder, name)) = below_dev.and_then(|rest| rest.split_once('/')) else {
         // The disk is taken for an image.
         let mut signatures = CLUSTER_FILE_SYSTEMS.into_iter();
         return signatures.any(|signature| has_signature(system, lower, signature));
@@ -174,42 +171,34 @@ fn has_volume_group(system: &dyn System, lower: &str, group: &str) -> bool {
         return false;
     };
     let text_start = LVM_METADATA.saturating_add(u64::from_le_bytes(offset));
-    has_signature(
-        system,
-        lower,
-        (text_start, format!("{group} {{").as_bytes()),
-    )
+    let beginning = format!("{group} {{");
+    has_signature(system, lower, (text_start, beginning.as_bytes()))
 }
 
 /// The logical sector size of a block device, in bytes.
 pub(crate) fn sector_size(system: &dyn System, path: &str) -> Option<u32> {
-    let mut name = device_name(system, &system.resolve(Path::new(path)).ok()?)?;
+    let mut name = device_at(system, path)?;
     if attribute(system, &name, "partition").is_some() {
         name = whole_device(system, &name)?;
     }
-    attribute(system, &name, "queue/logical_block_size")?
-        .parse()
-        .ok()
+    number(system, &name, "queue/logical_block_size")
 }
 
 /// Whether a device zeroes blocks without being sent the zeros.
 pub(crate) fn can_write_zeroes(system: &dyn System, path: &str) -> bool {
-    let device = system.resolve(Path::new(path)).unwrap_or_default();
-    let limit = device_name(system, &device)
-        .and_then(|name| attribute(system, &name, "queue/write_zeroes_max_bytes"));
+    let limit_of = |name: String| attribute(system, &name, "queue/write_zeroes_max_bytes");
+    let limit = device_at(system, path).and_then(limit_of);
     limit.is_some_and(|bytes| bytes != "0")
 }
 
 /// The size of a device, in sectors of 512 bytes.
 pub(crate) fn sectors_of(system: &dyn System, path: &str) -> Option<u64> {
-    let name = device_name(system, &system.resolve(Path::new(path)).ok()?)?;
-    attribute(system, &name, "size")?.parse().ok()
+    number(system, &device_at(system, path)?, "size")
 }
 
 /// How many sectors were written to a device since it appeared.
 pub(crate) fn written_sectors(system: &dyn System, path: &str) -> Option<u64> {
-    let name = device_name(system, &system.resolve(Path::new(path)).ok()?)?;
-    let counters = attribute(system, &name, "stat")?;
+    let counters = attribute(system, &device_at(system, path)?, "stat")?;
     counters.split_whitespace().nth(6)?.parse().ok()
 }
 
@@ -237,7 +226,12 @@ fn layer_at_path(system: &dyn System, path: &str, depth: usize) -> io::Result<La
     })
 }
 
-/// The kernel's name for a device. `path` has no links in it.
+/// The kernel's name for the device to which a path leads.
+fn device_at(system: &dyn System, path: &str) -> Option<String> {
+    device_name(system, &system.resolve(Path::new(path)).ok()?)
+}
+
+/// The same for a `path` that has no links in it.
 fn device_name(system: &dyn System, path: &str) -> Option<String> {
     let name = path.strip_prefix("/dev/")?;
     // Without udev, LVM makes a device of its own there instead of a link.
@@ -252,12 +246,10 @@ fn device_name(system: &dyn System, path: &str) -> Option<String> {
 
 /// The layer of a block device, with all layers below it.
 fn device_layer(system: &dyn System, name: &str, depth: usize) -> Layer {
-    let sectors = attribute(system, name, "size").and_then(|size| size.parse().ok());
+    let sectors = number(system, name, "size");
     let (kind, lower) = if let Some(minor) = drbd_minor(name) {
         (LayerKind::Drbd { minor }, Vec::new())
-    } else if let Some(number) =
-        attribute(system, name, "partition").and_then(|text| text.parse().ok())
-    {
+    } else if let Some(number) = number(system, name, "partition") {
         let whole = whole_device(system, name).map(|name| device_layer(system, &name, depth + 1));
         (LayerKind::Partition { number }, Vec::from_iter(whole))
     } else if let Some(image) = attribute(system, name, "loop/backing_file") {
@@ -271,8 +263,7 @@ fn device_layer(system: &dyn System, name: &str, depth: usize) -> Layer {
             },
             None => LayerKind::Other(name.to_string()),
         };
-        let slaves = system.list(Path::new(&format!("{BLOCK}/{name}/slaves")));
-        let slaves = slaves.unwrap_or_default().into_iter();
+        let slaves = entries(system, &format!("{name}/slaves")).into_iter();
         let lower = slaves.map(|name| device_layer(system, &name, depth + 1));
         (kind, lower.collect())
     };
@@ -299,6 +290,10 @@ fn attribute(system: &dyn System, device: &str, name: &str) -> Option<String> {
     let path = format!("{BLOCK}/{device}/{name}");
     let text = system.read_text(&path).ok()?;
     Some(text.trim_end_matches('\n').to_string())
+}
+
+fn number<N: FromStr>(system: &dyn System, device: &str, name: &str) -> Option<N> {
+    attribute(system, device, name)?.parse().ok()
 }
 
 fn mounts(system: &dyn System) -> Vec<Mount> {
@@ -413,7 +408,7 @@ mod tests {
 33 22 0:51 / /nas rw - nfs4 nas:/images rw
 ";
 
-    fn host() -> TempDir {
+    fn host() -> (TempDir, RealSystem) {
         let root = tempfile::tempdir().unwrap();
         let put = |path: &str, text: &str| {
             let path = root.path().join(path);
@@ -444,7 +439,8 @@ mod tests {
             put(image, "");
         }
         put("proc/self/mountinfo", MOUNTS);
-        root
+        let system = RealSystem::new(Some(root.path().to_path_buf()));
+        (root, system)
     }
 
     fn describe(layer: &Layer) -> String {
@@ -465,8 +461,7 @@ mod tests {
 
     #[test]
     fn links_partitions_mappings_loops_and_mounts_are_followed() {
-        let root = host();
-        let system = RealSystem::new(Some(root.path().to_path_buf()));
+        let (_root, system) = host();
         for (path, layers) in [
             ("/dev/own", "drbd 1"),
             ("/dev/guests/web", "LVM-abc < drbd 0"),
@@ -488,8 +483,7 @@ mod tests {
 
     #[test]
     fn a_file_system_that_may_hang_is_not_touched() {
-        let root = host();
-        let system = RealSystem::new(Some(root.path().to_path_buf()));
+        let (_root, system) = host();
         // Only reading the file system could tell that these do not exist.
         let found = |path, suspended| layers_below_without_blocking(&system, path, suspended).ok();
         assert!(found("/nas/none.img", &[]).unwrap().is_on_network());
@@ -499,17 +493,15 @@ mod tests {
 
     #[test]
     fn a_loop_device_on_itself_comes_to_an_end() {
-        let root = host();
+        let (root, system) = host();
         let backing_file = root.path().join("sys/devices/loop0/loop/backing_file");
         fs::write(backing_file, "/dev/loop0\n").unwrap();
-        let system = RealSystem::new(Some(root.path().to_path_buf()));
         assert!(!layers_below(&system, "/dev/loop0").unwrap().has_drbd());
     }
 
     #[test]
     fn a_device_is_built_on_by_a_holder_or_a_mount() {
-        let root = host();
-        let system = RealSystem::new(Some(root.path().to_path_buf()));
+        let (root, system) = host();
         assert!(has_active_volume_or_mount(&system, 1));
         fs::write(root.path().join("proc/self/mountinfo"), "").unwrap();
         fs::create_dir_all(root.path().join("sys/devices/drbd0/holders/dm-3")).unwrap();
@@ -520,19 +512,17 @@ mod tests {
 
     #[test]
     fn a_partition_has_the_sectors_of_its_disk() {
-        let root = host();
+        let (root, system) = host();
         let queue = root.path().join("sys/devices/loop0/queue");
         fs::create_dir(&queue).unwrap();
         fs::write(queue.join("logical_block_size"), "4096\n").unwrap();
-        let system = RealSystem::new(Some(root.path().to_path_buf()));
         assert_eq!(sector_size(&system, "/dev/loop0p2"), Some(4096));
         assert_eq!(sector_size(&system, "/dev/vda"), None);
     }
 
     #[test]
     fn swap_space_is_known_by_its_signature() {
-        let root = host();
-        let system = RealSystem::new(Some(root.path().to_path_buf()));
+        let (root, system) = host();
         assert!(!is_swap(&system, "/srv/web.img"));
         let bytes = [&[0; 4086][..], b"SWAPSPACE2", &[0; 100]].concat();
         fs::write(root.path().join("srv/web.img"), bytes).unwrap();

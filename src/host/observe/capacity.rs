@@ -17,7 +17,6 @@ use crate::core::report::xen::{DEFAULT_BRIDGE, Domain};
 use crate::core::snapshot::{ConfigRequirements, ConfigSnapshot};
 use crate::core::start::forecast;
 use crate::core::storage::{DiskSnapshot, Promoter, volumes, why_unmanaged};
-use crate::host::observe::domu_configs::ConfigText;
 use crate::host::observe::inspect::HostState;
 use crate::host::observe::inventory::BLOCK_DRBD;
 use crate::host::observe::{details, pci};
@@ -37,28 +36,24 @@ impl HostState {
         let mut domus = known_domus(inventory);
         // A host that knows of no domU does not look up its free memory.
         let memory = (!domus.is_empty()).then(|| self.memory_available(system));
+        let snapshots = BTreeMap::from_iter(inventory.snapshots.iter().map(|it| (&it.domu, it)));
+        domus.extend(snapshots.keys());
         let pools = OnceCell::new();
         let mut configs = BTreeMap::new();
-        // A snapshot has its config already. For the remaining domUs it has to be looked up.
-        for snapshot in &inventory.snapshots {
-            if let Some(config) = snapshot.config.found() {
-                let needs = self.start_needs(system, &snapshot.domu, config, &pools);
-                configs.insert(snapshot.domu.clone(), needs);
-            }
-            domus.remove(&snapshot.domu);
-        }
         for domu in domus {
-            if let (Some(config), _disks) = self.find_config(system, domu) {
-                let needs = self.start_needs(system, domu, &config, &pools);
-                configs.insert(domu.clone(), needs);
-            }
+            // A snapshot has its config already. For the remaining domUs it has to be looked up.
+            let config = match snapshots.get(domu) {
+                Some(snapshot) => snapshot.config.found().cloned(),
+                None => self.find_config(system, domu).0,
+            };
+            let needs = config.map(|config| self.start_needs(system, domu, &config, &pools));
+            configs.extend(needs.map(|needs| (domu.clone(), needs)));
         }
         // Memory that cannot be seen must not count as enough.
         if let Some(Err(why)) = &memory {
+            let unknown = msg!("the free memory is unknown: {}", why);
             for needs in configs.values_mut() {
-                needs
-                    .obstacle
-                    .get_or_insert(msg!("the free memory is unknown: {}", why));
+                needs.obstacle.get_or_insert_with(|| unknown.clone());
             }
         }
         StartCapacity {
@@ -89,19 +84,15 @@ impl HostState {
         let (host, free) = (&self.host, self.memory_available(system));
         let needs = self.start_needs(system, domu, config, &OnceCell::new());
         if let Some(why) = needs.obstacle {
-            return Some(Note::new(
-                why,
-                [Advice::Do(msg!("Correct it on {}.", host))],
-            ));
+            let correct = Advice::Do(msg!("Correct it on {}.", host));
+            return Some(Note::new(why, [correct]));
         }
         // A card without `bridge=` is listed with the default bridge, and may be on another.
         let is_missing = |it: &&String| *it != DEFAULT_BRIDGE && !self.interfaces.contains(it);
         if let Some(bridge) = needs.bridges.iter().find(is_missing) {
             let create = Advice::Do(msg!("Create {} on {}.", bridge, host));
-            return Some(Note::new(
-                msg!("{} has no bridge {}", host, bridge),
-                [create],
-            ));
+            let what = msg!("{} has no bridge {}", host, bridge);
+            return Some(Note::new(what, [create]));
         }
         // A start waits for that memory.
         if self.domains.iter().any(Domain::is_being_freed) {
@@ -117,9 +108,7 @@ impl HostState {
         domu: &DomuName,
         path: &str,
     ) -> DomuStartNeeds {
-        let file = ConfigText::open(system, path).into_iter().collect();
-        let read = self.config_reader.read(system, self.toolstack, file).pop();
-        let Some((_, Ok(mut config))) = read else {
+        let Some(mut config) = self.read_config(system, path) else {
             return DomuStartNeeds {
                 obstacle: Some(msg!("the config of {} has an error", domu)),
                 ..DomuStartNeeds::default()
@@ -131,12 +120,9 @@ impl HostState {
             .retain(|disk| matches!(disk.drbd_use(), Ok(DrbdUse::Plain(_))));
         let snapshot = ConfigSnapshot {
             path: path.to_string(),
-            digest: String::new(),
-            read_error: None,
             requirements: Some(self.requirements_of_config(system, &config)),
             settings: Some(config.settings),
-            rivals: None,
-            has_foreign_disk: false,
+            ..ConfigSnapshot::default()
         };
         let mut needs = self.start_needs(system, domu, &snapshot, &OnceCell::new());
         let by_script =
@@ -150,8 +136,7 @@ impl HostState {
     /// `pv`, `pvh` or `hvm`, for a domU that runs here.
     pub(crate) fn guest_type(&self, system: &dyn System, domu: &DomuName) -> Option<String> {
         let domain = self.domains.iter().find(|it| it.name == domu.as_str())?;
-        let mut all = self.stored_configs_of_all_domains(system).iter();
-        all.find(|it| it.id == Some(domain.id))?.kind.clone()
+        self.stored_config(system, domain.id)?.kind.clone()
     }
 
     /// What a start from this config would need here, and what would be in its way.
@@ -172,10 +157,8 @@ impl HostState {
         let pci_models = pci::models(system, &needs.pci);
         let obstacle = why_start_would_fail(system, requirements).or(pci_models.clone().err());
         let xen_version = self.info.get().map_or("", |info| &info.xen_version);
-        let memory = config
-            .settings
-            .as_ref()
-            .and_then(|settings| settings.memory());
+        let settings = config.settings.as_ref();
+        let memory = settings.and_then(|settings| settings.memory());
         DomuStartNeeds {
             memory: memory.map(|memory| needs.memory_with_overhead(memory, xen_version)),
             bridges: requirements.bridges.clone(),
@@ -188,11 +171,7 @@ impl HostState {
             has_qemu: needs.qemu.then(|| details::has_qemu(system)),
             has_uefi_firmware: needs.uefi.then(|| details::has_uefi_firmware(system)),
             pci_models: pci_models.unwrap_or_default(),
-            cards: config
-                .settings
-                .iter()
-                .flat_map(Settings::cards_with_mac)
-                .collect(),
+            cards: Vec::from_iter(settings.into_iter().flat_map(Settings::cards_with_mac)),
             console_ports: needs.console_ports.clone(),
             stays_on_its_host: why_unmanaged(disks).is_some(),
         }
@@ -208,13 +187,9 @@ impl HostState {
         disks: &[DiskSnapshot],
     ) -> Option<Message> {
         // A disk whose path is not there does not count if it may yet appear on a shared resource.
-        let local_disk = disks
-            .iter()
-            .find(|disk| disk.is_local() && !disk.is_missing())?;
-        let may_fail_over = self
-            .placement(system, domu, Some(&config.path))
-            .may_fail_over_onto_local_disks();
-        (!may_fail_over).then(|| local_disk.why_unusable_elsewhere())
+        let local_disk = disks.iter().find(|it| it.is_local() && !it.is_missing())?;
+        let placement = self.placement(system, domu, Some(&config.path));
+        (!placement.may_fail_over_onto_local_disks()).then(|| local_disk.why_unusable_elsewhere())
     }
 
     /// Why Xen would find no CPU for the domU.
@@ -248,12 +223,12 @@ impl HostState {
 /// named before any obstacle that was found when the config was read.
 fn why_start_would_fail(system: &dyn System, requirements: &ConfigRequirements) -> Option<Message> {
     let mut disks = requirements.disks.iter();
-    let needs_script = disks.any(|disk| disk.promoter == Promoter::HotplugScript);
-    let obstacle = requirements.obstacle.as_ref().map(Message::plain);
-    needs_script
-        .then(|| missing_script(system))
-        .flatten()
-        .or(obstacle)
+    if disks.any(|disk| disk.promoter == Promoter::HotplugScript)
+        && let Some(why) = missing_script(system)
+    {
+        return Some(why);
+    }
+    requirements.obstacle.as_ref().map(Message::plain)
 }
 
 fn missing_script(system: &dyn System) -> Option<Message> {
@@ -263,11 +238,7 @@ fn missing_script(system: &dyn System) -> Option<Message> {
 
 /// The domUs that have a config here, or are in a list that another host has sent.
 fn known_domus(inventory: &Inventory) -> BTreeSet<&DomuName> {
-    let mut domus: BTreeSet<&DomuName> = inventory
-        .configs
-        .iter()
-        .map(|config| &config.domu)
-        .collect();
+    let mut domus = BTreeSet::from_iter(inventory.configs.iter().map(|config| &config.domu));
     // The inventory leaves out a config with an error, so the domUs of the lists are added.
     for list in inventory.received_lists.values() {
         domus.extend(list.current_records().map(|(domu, _)| domu));

@@ -14,13 +14,13 @@ use std::path::Path;
 
 /// A warning for each address of DRBD that would go with its carrier.
 pub(crate) fn carrier_problems(system: &dyn System, conf: &ParsedDrbdConf) -> Vec<Message> {
-    let has_manager = ["/run/systemd/netif/links", "/run/NetworkManager/devices"]
-        .iter()
-        .any(|folder| {
-            system
-                .list(Path::new(folder))
-                .is_ok_and(|it| !it.is_empty())
-        });
+    let has_files = |folder| {
+        system
+            .list(Path::new(folder))
+            .is_ok_and(|it| !it.is_empty())
+    };
+    let has_manager =
+        has_files("/run/systemd/netif/links") || has_files("/run/NetworkManager/devices");
     let Some(present) = has_manager.then(|| addresses::read(system)).flatten() else {
         return Vec::new();
     };

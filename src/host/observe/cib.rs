@@ -46,16 +46,7 @@ pub(super) fn read(system: &dyn System) -> Result<Vec<PacemakerResource>, Unread
 
 /// The ids of all resources in the CIB's file, whatever they are.
 pub(crate) fn resource_ids(system: &dyn System) -> Result<Vec<String>, Message> {
-    let ids_in = |text: &str| {
-        let document = Document::parse(text).map_err(|why| why.to_string())?;
-        let primitives = document
-            .descendants()
-            .filter(|node| node.has_tag_name("primitive"));
-        Ok(primitives
-            .filter_map(|node| node.attribute("id"))
-            .map(String::from)
-            .collect())
-    };
+    let ids_in = |text: &str| read_primitives(text, |_, it| it.attribute("id").map(String::from));
     read_file(system, ids_in).map_err(|(path, why)| msg!("{}: {}", path, why))
 }
 
@@ -76,12 +67,17 @@ fn read_file<T>(
 
 /// Parses the XML of a CIB, and returns the resources that run domUs.
 pub(super) fn resources(text: &str) -> Result<Vec<PacemakerResource>, String> {
+    read_primitives(text, resource)
+}
+
+fn read_primitives<T>(
+    text: &str,
+    read: fn(&Document<'_>, Node<'_, '_>) -> Option<T>,
+) -> Result<Vec<T>, String> {
     let document = Document::parse(text).map_err(|why| why.to_string())?;
     let nodes = document.descendants();
     let primitives = nodes.filter(|node| node.has_tag_name("primitive"));
-    Ok(primitives
-        .filter_map(|node| resource(&document, node))
-        .collect())
+    Ok(primitives.filter_map(|it| read(&document, it)).collect())
 }
 
 /// The `template` that a primitive refers to, if any.
@@ -147,13 +143,9 @@ fn nvpair_values<'a>(nodes: &[Node<'a, '_>], tag: &str, names: &[&str]) -> Vec<&
     let sets = nodes.iter().flat_map(|node| node.children());
     let sets = sets.filter(|node| node.has_tag_name(tag));
     let pairs = sets.flat_map(|set| set.children());
-    pairs
-        .filter(|pair| {
-            pair.attribute("name")
-                .is_some_and(|name| names.contains(&name))
-        })
-        .filter_map(|pair| pair.attribute("value"))
-        .collect()
+    let pairs = pairs.filter_map(|pair| pair.attribute("name").zip(pair.attribute("value")));
+    let wanted = pairs.filter(|(name, _)| names.contains(name));
+    wanted.map(|(_, value)| value).collect()
 }
 
 #[cfg(test)]
@@ -170,11 +162,7 @@ mod tests {
         ] {
             assert!(resources(text).is_err(), "{text:?}");
         }
-        assert_eq!(
-            resources("<cib><primitive/><primitive type='Xen'/></cib>")
-                .unwrap()
-                .len(),
-            1
-        );
+        let found = resources("<cib><primitive/><primitive type='Xen'/></cib>");
+        assert_eq!(found.unwrap().len(), 1);
     }
 }

@@ -27,11 +27,8 @@ pub(crate) fn read(system: &dyn System, config: &ClusterConfig) -> Daemons {
 
 pub(crate) fn corosync(system: &dyn System, config: &ClusterConfig) -> Option<CorosyncView> {
     let quorum = status_by(system, "corosync-quorumtool").ok()?;
-    CorosyncView::parse(
-        config,
-        &quorum,
-        &status_by(system, "corosync-cfgtool").ok()?,
-    )
+    let links = status_by(system, "corosync-cfgtool").ok()?;
+    CorosyncView::parse(config, &quorum, &links)
 }
 
 /// The hosts that Corosync hears, which are none if it is stopped. `None`: it does not answer.
@@ -69,10 +66,8 @@ fn has_armed_watchdog(system: &dyn System) -> bool {
     };
     let folder = Path::new("/proc").join(pid.to_string()).join("fd");
     let open_files = system.list(&folder).unwrap_or_default();
-    let is_device = |name| {
-        system
-            .resolve(&folder.join(name))
-            .is_ok_and(|it| it == device)
-    };
-    open_files.iter().any(is_device)
+    let mut targets = open_files
+        .iter()
+        .flat_map(|name| system.resolve(&folder.join(name)));
+    targets.any(|target| target == device)
 }

@@ -8,6 +8,7 @@ use crate::core::cluster::watchdog::{
     MODULES_FILE, SBD_SETTINGS, SbdSettings, WatchdogDevice, XEN_DRIVER,
 };
 use crate::host::observe::cluster_daemons::{self, QdeviceDaemon};
+use crate::host::observe::xendomains::file_name;
 use crate::system::System;
 use std::path::Path;
 
@@ -17,20 +18,16 @@ pub(super) const SBD_PID: &str = "/run/sbd.pid";
 pub(crate) const CIB: &str = "/var/lib/pacemaker/cib/cib.xml";
 
 pub(crate) fn read(system: &dyn System, config: &ClusterConfig, daemons: &Daemons) -> Installation {
-    let has_vote = daemons
-        .corosync
-        .as_ref()
-        .is_some_and(|it| it.has_qdevice_vote);
+    let corosync = daemons.corosync.as_ref();
+    let has_vote = corosync.is_some_and(|it| it.has_qdevice_vote);
     let watchdog = config.has_watchdog.then(|| watchdog_device(system));
     Installation {
         is_outdated: is_outdated(system, config),
         has_stray_sbd: !config.has_watchdog && uses_sbd_without_disk(system),
         lacks_watchdog_device: watchdog.as_ref().is_some_and(|it| !it.exists),
         changed_watchdog: watchdog.and_then(|it| {
-            it.change(
-                &watchdog_identity(system, &it),
-                &system.read_text_or_empty(MODULES_FILE),
-            )
+            let modules = system.read_text_or_empty(MODULES_FILE);
+            it.change(&watchdog_identity(system, &it), &modules)
         }),
         has_softdog: config.has_watchdog && has_softdog(system),
         qdevice: config.qdevice.as_ref().map(|qdevice| {
@@ -85,9 +82,7 @@ pub(crate) fn watchdog_device(system: &dyn System) -> WatchdogDevice {
         Some(XEN_DRIVER.to_string())
     } else {
         let module = system.resolve(Path::new(&format!("{folder}/device/driver/module")));
-        module
-            .ok()
-            .and_then(|path| Some(path.rsplit_once('/')?.1.to_string()))
+        module.ok().map(|path| file_name(&path).to_string())
     };
     WatchdogDevice {
         // With /dev/null, sbd runs without a watchdog.

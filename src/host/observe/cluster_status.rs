@@ -10,6 +10,7 @@ use crate::core::fencing::ClusterView;
 use crate::core::report::message::Message;
 use crate::core::report::names::{HostName, ResourceName};
 use crate::drbd;
+use crate::host::observe::drbd_state::options_in_force;
 use crate::host::observe::inspect::DrbdState;
 use crate::host::observe::{cluster_daemons, cluster_installation};
 use crate::host::store::{cluster_maintenance, fences, power_tab};
@@ -178,10 +179,8 @@ pub(crate) fn unprotected_to_note(
 /// The same by drbd.conf alone, which runs no program.
 pub(crate) fn unprotected_in_file(drbd: &DrbdState) -> Vec<ResourceName> {
     let resources = drbd.conf.resources.iter();
-    unprotected_with(
-        drbd,
-        resources.map(|it| it.options.fencing.clone()).collect(),
-    )
+    let policies = resources.map(|it| it.options.fencing.clone());
+    unprotected_with(drbd, policies.collect())
 }
 
 fn unprotected_with(drbd: &DrbdState, policies: Vec<Fencing>) -> Vec<ResourceName> {
@@ -203,22 +202,19 @@ pub(crate) fn fencing_in_force(
     drbd: &DrbdState,
     had_stonith: impl Fn(&ResourceName) -> bool,
 ) -> Vec<Fencing> {
-    let shown = drbd::parse_show_all(system.run(&drbd::argv::show_all()));
+    let shown = options_in_force(system);
     let mut policies = Vec::new();
     for configured in &drbd.conf.resources {
         if shown.has_volume_with_stonith(configured.resource.as_str()) {
             policies.push(Fencing::Stonith);
             continue;
         }
-        let has_policy = drbd
-            .kernel_replica(&configured.resource)
-            .is_some_and(|replica| {
-                let has_disk = replica
-                    .volumes
-                    .iter()
-                    .any(|it| !matches!(it.disk, Disk::Diskless | Disk::Failed));
-                replica.is_up() && (has_disk || drbd.major_version == Some(DrbdVersion::V9))
-            });
+        let replica = drbd.kernel_replica(&configured.resource);
+        let has_policy = replica.filter(|it| it.is_up()).is_some_and(|replica| {
+            let mut volumes = replica.volumes.iter();
+            volumes.any(|it| !matches!(it.disk, Disk::Diskless | Disk::Failed))
+                || drbd.major_version == Some(DrbdVersion::V9)
+        });
         let options = match drbd.major_version.filter(|_| has_policy) {
             Some(version) => drbd::running_options(system, version, configured, Some(&shown))
                 .map(|it| it.options),
@@ -255,13 +251,9 @@ mod tests {
         let system = FakeSystem::new;
         assert_eq!(view(system().missing(call)), ClusterView::NoCluster);
         assert_eq!(view(system().hangs(call)), ClusterView::Unknown);
-        assert_eq!(
-            view(system().answers(call, 102, "", "")),
-            ClusterView::Unknown
-        );
-        assert_eq!(
-            view(system().answers(call, 0, "not XML", "")),
-            ClusterView::Unknown
-        );
+        for (code, text) in [(102, ""), (0, "not XML")] {
+            let system = system().answers(call, code, text, "");
+            assert_eq!(view(system), ClusterView::Unknown);
+        }
     }
 }

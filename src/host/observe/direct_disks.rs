@@ -28,11 +28,11 @@ impl HostState {
         name: &ResourceName,
     ) -> Option<DiskStack> {
         let configured = self.drbd.configured_resource(name)?;
-        if !self.is_shared_by_guests(system, name, configured) {
+        if !self.is_shared_by_guests(system, configured) {
             return None;
         }
         if disk.has_block_drbd() {
-            return stack_of_block_drbd_disk(disk, name, configured);
+            return stack_of_block_drbd_disk(disk, configured);
         }
         let device = self.layers_below_path(system, &disk.target).ok()?;
         device.stack(&self.drbd.conf.resources)
@@ -40,17 +40,13 @@ impl HostState {
 
     /// Whether drbd.conf allows two Primaries for the resource, and some domU has a logical volume
     /// or an image on it.
-    fn is_shared_by_guests(
-        &self,
-        system: &dyn System,
-        name: &ResourceName,
-        configured: &ResourceConfig,
-    ) -> bool {
+    fn is_shared_by_guests(&self, system: &dyn System, configured: &ResourceConfig) -> bool {
         if !configured.options.two_primaries {
             return false;
         }
         // The kernel is asked first whether anything at all lies on the resource. So a domU with a
         // resource of its own does not have to wait until all configs are read.
+        let name = &configured.resource;
         let mut minors = configured.volumes.iter().map(|volume| volume.minor);
         minors.any(|minor| block_layers::has_active_volume_or_mount(system, minor))
             && self.resources_with_guests_on_top(system).contains(name)
@@ -59,7 +55,7 @@ impl HostState {
     /// The resources on which a config or a domain here has a logical volume or an image. What Dom0
     /// has mounted or activated for itself does not count. They are looked up only once.
     fn resources_with_guests_on_top(&self, system: &dyn System) -> &BTreeSet<ResourceName> {
-        self.with_guests_on_top.get_or_init(|| {
+        self.lazy.with_guests_on_top.get_or_init(|| {
             let configured = &self.drbd.conf.resources;
             let mut names = BTreeSet::new();
             for top_layer in self.layers_of_all_disks(system) {
@@ -76,11 +72,8 @@ impl HostState {
 
 /// The stack of a disk that uses the hotplug script `block-drbd`. Such a disk names a resource
 /// instead of a path, so there is no device from which the stack could be read.
-fn stack_of_block_drbd_disk(
-    disk: &DomainDisk,
-    name: &ResourceName,
-    configured: &ResourceConfig,
-) -> Option<DiskStack> {
+fn stack_of_block_drbd_disk(disk: &DomainDisk, configured: &ResourceConfig) -> Option<DiskStack> {
+    let name = &configured.resource;
     // A disk that gives no volume number means the first DRBD volume.
     let number = match disk.drbd_use() {
         Ok(DrbdUse::ResourceVolume(_, number)) => number,

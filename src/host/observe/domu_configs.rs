@@ -94,10 +94,8 @@ impl ConfigReader {
         self.0.borrow_mut().retain(|_, config| config.is_ok());
         // Files with the same contents are read once.
         let mut seen_digests = HashSet::new();
-        let unparsed: Vec<&ConfigText> = files
-            .iter()
-            .filter(|file| !self.is_cached(system, file) && seen_digests.insert(file.digest()))
-            .collect();
+        let mut unparsed = Vec::from_iter(&files);
+        unparsed.retain(|it| !self.is_cached(system, it) && seen_digests.insert(it.digest()));
         let call = |file: &&ConfigText| file.dry_run_call(system, toolstack);
         let calls: Vec<Call> = unparsed.iter().map(call).collect();
         let answers = system.run_all(&calls, MAX_PARALLEL_CALLS);

@@ -27,6 +27,10 @@ use crate::xen::disks::device_clash;
 use std::io::{self, ErrorKind};
 use std::path::Path;
 
+pub(crate) fn disk_fault(disk: &DomainDisk, why: &str) -> String {
+    format!("disk {} ({}): {why}", disk.vdev, disk.target)
+}
+
 impl HostState {
     /// The disks of a running domain. What cannot be told of them goes into `read_errors`.
     pub(super) fn running_disks(
@@ -35,9 +39,7 @@ impl HostState {
         disks: &[DomainDisk],
         read_errors: &mut Vec<String>,
     ) -> Vec<DiskSnapshot> {
-        let mut note_error = |disk: &DomainDisk, why: String| {
-            read_errors.push(format!("disk {} ({}): {why}", disk.vdev, disk.target));
-        };
+        let mut note_error = |disk, why: String| read_errors.push(disk_fault(disk, &why));
         let mut snapshots = Vec::new();
         for disk in disks {
             let drbd_use = disk.drbd_use().unwrap_or_else(|why| {
@@ -150,14 +152,12 @@ impl HostState {
         let mut obstacles = Vec::from_iter(device_clash(&config.disks).map(|it| it.english()));
         for disk in &config.disks {
             if let Err(why) = self.check_disk_for_start(system, disk) {
-                obstacles.push(format!("disk {} ({}): {why}", disk.vdev, disk.target));
+                obstacles.push(disk_fault(disk, &why));
             }
         }
         for path in config.needs.all_files() {
-            if system
-                .access(Path::new(path))
-                .is_err_and(|why| why.kind() == ErrorKind::NotFound)
-            {
+            let access = system.access(Path::new(path));
+            if access.is_err_and(|why| why.kind() == ErrorKind::NotFound) {
                 obstacles.push(format!("there is no {path}"));
             }
         }
@@ -190,23 +190,17 @@ impl HostState {
         let resource = self.resource(&drbd_use)?;
         // `/dev/drbd/by-res/RESOURCE` is a directory of volumes; since drbd-utils 9.28 also for a
         // resource with one volume.
-        if let DrbdUse::ByRes {
-            resource,
-            volume: None,
-        } = &drbd_use
-            && system
-                .list(Path::new(&disk.target))
-                .is_ok_and(|volumes| !volumes.is_empty())
+        if let DrbdUse::ByRes { resource, volume } = &drbd_use
+            && volume.is_none()
+            && let Ok(volumes) = system.list(Path::new(&disk.target))
+            && !volumes.is_empty()
         {
             return Err(domu_config::by_res_directory_error(resource));
         }
-        let script_failure = self
-            .drbd
-            .major_version
-            .and_then(|version| drbd_use.old_script_failure(version));
         // The `block-drbd` of drbd-utils fails on `drbd:RESOURCE/VOLUME` with some versions of
         // DRBD. Ours does not.
-        if let Some(why) = script_failure
+        if let Some(version) = self.drbd.major_version
+            && let Some(why) = drbd_use.old_script_failure(version)
             && hotplug_script::is_from_xen_drbd(system) != Some(true)
         {
             return Err(why);
@@ -217,15 +211,15 @@ impl HostState {
     /// The resource that the name of a disk stands for, or `None` if it names none. If drbd.conf
     /// does not have that resource, the error gives the most exact reason that is known.
     fn resource(&self, drbd_use: &DrbdUse) -> Result<Option<ResourceName>, String> {
-        domu_config::resolve_resource(drbd_use, &self.drbd.conf.resources).map_err(|why| {
-            match domu_config::find_unusable_resource(drbd_use, &self.drbd.conf.unusable_resources)
-            {
+        let conf = &self.drbd.conf;
+        domu_config::resolve_resource(drbd_use, &conf.resources).map_err(|why| {
+            match domu_config::find_unusable_resource(drbd_use, &conf.unusable_resources) {
                 Some(unusable) => unusable.to_string(),
                 // drbd.conf is unreadable, or has no section for this host, as after a rename.
-                None if self.drbd.conf.resources.is_empty() => self
-                    .drbd
-                    .conf_read_error()
-                    .unwrap_or_else(|| "host not in drbd.conf".to_string()),
+                None if conf.resources.is_empty() => {
+                    let error = self.drbd.conf_read_error();
+                    error.unwrap_or_else(|| "host not in drbd.conf".to_string())
+                }
                 None => why,
             }
         })
@@ -236,30 +230,21 @@ impl HostState {
     pub(crate) fn layers_below_path(&self, system: &dyn System, path: &str) -> io::Result<Layer> {
         let replicas = self.drbd.replicas.iter();
         let suspended = replicas.filter(|replica| !replica.suspended.is_empty());
-        let configs =
-            suspended.filter_map(|replica| self.drbd.configured_resource(&replica.resource));
-        let suspended_minors: Vec<u32> = configs
-            .flat_map(|config| &config.volumes)
-            .map(|volume| volume.minor)
-            .collect();
+        let volumes = suspended.flat_map(|it| self.drbd.configured_volumes(&it.resource));
+        let suspended_minors = Vec::from_iter(volumes.map(|volume| volume.minor));
         block_layers::layers_below_without_blocking(system, path, &suspended_minors)
     }
 
     /// What the kernel shows below the disks of all configs and domains here that do not name DRBD.
     pub(super) fn layers_of_all_disks(&self, system: &dyn System) -> Vec<Layer> {
-        let configs = self.parse_all_config_files(system);
-        let of_configs = configs
-            .iter()
-            .flat_map(|file| &file.config)
-            .flat_map(|config| &config.disks);
-        let of_domains = self
-            .stored_configs_of_all_domains(system)
-            .iter()
-            .flat_map(|domain| &domain.disks);
-        let disks = of_configs.chain(of_domains);
-        disks
-            .filter_map(|disk| self.layers_below_disk(system, disk)?.ok())
-            .collect()
+        let files = self.parse_all_config_files(system);
+        let configs = files.iter().flat_map(|file| &file.config);
+        let mut disks = Vec::from_iter(configs.flat_map(|config| &config.disks));
+        for domain in self.stored_configs_of_all_domains(system) {
+            disks.extend(&domain.disks);
+        }
+        let layers_below = |disk| self.layers_below_disk(system, disk)?.ok();
+        disks.into_iter().filter_map(layers_below).collect()
     }
 
     /// What the kernel shows below a disk. `None`: there is nothing to look up, because the disk

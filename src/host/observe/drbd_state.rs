@@ -1,7 +1,8 @@
 //! Reads what drbd.conf and the kernel say of all DRBD resources of this host. A failure is noted
 //! in [`DrbdState::read_errors`], so that the rest of the host can still be inspected.
 
-use crate::core::drbd::{DrbdVersion, Replica, ResourceConfig};
+use crate::core::drbd::links::{DrbdLink, links, resource_connected_to};
+use crate::core::drbd::{ConfiguredVolume, DrbdVersion, Replica, ResourceConfig};
 use crate::core::report::message::Message;
 use crate::core::report::names::{HostName, ResourceName};
 use crate::core::snapshot::ResourceSnapshot;
@@ -54,33 +55,32 @@ pub(crate) fn parse_drbd_conf(
     host: &HostName,
     dump: Result<Output, CallError>,
 ) -> DrbdState {
-    let mut read_errors = Vec::new();
-    let major_version = drbd::major_version(system).unwrap_or_else(|error| {
-        read_errors.push(format!("DRBD's version: {error}"));
-        None
-    });
-    let mut conf = drbd::configuration(dump, host.as_str()).unwrap_or_else(|error| {
-        read_errors.push(format!("drbd.conf: {error}"));
-        ParsedDrbdConf::default()
-    });
-    if major_version == Some(DrbdVersion::V9) {
+    let mut state = DrbdState::default();
+    match drbd::major_version(system) {
+        Ok(version) => state.major_version = version,
+        Err(why) => state.read_errors.push(format!("DRBD's version: {why}")),
+    }
+    match drbd::configuration(dump, host.as_str()) {
+        Ok(conf) => state.conf = conf,
+        Err(why) => state.read_errors.push(format!("drbd.conf: {why}")),
+    }
+    if state.major_version == Some(DrbdVersion::V9) {
         // The kernel has no auto-promote for a resource in 8.4 compatibility mode, whatever
         // drbd.conf says.
         let minors_in_84_mode = drbd::minors_in_84_mode(system);
-        for resource in &mut conf.resources {
+        for resource in &mut state.conf.resources {
             let mut volumes = resource.volumes.iter();
             if volumes.any(|volume| minors_in_84_mode.contains(&volume.minor)) {
                 resource.auto_promote = false;
             }
         }
     }
-    DrbdState {
-        major_version,
-        conf,
-        replicas: vec![],
-        read_errors,
-        metadata: Rc::default(),
-    }
+    state
+}
+
+/// The options that the kernel has for all resources.
+pub(crate) fn options_in_force(system: &dyn System) -> ShowOutput {
+    drbd::parse_show_all(system.run(&drbd::argv::show_all()))
 }
 
 pub(super) fn uptime(system: &dyn System) -> Option<Duration> {
@@ -101,15 +101,12 @@ impl DrbdState {
 
     /// Takes drbd.conf as `migrate2` has saved it for an arriving domU, and asks the kernel.
     pub(crate) fn from_cached_conf(system: &dyn System, cached: CachedDrbdConf) -> DrbdState {
-        let conf_only = DrbdState {
+        let mut state = DrbdState {
             major_version: Some(cached.major_version),
-            conf: ParsedDrbdConf {
-                resources: cached.resources,
-                ..ParsedDrbdConf::default()
-            },
             ..DrbdState::default()
         };
-        conf_only.with_current_replicas(system)
+        state.conf.resources = cached.resources;
+        state.with_current_replicas(system)
     }
 
     /// Fills in `replicas` from the kernel. A failure goes into `read_errors`.
@@ -166,18 +163,20 @@ impl DrbdState {
         system: &dyn System,
         name: &ResourceName,
     ) -> Option<ResourceSnapshot> {
-        self.replica_with_options_from(system, name, None)
+        let mut resource = self.resource_without_options(name)?;
+        self.add_options(system, &mut resource, None);
+        Some(resource)
     }
 
-    /// Like `replica_with_options`. `all_options` has the options of all resources, if they were
-    /// read together.
-    pub(super) fn replica_with_options_from(
+    /// Adds what `resource_without_options` leaves out. `all_options` has the options of all
+    /// resources, if they were read together.
+    pub(crate) fn add_options(
         &self,
         system: &dyn System,
-        name: &ResourceName,
+        resource: &mut ResourceSnapshot,
         all_options: Option<&ShowOutput>,
-    ) -> Option<ResourceSnapshot> {
-        let mut resource = self.resource_without_options(name)?;
+    ) {
+        let name = &resource.replica.resource;
         resource.owed_verify = growing_disks::owed_verify(system, name);
         resource.is_growing = growing_disks::is_growing(system, name);
         let sizes = resource.configured.volumes.iter().flat_map(|volume| {
@@ -187,19 +186,15 @@ impl DrbdState {
         });
         resource.sector_size = sizes.max();
         // Only a resource that is up has options in force.
-        let version = self.major_version.filter(|_| resource.replica.is_up());
-        let running = version.and_then(|version| {
-            drbd::running_options(system, version, &resource.configured, all_options)
-        });
-        let Some(running) = running else {
-            return Some(resource);
-        };
-        Some(ResourceSnapshot {
-            options: Some(running.options),
-            connections: running.connections,
-            policies: running.policies,
-            ..resource
-        })
+        if resource.replica.is_up()
+            && let Some(version) = self.major_version
+            && let Some(running) =
+                drbd::running_options(system, version, &resource.configured, all_options)
+        {
+            resource.options = Some(running.options);
+            resource.connections = running.connections;
+            resource.policies = running.policies;
+        }
     }
 
     /// A resource as it was read, without the options in force. No program is run for it.
@@ -235,12 +230,8 @@ impl DrbdState {
     /// The names of the other hosts that have disks in drbd.conf. A tiebreaker is left out,
     /// because it need not be a Dom0.
     pub(crate) fn peer_names(&self) -> impl Iterator<Item = &String> {
-        self.conf
-            .resources
-            .iter()
-            .flat_map(|resource| &resource.peers)
-            .filter(|peer| !peer.diskless)
-            .flat_map(|peer| &peer.hosts)
+        let peers = self.conf.resources.iter().flat_map(|it| &it.peers);
+        peers.filter(|it| !it.diskless).flat_map(|it| &it.hosts)
     }
 
     /// A resource in drbd.conf.
@@ -257,19 +248,40 @@ impl DrbdState {
     pub(crate) fn kernel_replica(&self, name: &ResourceName) -> Option<&Replica> {
         self.replicas.iter().find(|r| r.resource == *name)
     }
-}
 
-impl DrbdState {
+    /// The volumes that drbd.conf has for a resource.
+    pub(super) fn configured_volumes(&self, name: &ResourceName) -> &[ConfiguredVolume] {
+        self.configured_resource(name).map_or(&[], |it| &it.volumes)
+    }
+
+    /// The links of a resource that is in the kernel.
+    pub(crate) fn links_of(&self, name: &ResourceName) -> Vec<DrbdLink<'_>> {
+        let replica = self.kernel_replica(name);
+        replica.map_or(Vec::new(), |it| links(it, self.configured_resource(name)))
+    }
+
+    /// The hosts that have a disk of the resource and are connected.
+    pub(crate) fn connected_hosts(&self, name: &ResourceName) -> Vec<HostName> {
+        let links = self.links_of(name);
+        let hosts = links.iter().filter_map(DrbdLink::connected_host_with_disk);
+        hosts.cloned().collect()
+    }
+
+    /// A resource that is connected to `host`, which proves that `host` is up.
+    pub(crate) fn resource_connected_to(&self, host: &HostName) -> Option<&ResourceName> {
+        resource_connected_to(&self.replicas, &self.conf.resources, host)
+    }
+
+    /// Only these versions show all options in one call, and have a `get-gi` that is understood.
+    pub(super) fn is_84_or_9(&self) -> bool {
+        matches!(self.major_version, Some(DrbdVersion::V84 | DrbdVersion::V9))
+    }
+
     /// Marks the diskless peers that break no tie. Only the kernel shows that, so this runs a
     /// program if a resource with a quorum has such a peer.
     pub(super) fn with_tiebreakers(mut self, system: &dyn System) -> DrbdState {
-        let shown = LazyCell::new(|| drbd::parse_show_all(system.run(&drbd::argv::show_all())));
-        for resource in self
-            .conf
-            .resources
-            .iter_mut()
-            .filter(|resource| resource.quorum)
-        {
+        let shown = LazyCell::new(|| options_in_force(system));
+        for resource in self.conf.resources.iter_mut().filter(|it| it.quorum) {
             for peer in resource.peers.iter_mut().filter(|peer| peer.diskless) {
                 let names = shown.peers_that_break_no_tie(resource.resource.as_str());
                 // What could not be read must not count for the quorum.

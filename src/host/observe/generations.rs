@@ -51,17 +51,23 @@ impl DrbdState {
                 || may_be_split(replica)
                 || forgotten_writes::needs_generation(replica)
         });
-        let names = unique(wanted.iter().map(|replica| replica.resource.clone()));
-        let generations = self.metadata.generations(system, &names);
+        self.read_generations_into(system, &mut wanted);
         let record = LazyCell::new(|| record::known(system));
         for replica in wanted {
-            replica.data_generation = generations.get(&replica.resource).cloned();
             if replica.differs_from_a_peer() {
                 replica.last_writer = record.last_writers.get(&replica.resource).cloned();
                 if replica.role == Role::Secondary && replica.peers.len() > 1 {
                     replica.resync_sources = resync_sources::of(system, replica);
                 }
             }
+        }
+    }
+
+    fn read_generations_into(&self, system: &dyn System, replicas: &mut [&mut Replica]) {
+        let names = unique(replicas.iter().map(|replica| replica.resource.clone()));
+        let generations = self.metadata.generations(system, &names);
+        for replica in replicas {
+            replica.data_generation = generations.get(&replica.resource).cloned();
         }
     }
 
@@ -84,17 +90,14 @@ pub(crate) fn add_to_inventory(system: &dyn System, drbd: &DrbdState, inventory:
         let file = drbd.configured_resource(&it.resource);
         it.data_generation.is_none() && file.is_some_and(|file| it.may_meet_third_over_ssh(file))
     });
-    let names = Vec::from_iter(idle.iter().map(|it| it.resource.clone()));
-    let mut generations = drbd.metadata.generations(system, &names);
-    for replica in idle {
-        replica.data_generation = generations.remove(&replica.resource);
-    }
+    drbd.read_generations_into(system, &mut idle);
 }
 
 impl HostState {
     /// The record as it was when this state first needed it.
     pub(crate) fn left_behind(&self, system: &dyn System) -> &StaleGenerations {
-        self.left_behind
+        self.lazy
+            .left_behind
             .get_or_init(|| stale_generations::read(system))
     }
 

@@ -23,7 +23,7 @@ impl HostState {
 
     pub(crate) fn has_config_on_drbd(&self, system: &dyn System, name: &str) -> bool {
         let mut configs = self.all_configs(system).iter();
-        configs.any(|it| it.domu.as_str() == name && it.all_resources().next().is_some())
+        configs.any(|it| it.domu.as_str() == name && it.is_on_drbd())
     }
 }
 
@@ -38,11 +38,7 @@ impl ServiceFacts for ThisHost<'_> {
     }
 
     fn has_entry(&self, name: &str) -> bool {
-        name.parse().is_ok_and(|domu| {
-            self.state.table.entry(&domu).is_some()
-                || self.state.table.faulty_line(&domu).is_some()
-                || self.state.state_file.state_entry(&domu).is_some()
-        })
+        name.parse().is_ok_and(|domu| self.state.has_entry(&domu))
     }
 
     fn is_on_drbd(&self, domain: &Domain) -> bool {
@@ -50,7 +46,7 @@ impl ServiceFacts for ThisHost<'_> {
     }
 
     fn is_driver_domain(&self, domain: &Domain) -> bool {
-        let mut stored = self.state.stored_configs_of_all_domains(self.system).iter();
-        stored.any(|it| it.id == Some(domain.id) && it.is_driver_domain)
+        let stored = self.state.stored_config(self.system, domain.id);
+        stored.is_some_and(|it| it.is_driver_domain)
     }
 }

@@ -56,12 +56,7 @@ pub(super) fn inspect(
     names.extend(scope.domus.iter().flat_map(|(_, known)| known));
     names.sort_unstable();
     names.dedup();
-    let in_a_snapshot = |name: &ResourceName| {
-        snapshots
-            .iter()
-            .find_map(|snapshot| snapshot.replica(name))
-            .cloned()
-    };
+    let in_a_snapshot = |name| snapshots.iter().find_map(|it| it.replica(name)).cloned();
     let resources = names
         .iter()
         .filter_map(|name| in_a_snapshot(name).or_else(|| drbd.replica_with_options(system, name)))
@@ -70,20 +65,18 @@ pub(super) fn inspect(
     connection_terms.retain(|terms| {
         let name = &terms.resource;
         let is_in_question = names.binary_search(&name).is_ok()
-            || snapshots
-                .iter()
-                .any(|snapshot| snapshot.any_replica(name).is_some());
+            || snapshots.iter().any(|it| it.any_replica(name).is_some());
         is_in_question && asker.is_none_or(|asker| terms.may_lead_to(asker))
     });
     let boot_state = autostart_files::try_boot_state(system).unwrap_or_default();
     // `conf.resources` has only the resources that are defined for this host. If there is none, the
     // host was perhaps renamed, so that no `on` section of drbd.conf names it.
-    let other_hosts_in_drbd_conf = if drbd.conf.resources.is_empty() && drbd.read_errors.is_empty()
-    {
-        drbd.conf.hosts.clone()
-    } else {
-        vec![]
-    };
+    let mut hosts_named_instead = Vec::new();
+    if drbd.conf.resources.is_empty() && drbd.read_errors.is_empty() {
+        hosts_named_instead.clone_from(&drbd.conf.hosts);
+    }
+    let is_wanted = |domu: &_| scope.includes(domu);
+    let keys = system.read_text_or_empty(AUTHORIZED_KEYS);
     // `None` if there is no `block-drbd` at all.
     let block_drbd_is_ours = hotplug_script::is_from_xen_drbd(system);
     let reverse_ssh_error =
@@ -100,7 +93,7 @@ pub(super) fn inspect(
         waits_at_boot: conflicts::starts_at_boot(system, &["drbd.service"]) == Some(true)
             && drbd.conf.waits_at_boot,
         xendomains: Xendomains::inspect(system).snapshot(system, configs),
-        hosts_named_instead: other_hosts_in_drbd_conf,
+        hosts_named_instead,
         xen: host_state.info(system)?.xen_version.clone(),
         major_version: drbd.major_version,
         drbd_module_version: drbd::module_version(system),
@@ -118,10 +111,8 @@ pub(super) fn inspect(
         with_our_handler: drbd.conf.with_our_handler.clone(),
         without_handler: drbd.conf.without_handler.clone(),
         damaged_files: audit::damaged_files(system),
-        in_login_session: login_sessions::domus_in_login_session(system, host_state, |domu| {
-            scope.includes(domu)
-        }),
-        peers_with_several_keys: peers_with_several_keys(system),
+        in_login_session: login_sessions::domus_in_login_session(system, host_state, is_wanted),
+        peers_with_several_keys: login::peers_with_several_keys(&keys),
         // The version is 0 if `xen-drbd-auto` has not run since the boot.
         daemon_died: boot_state.version > 0
             && boot_state.wants_a_daemon()
@@ -142,11 +133,7 @@ fn sector_sizes(
     let shared = configs.iter().flat_map(|config| &config.shared_resources);
     let mut sizes = Vec::new();
     for name in unique(names.iter().copied().chain(shared)) {
-        for volume in drbd
-            .configured_resource(name)
-            .iter()
-            .flat_map(|it| &it.volumes)
-        {
+        for volume in drbd.configured_volumes(name) {
             sizes.extend(sector_size(system, &volume.disk).map(|bytes| SectorSize {
                 resource: name.clone(),
                 volume: volume.number,
@@ -172,10 +159,6 @@ fn why_asker_is_unreachable(
         return None;
     }
     RemoteHost::new(system, us, asker).ping().err()
-}
-
-fn peers_with_several_keys(system: &dyn System) -> Vec<HostName> {
-    login::peers_with_several_keys(&system.read_text_or_empty(AUTHORIZED_KEYS))
 }
 
 /// Whether a change of the state file would fail. This writes nothing.

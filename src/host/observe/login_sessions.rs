@@ -6,7 +6,6 @@
 //! [`crate::host::act::login_scope`] moves them out of either.
 
 use crate::core::report::names::DomuName;
-use crate::core::report::xen::Domain;
 use crate::host::observe::inspect::HostState;
 use crate::system::System;
 use crate::xen;
@@ -46,13 +45,6 @@ pub(crate) fn is_in_login_session(system: &dyn System, process: &str) -> bool {
     groups.contains(":/user.slice/")
 }
 
-/// The pids of the `xl` that monitors a domain, if that is in a login session.
-fn monitor_pids_in_login_session(system: &dyn System, domain: &Domain) -> Vec<u32> {
-    let mut pids = xen::monitor_pids(system, domain);
-    pids.retain(|pid| is_in_login_session(system, &pid.to_string()));
-    pids
-}
-
 /// The domUs among the wanted ones whose qemu is in a login session. A domU without a qemu outlives
 /// the session.
 pub(crate) fn domus_in_login_session(
@@ -60,14 +52,15 @@ pub(crate) fn domus_in_login_session(
     host_state: &HostState,
     is_wanted: impl Fn(&DomuName) -> bool,
 ) -> Vec<DomuName> {
+    let is_in_session = |pid: &u32| is_in_login_session(system, &pid.to_string());
     let mut found = Vec::new();
     for domain in &host_state.domains {
         // Finding qemu runs a program, so the monitor is checked first.
         if let Ok(domu) = domain.name.parse()
             && is_wanted(&domu)
-            && !monitor_pids_in_login_session(system, domain).is_empty()
+            && xen::monitor_pids(system, domain).iter().any(is_in_session)
             && let Some(qemu) = xen::qemu_pid(system, domain.id)
-            && is_in_login_session(system, &qemu.to_string())
+            && is_in_session(&qemu)
         {
             found.push(domu);
         }

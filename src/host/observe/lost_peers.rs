@@ -1,7 +1,7 @@
 //! Reads the data generations by which hosts compare their replicas while DRBD cannot connect them.
 
+use crate::core::drbd::Role;
 use crate::core::drbd::generation::DataGeneration;
-use crate::core::drbd::{DrbdVersion, Replica, Role};
 use crate::core::report::names::{HostName, ResourceName};
 use crate::core::snapshot::DomuSnapshot;
 use crate::drbd::get_gi;
@@ -22,10 +22,8 @@ impl DrbdState {
         system: &dyn System,
         names: &[ResourceName],
     ) -> BTreeMap<ResourceName, DataGeneration> {
-        let is_understood = matches!(self.major_version, Some(DrbdVersion::V84 | DrbdVersion::V9));
-        let is_attached = |it: &Replica| it.volumes.iter().all(|volume| !volume.disk.is_lost());
         let mut names = names.to_vec();
-        names.retain(|name| is_understood && self.kernel_replica(name).is_some_and(is_attached));
+        names.retain(|name| self.has_trusted_uuids(name));
         // A permission rests on these, so nothing that was read earlier is used.
         self.metadata_of(&names).generations(system, &names)
     }

@@ -56,44 +56,41 @@ pub(crate) fn filled(fields: &[&str], position: usize) -> Option<String> {
 }
 
 pub(crate) fn volumes(system: &dyn System) -> Result<Vec<LvmVolume>, Message> {
-    report(
-        system,
-        "lvs",
-        "vg_name,lv_name,lv_attr,lv_size,origin_size,lv_tags,pool_lv,data_percent,lv_uuid",
-        |fields| {
-            let [group, name, attributes, size, origin_size, tags, more @ ..] = fields else {
-                return None;
-            };
-            // The size of a snapshot is that of its store of changes.
-            let (size, room) = if attributes.starts_with('s') {
-                (origin_size, Some(Size(size.parse().ok()?)))
-            } else {
-                (size, None)
-            };
-            let size = Size(size.parse().ok()?);
-            let used_percent = filled(more, 1).and_then(|it| it.parse::<f64>().ok());
-            let free = used_percent.map(|used| Size((size.0 as f64 * (1.0 - used / 100.0)) as u64));
-            Some(LvmVolume {
-                name: VolumeName {
-                    group: group.to_string(),
-                    name: name.to_string(),
-                },
-                size,
-                tags: tags.split_terminator(',').map(String::from).collect(),
-                // An `X` says that LVM cannot tell.
-                is_open: attributes.get(5..6)? != "-",
-                is_thin: attributes.starts_with('V'),
-                pool: filled(more, 0),
-                free_in_pool: free.filter(|_| attributes.starts_with('t')),
-                is_raid: matches!(attributes.get(6..7)?, "r" | "m"),
-                has_snapshot: attributes.starts_with(['o', 'O']),
-                uuid: filled(more, 2),
-                is_readable: attributes.get(4..5)? == "a" && !attributes.starts_with('S'),
-                room,
-                used_percent: used_percent.map(|it| it as u8),
-            })
-        },
-    )
+    let columns =
+        "vg_name,lv_name,lv_attr,lv_size,origin_size,lv_tags,pool_lv,data_percent,lv_uuid";
+    report(system, "lvs", columns, |fields| {
+        let [group, name, attributes, size, origin_size, tags, more @ ..] = fields else {
+            return None;
+        };
+        // The size of a snapshot is that of its store of changes.
+        let (size, room) = if attributes.starts_with('s') {
+            (origin_size, Some(Size(size.parse().ok()?)))
+        } else {
+            (size, None)
+        };
+        let size = Size(size.parse().ok()?);
+        let used_percent = filled(more, 1).and_then(|it| it.parse::<f64>().ok());
+        let free = used_percent.map(|used| Size((size.0 as f64 * (1.0 - used / 100.0)) as u64));
+        Some(LvmVolume {
+            name: VolumeName {
+                group: group.to_string(),
+                name: name.to_string(),
+            },
+            size,
+            tags: tags.split_terminator(',').map(String::from).collect(),
+            // An `X` says that LVM cannot tell.
+            is_open: attributes.get(5..6)? != "-",
+            is_thin: attributes.starts_with('V'),
+            pool: filled(more, 0),
+            free_in_pool: free.filter(|_| attributes.starts_with('t')),
+            is_raid: matches!(attributes.get(6..7)?, "r" | "m"),
+            has_snapshot: attributes.starts_with(['o', 'O']),
+            uuid: filled(more, 2),
+            is_readable: attributes.get(4..5)? == "a" && !attributes.starts_with('S'),
+            room,
+            used_percent: used_percent.map(|it| it as u8),
+        })
+    })
 }
 
 pub(crate) fn report<T>(
@@ -102,16 +99,8 @@ pub(crate) fn report<T>(
     columns: &str,
     read_row: fn(&[&str]) -> Option<T>,
 ) -> Result<Vec<T>, Message> {
-    let options = [
-        "--noheadings",
-        "--nosuffix",
-        "--units",
-        "b",
-        "--separator",
-        "|",
-        "-o",
-        columns,
-    ];
+    let format = "--noheadings --nosuffix --units b --separator |";
+    let options = format.split(' ').chain(["-o", columns]);
     let call = without_drbd_devices(system, Call::new(program, options));
     let text = match system.run(&call) {
         Err(CallError::NotFound(_)) => return Ok(Vec::new()),

@@ -27,14 +27,6 @@ impl DrbdState {
         if self.major_version == Some(DrbdVersion::V84) {
             mark_given_up(system, replicas);
         }
-        self.missing_addresses(system, replicas)
-    }
-
-    fn missing_addresses(
-        &self,
-        system: &dyn System,
-        replicas: &[Replica],
-    ) -> BTreeMap<ResourceName, IpAddr> {
         let at_work = replicas.iter().filter(|it| it.is_up() && !it.has_given_up);
         let at_work = BTreeSet::from_iter(at_work.map(|it| &it.resource));
         let present = LazyCell::new(|| addresses::read(system));

@@ -17,7 +17,7 @@ pub(crate) mod details;
 mod direct_disks;
 mod disk_users;
 pub(crate) mod domu_configs;
-mod domu_disks;
+pub(crate) mod domu_disks;
 mod domu_snapshot;
 mod drbd_state;
 pub(crate) mod generations;

@@ -3,6 +3,7 @@
 
 use crate::core::inventory::{ConfigSummary, NestedGroup};
 use crate::host::observe::inspect::DrbdState;
+use crate::host::observe::xendomains::resolved;
 use crate::system::{Call, System};
 use std::path::Path;
 use std::time::Duration;
@@ -17,26 +18,17 @@ pub(super) fn find(
     if is_any_suspended || system.access(Path::new("/etc/lvm/lvm.conf")).is_err() {
         return Vec::new();
     }
-    let call = Call::new(
-        "pvs",
-        ["--readonly", "--noheadings", "-o", "pv_name,vg_name"],
-    );
-    let Ok(output) = system.run(&call.with_time_limit(Duration::from_secs(10))) else {
+    let options = ["--readonly", "--noheadings", "-o", "pv_name,vg_name"];
+    let call = Call::new("pvs", options).with_time_limit(Duration::from_secs(10));
+    let Ok(output) = system.run(&call) else {
         return Vec::new();
     };
 
-    let resolved = |path: &str| system.resolve(Path::new(path)).unwrap_or(path.to_string());
     let mut devices = Vec::new();
     for name in configs.iter().flat_map(|config| &config.resources) {
-        for volume in drbd
-            .configured_resource(name)
-            .iter()
-            .flat_map(|it| &it.volumes)
-        {
-            devices.extend([
-                (resolved(&volume.device), name),
-                (resolved(&volume.disk), name),
-            ]);
+        for volume in drbd.configured_volumes(name) {
+            devices.push((resolved(system, &volume.device), name));
+            devices.push((resolved(system, &volume.disk), name));
         }
     }
     let mut found = Vec::new();
@@ -44,7 +36,7 @@ pub(super) fn find(
         let [device, group] = Vec::from_iter(line.split_whitespace())[..] else {
             continue;
         };
-        let target = resolved(device);
+        let target = resolved(system, device);
         if let Some((_, resource)) = devices.iter().find(|(path, _)| *path == target) {
             found.push(NestedGroup {
                 resource: (*resource).clone(),

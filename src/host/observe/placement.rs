@@ -41,10 +41,8 @@ impl HostState {
         let lists = self.received_lists(system).values();
         let in_received_lists: Vec<_> = lists.filter_map(|list| list.domus.get(domu)).collect();
 
-        let takeover = match &notes.takeover {
-            Some(takeover) if self.takeovers_in_force(system).contains_key(domu) => Some(takeover),
-            _ => None,
-        };
+        let is_in_force = |_: &_| self.takeovers_in_force(system).contains_key(domu);
+        let takeover = notes.takeover.as_ref().filter(is_in_force);
         // With `--ignore disks`, a failover may use the disks that this host has outside DRBD.
         let ignores_disks =
             self.entry_ignores_disks(domu) || self.received_entry_ignores_disks(&in_received_lists);
@@ -118,11 +116,7 @@ impl HostState {
     /// that it has taken over, and those that were started here.
     pub(crate) fn domus_of_other_homes(&self, system: &dyn System) -> Vec<DomuName> {
         let mut domus: Vec<DomuName> = self.takeovers_in_force(system).keys().cloned().collect();
-        for domu in self
-            .domains
-            .iter()
-            .filter_map(|domain| domu_of(&domain.name))
-        {
+        for domu in self.domains.iter().filter_map(|it| domu_of(&it.name)) {
             if self.home_of_started_domu(system, &domu).is_some() {
                 domus.push(domu);
             }
@@ -155,7 +149,8 @@ impl HostState {
 
     /// The list of this host's domUs, as the last sync has saved it.
     pub(crate) fn own_list(&self, system: &dyn System) -> &DomuList {
-        self.own_list
+        self.lazy
+            .own_list
             .get_or_init(|| domu_lists::read_own(system).list)
     }
 
@@ -179,14 +174,10 @@ impl HostState {
     /// The lists that other hosts have sent. That of a host which is no longer in drbd.conf, as
     /// after a rename or a retirement, is left out.
     pub(crate) fn received_lists(&self, system: &dyn System) -> &ReceivedLists {
-        self.received_lists.get_or_init(|| {
+        self.lazy.received_lists.get_or_init(|| {
             let mut lists = domu_lists::all_received(system);
             let resources = &self.drbd.conf.resources;
-            lists.retain(|host, _| {
-                resources
-                    .iter()
-                    .any(|resource| resource.may_have_host(host))
-            });
+            lists.retain(|host, _| resources.iter().any(|it| it.may_have_host(host)));
             lists
         })
     }
@@ -201,7 +192,7 @@ impl HostState {
     /// A domU that has moved elsewhere is left out, but its takeover is not deleted here. The other
     /// host may be Primary only for a start that then fails, and the takeover then counts again.
     pub(crate) fn takeovers_in_force(&self, system: &dyn System) -> &BTreeMap<DomuName, Takeover> {
-        self.taken_over.get_or_init(|| {
+        self.lazy.taken_over.get_or_init(|| {
             let mut found = domu_records::takeovers(system);
             found.retain(|domu, _| !self.has_moved_elsewhere(system, domu));
             found
@@ -220,9 +211,8 @@ impl HostState {
 
     /// Whether the domU has an unfinished migration, or a process holds its lock for any purpose.
     pub(crate) fn is_migrating_or_locked(&self, system: &dyn System, domu: &DomuName) -> bool {
-        self.state_file
-            .state_entry(domu)
-            .is_some_and(StateEntry::is_unfinished)
+        let entry = self.state_file.state_entry(domu);
+        entry.is_some_and(StateEntry::is_unfinished)
             || system.lock_holder(&domu_lock::lock_name(domu)).is_some()
     }
 

@@ -49,16 +49,14 @@ pub(crate) fn read(system: &dyn System, us: &HostName, members: &[HostName]) -> 
         if has_only_narrow_key(&keys, host) {
             readiness.narrow_keys.push(host.clone());
         }
-        readiness
-            .failed_fences
-            .extend(failed_fence(host).known(system));
+        let failed = failed_fence(host).known(system);
+        readiness.failed_fences.extend(failed);
     }
     // A host need not reach its own switch. But one that is off would stop its fences, as a swap.
     for way in table.ways_of(us) {
         let wrong = checks.of(way).filter(|it| it.is_of_other_machine());
-        readiness
-            .switch_faults
-            .extend(wrong.and_then(|it| it.fault.clone()));
+        let fault = wrong.and_then(|it| it.fault.clone());
+        readiness.switch_faults.extend(fault);
     }
     readiness
 }

@@ -24,10 +24,8 @@ impl DrbdState {
     /// Whether DRBD holds back all requests to a resource below this disk. Reading the disk would
     /// then hang.
     pub(crate) fn is_suspended(&self, stack: &DiskStack) -> bool {
-        let mut replicas = stack
-            .resources
-            .iter()
-            .filter_map(|name| self.kernel_replica(name));
+        let names = stack.resources.iter();
+        let mut replicas = names.filter_map(|name| self.kernel_replica(name));
         replicas.any(|replica| !replica.suspended.is_empty())
     }
 }
@@ -81,20 +79,17 @@ impl HostState {
         system: &dyn System,
         domu: &DomuName,
     ) -> Vec<Advice> {
-        let config = self
-            .all_configs(system)
-            .iter()
-            .find(|config| config.domu == *domu);
+        let config = self.config_of(system, domu);
         let Some(missing_disk) = config.and_then(|config| config.missing_disk.as_ref()) else {
             return Vec::new();
         };
         let mut advice = Vec::new();
         for name in resources_below([missing_disk]) {
-            advice.extend(how_to_prepare(
-                name,
+            let (replica, configured) = (
                 self.drbd.kernel_replica(name),
                 self.drbd.configured_resource(name),
-            ));
+            );
+            advice.extend(how_to_prepare(name, replica, configured));
         }
         advice
     }
@@ -129,11 +124,7 @@ impl HostState {
 impl HostState {
     /// Whether a config here has a disk on a shared resource.
     pub(crate) fn has_shared_guests(&self, system: &dyn System) -> bool {
-        self.may_share_a_resource()
-            && self
-                .all_configs(system)
-                .iter()
-                .any(|config| !config.shared_resources.is_empty())
+        self.may_share_a_resource() && self.domus_on_shared_resources(system).next().is_some()
     }
 
     /// Whether some domU has a volume or an image on this resource, by its config or its domain.
@@ -141,10 +132,9 @@ impl HostState {
         // The domUs are searched only on a host that may have a shared resource, or if this
         // resource may be in a split brain. A resource with one Primary can have guests on top too,
         // and the advice for its split brain must spare them.
-        let is_disconnected_primary = self
-            .drbd
-            .kernel_replica(name)
-            .is_some_and(|replica| replica.role == Role::Primary && !replica.is_connected());
+        let replica = self.drbd.kernel_replica(name);
+        let is_disconnected_primary =
+            replica.is_some_and(|it| it.role == Role::Primary && !it.is_connected());
         if !self.may_share_a_resource() && !is_disconnected_primary {
             return false;
         }

@@ -69,10 +69,7 @@ impl Xendomains {
         system: &dyn System,
         configs: &[ConfigSummary],
     ) -> XendomainsSnapshot {
-        let save = self
-            .save_setting
-            .as_ref()
-            .filter(|setting| !setting.value.is_empty());
+        let save = self.save_setting.as_ref().filter(|it| !it.value.is_empty());
         let mut observed = XendomainsSnapshot {
             saving_set_in: save.map(|setting| setting.file.to_string()),
             no_shutdown: guest_shutdown::why_no_shutdown(system),
@@ -97,14 +94,12 @@ impl Xendomains {
         boot: Option<&str>,
     ) -> AutoFolderFix {
         let auto = ConfigFile::at(system, path);
-        let is_auto_folder = |folder: &str| resolved(system, Path::new(folder)) == auto.folder;
+        let is_auto_folder = |folder: &str| resolved(system, folder) == auto.folder;
         // If the auto folder is drbd-auto or /etc/xen itself, the config is where it belongs. Then
         // the setting has to be cleared instead.
         if is_auto_folder(BOOT_FOLDER) || is_auto_folder("/etc/xen") {
-            let file = self
-                .auto_setting
-                .as_ref()
-                .map_or(SETTINGS_FILES[0], |setting| setting.file);
+            let setting = self.auto_setting.as_ref();
+            let file = setting.map_or(SETTINGS_FILES[0], |setting| setting.file);
             return AutoFolderFix::ClearSetting(file.to_string());
         }
         let boot = boot.map(|path| ConfigFile::at(system, path));
@@ -119,10 +114,8 @@ pub(crate) fn saved_images(system: &dyn System) -> Vec<String> {
 
 /// How many seconds xendomains is to wait for a domU that shuts down.
 pub(crate) fn shutdown_wait(system: &dyn System) -> Option<u64> {
-    setting(system, "XENDOMAINS_STOP_MAXWAIT")?
-        .value
-        .parse()
-        .ok()
+    let wait = setting(system, "XENDOMAINS_STOP_MAXWAIT")?;
+    wait.value.parse().ok()
 }
 
 /// The settings file that makes xendomains run a plain `xl migrate` at shutdown.
@@ -138,15 +131,10 @@ fn find_config<'a>(
     configs: &'a [ConfigSummary],
     path: &str,
 ) -> Option<&'a ConfigSummary> {
-    let target = resolved(system, Path::new(path));
-    let by_file = configs
-        .iter()
-        .find(|config| config.files().any(|file| file == path || *file == target));
-    by_file.or_else(|| {
-        configs
-            .iter()
-            .find(|config| is_named_after(path, &config.domu))
-    })
+    let target = resolved(system, path);
+    let has_file = |it: &&ConfigSummary| it.files().any(|file| file == path || *file == target);
+    let by_file = configs.iter().find(has_file);
+    by_file.or_else(|| configs.iter().find(|it| is_named_after(path, &it.domu)))
 }
 
 /// A config, or a symbolic link to one.
@@ -161,7 +149,7 @@ struct ConfigFile<'a> {
 impl<'a> ConfigFile<'a> {
     fn at(system: &dyn System, path: &'a str) -> ConfigFile<'a> {
         let folder = resolved(system, Path::new(path).parent().unwrap_or(Path::new("/")));
-        let target = resolved(system, &Path::new(&folder).join(file_name(path)));
+        let target = resolved(system, Path::new(&folder).join(file_name(path)));
         ConfigFile {
             path,
             folder,
@@ -212,9 +200,7 @@ fn setting(system: &dyn System, name: &str) -> Option<Setting> {
         }
     }
     // The script reads only one of the files, so an empty value in the other proves nothing.
-    found
-        .into_iter()
-        .min_by_key(|setting| setting.value.is_empty())
+    found.into_iter().min_by_key(|it| it.value.is_empty())
 }
 
 /// The paths in the folder that a setting names, or in `usual` if it is not set. An empty value
@@ -240,8 +226,7 @@ pub(crate) fn file_name(path: &str) -> &str {
 }
 
 /// The path without symbolic links, or as it is if it cannot be resolved.
-pub(super) fn resolved(system: &dyn System, path: &Path) -> String {
-    system
-        .resolve(path)
-        .unwrap_or_else(|_| path.display().to_string())
+pub(super) fn resolved(system: &dyn System, path: impl AsRef<Path>) -> String {
+    let path = path.as_ref();
+    system.resolve(path).unwrap_or(path.display().to_string())
 }

@@ -3,16 +3,14 @@
 //! The host may have been fenced before it booted. If it were cut off again before the others had
 //! noticed it, they would start the domU too. A ping ends the fence, and its answer says so.
 
-use super::MAX_PARALLEL_HOSTS;
+use super::probe;
 use crate::core::cluster::status::{ClusterStatus, NodeState};
 use crate::core::cluster::unattended::FenceReport;
 use crate::core::cluster::watchdog::START_DELAY_SECONDS;
-use crate::core::drbd::links::links;
 use crate::core::report::names::{HostName, ResourceName, unique};
 use crate::host::observe::cluster_status::{self, NoStatus};
 use crate::host::observe::inspect::DrbdState;
 use crate::host::store::fences;
-use crate::peer::RemoteHost;
 use crate::system::System;
 
 /// Whether this host is a member of our cluster, and has not joined it since it booted.
@@ -22,16 +20,7 @@ pub(crate) fn may_count_as_fenced(system: &dyn System) -> bool {
 
 /// The hosts that have a connected disk of these resources.
 pub(crate) fn connected_hosts(drbd: &DrbdState, resources: &[&ResourceName]) -> Vec<HostName> {
-    let mut hosts = Vec::new();
-    for replica in resources
-        .iter()
-        .filter_map(|name| drbd.kernel_replica(name))
-    {
-        for link in links(replica, drbd.configured_resource(&replica.resource)) {
-            hosts.extend(link.connected_host_with_disk().cloned());
-        }
-    }
-    unique(hosts)
+    unique(resources.iter().flat_map(|name| drbd.connected_hosts(name)))
 }
 
 /// Ends the fence of this host, unless it has joined the cluster. `standbys` are the hosts that
@@ -42,14 +31,8 @@ pub(crate) fn end_own_fence(
     standbys: &[HostName],
 ) -> Option<HostName> {
     let config = cluster_status::our_config(system).filter(|_| may_count_as_fenced(system))?;
-    let (mut near, mut far) = (Vec::new(), Vec::new());
-    for member in config.names().into_iter().filter(|it| it != us) {
-        if standbys.contains(&member) {
-            near.push(member);
-        } else {
-            far.push(member);
-        }
-    }
+    let members = config.names().into_iter().filter(|it| it != us);
+    let (near, far): (Vec<_>, Vec<_>) = members.partition(|it| standbys.contains(it));
     let holds_for_all = |report: &FenceReport| report.is_clear && report.has_quorum;
     let reports = ping(system, us, &near);
     let is_clear = match cluster_status::ask(system) {
@@ -75,9 +58,7 @@ pub(crate) fn end_own_fence(
         return None;
     }
     let mut asked = near.into_iter().zip(reports);
-    asked
-        .find(|(_, report)| !report.is_clear)
-        .map(|(host, _)| host)
+    asked.find_map(|(host, report)| (!report.is_clear).then_some(host))
 }
 
 /// Whether another member may know of a fence of this host that the fencer here has forgotten. Only
@@ -91,11 +72,11 @@ pub(crate) fn may_fence_be_hidden(
     if !has_watchdog || fences::has_joined_since_boot(system) {
         return false;
     }
-    let others = status
+    let online = status
         .nodes
         .iter()
-        .filter(|it| it.state == NodeState::Online && it.name != *us);
-    let others = Vec::from_iter(others.map(|it| it.name.clone()));
+        .filter(|it| it.state == NodeState::Online);
+    let others = Vec::from_iter(online.map(|it| it.name.clone()).filter(|it| it != us));
     let reports = ping(system, us, &others);
     // By then such a fence has ended, so a broken ssh does not keep the host out for good.
     let is_early = fences::seconds_of_watching(system) < START_DELAY_SECONDS.into();
@@ -109,17 +90,8 @@ fn is_objection(report: &FenceReport) -> bool {
 }
 
 fn ping(system: &dyn System, us: &HostName, hosts: &[HostName]) -> Vec<FenceReport> {
-    let remotes: Vec<_> = hosts
-        .iter()
-        .map(|host| RemoteHost::new(system, us, host))
-        .collect();
-    let calls: Vec<_> = remotes.iter().map(RemoteHost::ping_call).collect();
     let mut reports = Vec::new();
-    for (remote, output) in remotes
-        .iter()
-        .zip(system.run_all(&calls, MAX_PARALLEL_HOSTS))
-    {
-        let pong = remote.parse_pong(output);
+    for pong in probe::ping_all(system, us, hosts) {
         // A host that answers without a report has no cluster.
         let unreported = FenceReport {
             is_clear: pong.is_ok(),

@@ -95,7 +95,7 @@ impl Peers {
     /// Whether the host has shown a sign of life, under any of its names.
     pub(crate) fn has_responded(&self, host: &HostName) -> bool {
         let mut responders = self.hosts.iter().filter(|peer| peer.has_responded);
-        responders.any(|peer| peer.address == *host || peer.has_own_name(host))
+        responders.any(|peer| peer.address == *host || peer.name.as_ref() == Some(host))
     }
 
     /// The hosts, by the names under which they were asked.
@@ -129,10 +129,7 @@ impl Peers {
         hosts: &[HostName],
         domus: &[DomuAndResources],
     ) -> Vec<DomuSnapshot> {
-        let questions: Vec<_> = hosts
-            .iter()
-            .map(|host| (host.clone(), domus.to_vec()))
-            .collect();
+        let questions = Vec::from_iter(hosts.iter().map(|host| (host.clone(), domus.to_vec())));
         self.ask(system, &questions);
         let snapshots = hosts.iter().flat_map(|host| self.snapshots(host));
         // The table may have this very host under another name, so that it has asked itself. That
@@ -169,7 +166,7 @@ impl Peers {
             }
             return;
         }
-        let remotes = self.remotes(system, questions.iter().map(|(host, _)| host));
+        let remotes = remotes(system, &self.us, questions.iter().map(|(host, _)| host));
         // A host gets several calls if its domUs do not fit into one request. For each call,
         // `parts` has the index of its host, and the domUs that it asks about.
         let (mut calls, mut parts) = (Vec::new(), Vec::new());
@@ -214,7 +211,7 @@ impl Peers {
         scopes: &[InventoryScope],
         to_probe: &[HostName],
     ) -> Vec<(HostName, Result<Inventory, PeerError>)> {
-        let remotes = self.remotes(system, hosts);
+        let remotes = remotes(system, &self.us, hosts);
         let is_witness =
             |remote: &&RemoteHost<'_>| !to_probe.is_empty() && !to_probe.contains(&remote.host);
         let witnesses: Vec<_> = remotes.iter().filter(is_witness).collect();
@@ -280,40 +277,32 @@ impl Peers {
     /// A host by the name under which it was asked, or else by its own.
     fn find(&self, host: &HostName) -> Option<&KnownPeer> {
         let asked = self.hosts.iter().find(|peer| peer.address == *host);
-        asked.or_else(|| self.hosts.iter().find(|peer| peer.has_own_name(host)))
+        asked.or_else(|| self.hosts.iter().find(|it| it.name.as_ref() == Some(host)))
     }
 
     /// The record of the host that is asked under this name. It is added if there is none.
     fn entry(&mut self, host: &HostName) -> &mut KnownPeer {
         let known = self.hosts.iter().position(|other| other.address == *host);
-        let index = known.unwrap_or(self.hosts.len());
-        if known.is_none() {
-            self.hosts.push(KnownPeer {
+        match known {
+            Some(index) => &mut self.hosts[index],
+            None => self.hosts.push_mut(KnownPeer {
                 address: host.clone(),
                 name: None,
                 state: PeerState::NotAsked,
                 has_responded: false,
                 snapshots: Vec::new(),
-            });
+            }),
         }
-        &mut self.hosts[index]
-    }
-
-    fn remotes<'s, 'h>(
-        &self,
-        system: &'s dyn System,
-        hosts: impl IntoIterator<Item = &'h HostName>,
-    ) -> Vec<RemoteHost<'s>> {
-        let remote = |host| RemoteHost::new(system, &self.us, host);
-        hosts.into_iter().map(remote).collect()
     }
 }
 
-impl KnownPeer {
-    /// Whether the host has answered that this is its name.
-    fn has_own_name(&self, name: &HostName) -> bool {
-        self.name.as_ref() == Some(name)
-    }
+fn remotes<'s, 'h>(
+    system: &'s dyn System,
+    us: &HostName,
+    hosts: impl IntoIterator<Item = &'h HostName>,
+) -> Vec<RemoteHost<'s>> {
+    let remote = |host| RemoteHost::new(system, us, host);
+    hosts.into_iter().map(remote).collect()
 }
 
 impl PeerState {
@@ -330,16 +319,13 @@ impl PeerState {
         match self {
             PeerState::Answered => Some("it answers"),
             // ssh does not work here, or another machine has responded. That says nothing of the host.
-            PeerState::Failed(error)
-                if matches!(
-                    error.fault,
+            PeerState::Failed(PeerError {
+                fault:
                     PeerFault::Unreachable(
-                        SshFailure::NoClient | SshFailure::BadConfig | SshFailure::HostKeyChanged
-                    )
-                ) =>
-            {
-                None
-            }
+                        SshFailure::NoClient | SshFailure::BadConfig | SshFailure::HostKeyChanged,
+                    ),
+                ..
+            }) => None,
             PeerState::Failed(_) | PeerState::ReachedByProbe => Some("it responds"),
             PeerState::NotAsked
             | PeerState::NoKey

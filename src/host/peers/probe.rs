@@ -4,8 +4,7 @@
 //!
 //! [`reachability`] tries the hosts from here. [`ask_witnesses`] has other hosts do the same.
 
-use super::{MAX_PARALLEL_HOSTS, signs_of_life};
-use crate::core::drbd::links::resource_connected_to;
+use super::{MAX_PARALLEL_HOSTS, remotes, signs_of_life};
 use crate::core::fleet::ProbeResult;
 use crate::core::inventory::{ANSWERS_PING, Reachability};
 use crate::core::report::names::HostName;
@@ -23,6 +22,19 @@ pub(crate) fn ping(system: &dyn System, us: &HostName, host: &HostName) -> Resul
     answer
 }
 
+/// Pings these hosts at the same time. It records nothing. A ping that sshd turns away is not
+/// repeated: that too shows that the host is up.
+pub(super) fn ping_all(
+    system: &dyn System,
+    us: &HostName,
+    hosts: &[HostName],
+) -> Vec<Result<Pong, PeerError>> {
+    let peers = remotes(system, us, hosts);
+    let calls: Vec<_> = peers.iter().map(RemoteHost::ping_call).collect();
+    let answers = peers.iter().zip(system.run_all(&calls, MAX_PARALLEL_HOSTS));
+    Vec::from_iter(answers.map(|(peer, output)| peer.parse_pong(output)))
+}
+
 /// Whether this host can reach each of these hosts. A host is alive if DRBD is connected to it, if
 /// it responds to a ping over ssh, or if it responds at another of its addresses.
 ///
@@ -33,31 +45,22 @@ pub(crate) fn reachability(
     hosts: &[HostName],
 ) -> Vec<(HostName, Reachability)> {
     let drbd = inspect::drbd_state(system, us);
-    let peers: Vec<RemoteHost<'_>> = hosts
-        .iter()
-        .map(|host| RemoteHost::new(system, us, host))
-        .collect();
-    let calls: Vec<_> = peers.iter().map(RemoteHost::ping_call).collect();
-    let connected_resource =
-        |host: &HostName| resource_connected_to(&drbd.replicas, &drbd.conf.resources, host);
     // The other addresses are tried in the background while the pings run. That is not needed for a
     // host to which DRBD is connected.
-    let start_probes = |host: &HostName| match connected_resource(host) {
+    let start_probes = |host: &HostName| match drbd.resource_connected_to(host) {
         Some(_) => OtherAddressProbes::default(),
         None => OtherAddressProbes::start(system, host, &drbd.conf.addresses),
     };
     let address_probes: Vec<_> = hosts.iter().map(start_probes).collect();
-    // A ping that sshd turns away is not repeated: that too shows that the host is up.
-    let answers = system.run_all(&calls, MAX_PARALLEL_HOSTS);
+    let pongs = ping_all(system, us, hosts);
     let mut probed = Vec::new();
-    for ((peer, answer), address_probes) in peers.iter().zip(answers).zip(address_probes) {
-        let pong = peer.parse_pong(answer);
-        let has_answered = pong.as_ref().is_ok_and(|pong| pong.host == peer.host);
-        let result = match connected_resource(&peer.host) {
+    for ((host, pong), address_probes) in hosts.iter().zip(pongs).zip(address_probes) {
+        let has_answered = pong.as_ref().is_ok_and(|pong| pong.host == *host);
+        let result = match drbd.resource_connected_to(host) {
             Some(name) if !has_answered => {
                 Reachability::Alive(format!("{name} is connected to it"))
             }
-            _ => reachability_from_ping(system, &peer.host, pong, address_probes),
+            _ => reachability_from_ping(system, host, pong, address_probes),
         };
         // If DRBD cannot be read, it may be connected to the host, so silence proves nothing.
         let result = if result == Reachability::Silent && !drbd.read_errors.is_empty() {
@@ -66,9 +69,9 @@ pub(crate) fn reachability(
             result
         };
         if matches!(result, Reachability::Alive(_)) {
-            signs_of_life::record(system, &peer.host, "it responds");
+            signs_of_life::record(system, host, "it responds");
         }
-        probed.push((peer.host.clone(), result));
+        probed.push((host.clone(), result));
     }
     probed
 }
@@ -80,12 +83,8 @@ pub(crate) fn ask_witnesses(
     witnesses: &[&HostName],
     silent: &[HostName],
 ) -> Vec<ProbeResult> {
-    let remote = |host: &&HostName| RemoteHost::new(system, us, host);
-    let witnesses: Vec<RemoteHost<'_>> = witnesses.iter().map(remote).collect();
-    let calls: Vec<_> = witnesses
-        .iter()
-        .map(|witness| witness.probe_call(silent))
-        .collect();
+    let witnesses = remotes(system, us, witnesses.iter().copied());
+    let calls = Vec::from_iter(witnesses.iter().map(|it| it.probe_call(silent)));
     // What a witness has to say is needed, so it is asked again if its sshd turns the request away.
     let outputs = retry::run_all(system, &calls, MAX_PARALLEL_HOSTS);
     let mut probe_results = Vec::new();

@@ -6,8 +6,9 @@ use crate::core::report::names::{HostName, ResourceName};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::storage::all_resources_of;
 use crate::core::stored::last_primary::{self, SeenRoles, StopSerials};
+use crate::core::stored::state_file::Moment;
 use crate::core::stored::watched_peers;
-use crate::host::act::services::{delete, exists};
+use crate::host::act::services::delete_or_log;
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::{DrbdState, HostState};
 use crate::host::store::boot_record;
@@ -16,7 +17,6 @@ use crate::host::store::{domu_lists, domu_records, owed_resyncs};
 use crate::system::System;
 use std::cell::LazyCell;
 use std::collections::BTreeMap;
-use std::time::UNIX_EPOCH;
 
 pub(crate) fn note(system: &dyn System, host_state: &HostState) {
     note_with(system, &host_state.drbd, &|name| {
@@ -79,10 +79,10 @@ fn note_with(system: &dyn System, drbd: &DrbdState, is_used_here: &dyn Fn(&Resou
         is_used_here,
         stops_on: &|name| stops.get(name).cloned().unwrap_or_default(),
     };
-    let now = system.now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    let now = Moment::from(system.now()).0;
     let _ = boot_record::update(system, |record| {
         let all = &mut record.watched_peers;
-        *all = watched_peers::update(all, seen.replicas, seen.configured, now.as_secs());
+        *all = watched_peers::update(all, seen.replicas, seen.configured, now);
     });
     let us = hostname::host(system);
     let _ = record::note(system, |record| {
@@ -96,14 +96,8 @@ fn note_with(system: &dyn System, drbd: &DrbdState, is_used_here: &dyn Fn(&Resou
 /// For a guest that starts here, which the timer may never see.
 pub(crate) fn note_own_writes(system: &dyn System, names: Vec<ResourceName>) {
     // A consent to a discard that has not happened must not cover these writes.
-    for path in names
-        .iter()
-        .map(consent_path)
-        .filter(|it| exists(system, it))
-    {
-        system.log_error(delete(system, &path));
-    }
     for name in &names {
+        delete_or_log(system, &consent_path(name));
         owed_resyncs::forget(system, name);
     }
     if let Ok(us) = hostname::host(system) {
@@ -120,10 +114,8 @@ pub(crate) fn note_own_writes(system: &dyn System, names: Vec<ResourceName>) {
 pub(crate) fn note_own_writes_if_unknown(system: &dyn System, name: &ResourceName) {
     if let Ok(us) = hostname::host(system) {
         let _ = record::note(system, |record| {
-            record
-                .last_writers
-                .entry(name.clone())
-                .or_insert(us.clone());
+            let writer = record.last_writers.entry(name.clone());
+            writer.or_insert(us.clone());
         });
     }
 }
@@ -139,10 +131,8 @@ fn stops_by_resource(system: &dyn System) -> BTreeMap<ResourceName, StopSerials>
     let own = domu_lists::read_own(system).list;
     let received = domu_lists::all_received(system);
     for (domu, mark) in marks {
-        let records = received
-            .values()
-            .chain([&own])
-            .filter_map(|list| list.current_record(&domu));
+        let lists = received.values().chain([&own]);
+        let records = lists.filter_map(|list| list.current_record(&domu));
         for resource in records.flat_map(|record| &record.resources) {
             let on_it = stops.entry(resource.clone()).or_default();
             on_it.insert(domu.clone(), mark.serial);

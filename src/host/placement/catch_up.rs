@@ -39,25 +39,15 @@ pub(crate) fn relocate_takeovers(context: Context<'_>, before: &HostState, start
     let inspect = |domu| host_state.snapshot(system, domu, &[], SnapshotPurpose::General);
     let snapshots_here: Vec<DomuSnapshot> = domus.iter().flat_map(inspect).collect();
     // The request names only the domUs, and none of their resources.
-    let wanted: Vec<_> = snapshots_here
-        .iter()
-        .map(|snapshot| (snapshot.domu.clone(), vec![]))
-        .collect();
+    let wanted = Vec::from_iter(snapshots_here.iter().map(|it| (it.domu.clone(), vec![])));
+    let hosts = connected_hosts(&host_state, &snapshots_here);
     let mut peers = Peers::new(system, &host_state.host);
-    let snapshots_there = peers.ask_all(
-        system,
-        &connected_hosts(&host_state, &snapshots_here),
-        &wanted,
-    );
+    let snapshots_there = peers.ask_all(system, &hosts, &wanted);
 
     // Save where each of them runs, unless a command or a migration is still at work on it.
     for here in &snapshots_here {
-        let domu = Domu::from_snapshots(
-            here,
-            snapshots_there
-                .iter()
-                .filter(|snapshot| snapshot.domu == here.domu),
-        );
+        let there = snapshots_there.iter().filter(|it| it.domu == here.domu);
+        let domu = Domu::from_snapshots(here, there);
         if !domu.is_busy() && !domu.is_in_migration() {
             record_where_it_runs(context, &host_state, &peers, &domu);
         }
@@ -71,10 +61,9 @@ fn record_where_it_runs(
     peers: &Peers,
     domu: &Domu<'_>,
 ) {
-    let running_on = domu
-        .current_host()
-        .filter(|on_host| on_host.running_domain().is_some());
-    if let Some(on_host) = running_on {
+    if let Some(on_host) = domu.current_host()
+        && on_host.running_domain().is_some()
+    {
         let event = PlacementEvent::RunsOn {
             host: on_host.host,
             // Lost hosts matter only for beginning a takeover, and this one exists already.
@@ -93,10 +82,8 @@ fn record_where_it_runs(
 /// Saves that the domU runs where DRBD shows its disks as Primary. A takeover cannot pass to that
 /// host, which was not asked. But it ends if that host is the domU's home.
 fn record_where_primary(context: Context<'_>, domu: &Domu<'_>) {
-    let primaries = domu
-        .here()
-        .exclusive_disk_links()
-        .filter(|link| link.is_primary());
+    let links = domu.here().exclusive_disk_links();
+    let primaries = links.filter(|link| link.is_primary());
     for host in primaries.filter_map(DrbdLink::host) {
         let event = PlacementEvent::RunsOnUnasked {
             host,
@@ -113,9 +100,7 @@ fn record_where_primary(context: Context<'_>, domu: &Domu<'_>) {
 fn connected_hosts(host_state: &HostState, snapshots_here: &[DomuSnapshot]) -> Vec<HostName> {
     let mut hosts = Vec::new();
     for here in snapshots_here {
-        let names = here
-            .all_replicas()
-            .map(|resource| &resource.replica.resource);
+        let names = here.all_replicas().map(|it| &it.replica.resource);
         let absent_links = names.flat_map(|name| host_state.drbd.absent_links(name));
         let absent: Vec<HostName> = absent_links.flat_map(|link| link.hosts).collect();
         let with_disks = here.hosts_with_all_disks().into_iter();

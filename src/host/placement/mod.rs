@@ -10,6 +10,7 @@
 mod catch_up;
 pub(crate) mod replica_move;
 
+pub(crate) use crate::host::store::domu_records::marks;
 pub(crate) use catch_up::relocate_takeovers;
 
 use crate::core::action::Action;
@@ -22,14 +23,12 @@ use crate::core::report::exit::{Failure, failed};
 use crate::core::report::message::{Message, ToMessage};
 use crate::core::report::names::{DomuName, HostName};
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::stored::domu_record::StopMark;
 use crate::core::stored::state_file::{Moment, StateEntry};
 use crate::host::context::Context;
 use crate::host::store::{domu_records, history, record, state_file};
 use crate::msg;
 use crate::peer::{PeerError, RemoteHost};
 use crate::system::System;
-use std::collections::BTreeMap;
 
 /// A write that has failed.
 pub(crate) struct FailedPlacementWrite {
@@ -149,13 +148,21 @@ pub(crate) fn save_here(
     write: &PlacementWrite,
 ) -> Result<(), Message> {
     match write {
-        PlacementWrite::Mark(mark) => domu_records::save_mark(system, domu, mark),
-        PlacementWrite::TakeOver(takeover) => domu_records::save_takeover(system, domu, takeover),
-        PlacementWrite::EndTakeover => domu_records::end_takeover(system, domu),
+        PlacementWrite::Mark(mark) => record::update(system, |record| record.add_mark(domu, mark)),
+        PlacementWrite::TakeOver(takeover) => domu_records::update(system, domu, |notes| {
+            notes.takeover = Some(takeover.clone())
+        }),
+        PlacementWrite::EndTakeover => domu_records::update(system, domu, |notes| {
+            notes.takeover = None;
+            notes.has_accepted_local_disks = false;
+        }),
         PlacementWrite::StartedAsStandby => {
-            domu_records::set_started_as_standby(system, domu, true)
+            domu_records::update(system, domu, |notes| notes.is_started_as_standby = true)
         }
-        PlacementWrite::AcceptLocalDisks => domu_records::accept_local_disks(system, domu),
+        // This note belongs to the takeover, so without one it ends up unset.
+        PlacementWrite::AcceptLocalDisks => domu_records::update(system, domu, |notes| {
+            notes.has_accepted_local_disks = notes.takeover.is_some()
+        }),
         PlacementWrite::EndVisit(entry) => end_visit(system, entry),
     }
 }
@@ -192,7 +199,8 @@ fn save_on_peer(
 pub(crate) fn end_starts_as_standby(system: &dyn System, has_left: impl Fn(&DomuName) -> bool) {
     for domu in domu_records::started_as_standby(system) {
         if has_left(&domu) {
-            system.log_error(domu_records::set_started_as_standby(system, &domu, false));
+            let ended = domu_records::update(system, &domu, |it| it.is_started_as_standby = false);
+            system.log_error(ended);
         }
     }
 }
@@ -210,11 +218,6 @@ pub(crate) fn warn_of_unsaved_takeover(
         host,
         why
     ));
-}
-
-/// The last `stop` or `start` of each domU, as far as this host knows.
-pub(crate) fn marks(system: &dyn System) -> BTreeMap<DomuName, StopMark> {
-    domu_records::marks(system)
 }
 
 /// Whether this host has saved a takeover of the domU. This only reads a file, so it is cheap.

@@ -70,8 +70,7 @@ fn config_file(
     state: &HostState,
     domu: &DomuName,
 ) -> Result<Option<RecordedConfig>, Message> {
-    let mut configs = state.all_configs(system).iter();
-    let Some(summary) = configs.find(|it| it.domu == *domu) else {
+    let Some(summary) = state.config_of(system, domu) else {
         return Ok(None);
     };
     let (snapshot, disks) = state.find_config(system, domu);

@@ -82,15 +82,10 @@ impl Disks<'_> {
         self,
         replicas: &[&Replica],
     ) -> Vec<(ResourceName, HostName)> {
-        let found = Vec::from_iter(
-            replicas
-                .iter()
-                .flat_map(|it| self.hosts_left_behind(&it.resource)),
-        );
-        let links = found
-            .iter()
-            .map(|it| (it.data.resource.clone(), it.data.host.clone()))
-            .collect();
+        let of_replica = |it: &&Replica| self.hosts_left_behind(&it.resource);
+        let found = Vec::from_iter(replicas.iter().flat_map(of_replica));
+        let left = found.iter().map(|it| it.data.clone());
+        let links = left.map(|it| (it.resource, it.host)).collect();
         self.system.log_error(note_all(self.system, found));
         links
     }
@@ -183,10 +178,8 @@ pub(crate) fn note_failover(
             && fork.data.host != left.host
         {
             let (uuids, data) = (uuids.clone(), fork.data.clone());
-            entries.push(Entry::new(
-                EntryCause::Accepted,
-                OldGeneration { uuids, ..data },
-            ));
+            let chosen = OldGeneration { uuids, ..data };
+            entries.push(Entry::new(EntryCause::Accepted, chosen));
         }
     }
     note_all(system, entries)
@@ -199,11 +192,13 @@ pub(crate) fn note_forks(disks: Disks<'_>, names: &[ResourceName]) {
     let mut forks = Vec::new();
     let known = read(system);
     for name in names {
-        if let Some(resource) = disks.find(name).filter(|(_, it)| shows_forks(it))
-            && let Some(link) = links(resource.0, Some(resource.1))
+        // With a third disk, the UUIDs do not tell which host has begun a generation.
+        if let Some((replica, file)) = disks.find(name)
+            && !file.has_three_disks()
+            && let Some(link) = links(replica, Some(file))
                 .iter()
                 .find(|it| !it.is_connected() && !it.is_diskless)
-            && let Some(left) = left_with(system, disks.metadata, resource, link)
+            && let Some(left) = left_with(system, disks.metadata, (replica, file), link)
             && let Some(current) = disks.current(name)
         {
             // After a failover here, it is the data that the operator has chosen.
@@ -219,27 +214,13 @@ pub(crate) fn note_forks(disks: Disks<'_>, names: &[ResourceName]) {
 }
 
 pub(crate) fn note_forks_of_running_domus(system: &dyn System, here: &HostState) {
-    if here
-        .drbd
-        .replicas
-        .iter()
-        .any(|it| it.role == Role::Primary && !it.is_connected())
-    {
+    let mut replicas = here.drbd.replicas.iter();
+    if replicas.any(|it| it.role == Role::Primary && !it.is_connected()) {
         let configs = here.all_configs(system).iter();
         let running = configs.filter(|it| here.has_domain(&it.domu));
         let names = Vec::from_iter(running.flat_map(|it| it.resources.clone()));
         let metadata = &here.drbd.metadata_of(&names);
-        note_forks(
-            Disks {
-                metadata,
-                ..here.drbd.disks(system, &here.host)
-            },
-            &names,
-        );
+        let disks = here.drbd.disks(system, &here.host);
+        note_forks(Disks { metadata, ..disks }, &names);
     }
-}
-
-/// With a third disk, the UUIDs do not tell which host has begun a generation.
-fn shows_forks(file: &ResourceConfig) -> bool {
-    !file.has_three_disks()
 }

@@ -14,14 +14,12 @@ use crate::host::store::{
 use crate::msg;
 use crate::system::System;
 use serde::de::DeserializeOwned;
-use std::fmt::Display;
 use std::io::ErrorKind;
 use std::path::Path;
-use std::str::FromStr;
 
 /// Checks files, and collects those that fail.
 pub(super) struct FileAudit<'a> {
-    system: &'a dyn System,
+    pub system: &'a dyn System,
     failed: Vec<DamagedFile>,
 }
 
@@ -33,13 +31,11 @@ pub(crate) fn damaged_files(system: &dyn System) -> Vec<DamagedFile> {
     };
     autostart_files::audit(&mut audit);
     for domu in owners::<DomuName>(system, caps::FOLDER, ".cap") {
-        audit.check_json_file(OwnFile::Cap(domu.clone()), caps::record(&domu));
+        audit.check_json(OwnFile::Cap(domu.clone()), caps::record(&domu));
     }
     for path in [cluster_maintenance::PATH, cluster_maintenance::RUNTIME_PATH] {
-        audit.check_json_file(
-            OwnFile::ClusterMaintenance,
-            cluster_maintenance::record(path),
-        );
+        let file = cluster_maintenance::record(path);
+        audit.check_json(OwnFile::ClusterMaintenance, file);
     }
     domu_lists::audit(&mut audit);
     history::audit(&mut audit);
@@ -67,9 +63,8 @@ impl FileAudit<'_> {
         }
     }
 
-    /// Reads a file that has a `T` in JSON.
-    pub(super) fn check_json<T: DeserializeOwned>(&mut self, file: OwnFile, path: &str) {
-        self.check_file(file, path, |bytes| {
+    pub(super) fn check_json<T: DeserializeOwned>(&mut self, kind: OwnFile, file: JsonFile<T>) {
+        self.check_file(kind, &file.path, |bytes| {
             let error = serde_json::from_slice::<T>(bytes).err()?;
             Some(at_line(error.line()))
         });
@@ -87,25 +82,6 @@ impl FileAudit<'_> {
             let index = lines.position(|line| !line.trim_ascii().is_empty() && !is_valid(line))?;
             Some(at_line(index + 1))
         });
-    }
-
-    /// Reads a folder with one file for each domU or host, such as `web.json`. Each must have a `T`
-    /// in JSON. `N` is the type of the name before `ending`, and `file_of` gives the kind of file
-    /// for that name. Files with other names are skipped.
-    pub(super) fn check_json_folder<N: FromStr + Display, T: DeserializeOwned>(
-        &mut self,
-        file_of: fn(N) -> OwnFile,
-        folder: &str,
-        ending: &str,
-    ) {
-        for owner in owners::<N>(self.system, folder, ending) {
-            let path = format!("{folder}/{owner}{ending}");
-            self.check_json::<T>(file_of(owner), &path);
-        }
-    }
-
-    fn check_json_file<T: DeserializeOwned>(&mut self, kind: OwnFile, file: JsonFile<T>) {
-        self.check_json::<T>(kind, &file.path);
     }
 }
 

@@ -44,13 +44,8 @@ pub(crate) fn save_copy(
     bytes: Vec<u8>,
 ) -> Result<(), Message> {
     let path = copy_path(domu);
-    save(
-        system,
-        peer,
-        domu,
-        ConfigText { path, bytes },
-        &offer_path(domu),
-    )
+    let copy = ConfigText { path, bytes };
+    save(system, peer, domu, copy, &offer_path(domu))
 }
 
 /// Writes the config that a peer has sent as an offer, and removes a copy.
@@ -61,13 +56,8 @@ pub(crate) fn save_offer(
     bytes: Vec<u8>,
 ) -> Result<(), Message> {
     let path = offer_path(domu);
-    save(
-        system,
-        peer,
-        domu,
-        ConfigText { path, bytes },
-        &copy_path(domu),
-    )
+    let offer = ConfigText { path, bytes };
+    save(system, peer, domu, offer, &copy_path(domu))
 }
 
 pub(crate) fn has_copy(system: &dyn System, domu: &DomuName) -> bool {
@@ -143,10 +133,7 @@ pub(crate) fn notice_about_origin(
 ) -> Option<Message> {
     let notes = domu_records::read(context.system, domu);
     if !path.starts_with(CONFIG_COPIES_FOLDER) {
-        let sent = notes.config?;
-        if !has_offer(context.system, domu) {
-            return None;
-        }
+        let sent = notes.config.filter(|_| has_offer(context.system, domu))?;
         return Some(msg!(
             "Warning: {} differs from the config that {} has sent.",
             path,

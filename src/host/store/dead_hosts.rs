@@ -3,7 +3,7 @@
 //! shows a sign of life.
 
 use crate::core::report::message::Message;
-use crate::core::report::names::{HostName, unique};
+use crate::core::report::names::{HostName, add_missing};
 use crate::core::stored::dead_host::DeadHost;
 use crate::host::store::record;
 use crate::host::store::record::HostRecord;
@@ -22,21 +22,17 @@ pub(crate) fn is_declared(system: &dyn System, host: &HostName) -> bool {
 /// Saves a declaration. If there is one about that host already, its time and reason stay on
 /// record, and the result covers the disks and domUs of both.
 pub(crate) fn add(system: &dyn System, new: DeadHost, is_in_cluster: bool) -> Result<(), Message> {
-    let add = |record: &mut HostRecord| match record
-        .dead_hosts
-        .iter_mut()
-        .find(|known| known.host == new.host)
-    {
-        Some(known) => {
-            // The workers of a failover come first, and may not know who has typed it.
-            if known.reason == new.reason {
-                known.declared_by = new.declared_by.clone();
-            }
-            known.overruled_record = known.overruled_record.max(new.overruled_record);
-            known.disks.extend(new.disks.clone());
-            known.domus = unique([&known.domus[..], &new.domus].concat());
+    let add = |record: &mut HostRecord| {
+        let Some(known) = record.dead_hosts.iter_mut().find(|it| it.host == new.host) else {
+            return record.dead_hosts.push(new.clone());
+        };
+        // The workers of a failover come first, and may not know who has typed it.
+        if known.reason == new.reason {
+            known.declared_by = new.declared_by.clone();
         }
-        None => record.dead_hosts.push(new.clone()),
+        known.overruled_record = known.overruled_record.max(new.overruled_record);
+        known.disks.extend(new.disks.clone());
+        add_missing(&mut known.domus, new.domus.clone());
     };
     // The entries also tell which domUs have run since a death, and a cluster would start those
     // again.

@@ -14,46 +14,28 @@ use crate::core::report::names::{DomuName, HostName, ResourceName};
 use crate::core::standby::delivery::{OwnList, timer_problem};
 use crate::core::stored::domu_list::{ConfigTexts, DomuList, ReceivedLists};
 use crate::core::stored::state_file::Moment;
+use crate::host::act::services::exists;
 use crate::host::store::audit::FileAudit;
 use crate::host::store::brief_lock::brief_lock;
-use crate::host::store::json_file::owners;
-use crate::msg;
+use crate::host::store::json_file::{JsonFile, owners};
 use crate::system::{LockError, LockGuard, System};
-use serde::Serialize;
-use serde::de::DeserializeOwned;
-use std::path::Path;
 use std::time::Duration;
 
-const OWN_LIST_PATH: &str = "/var/lib/xen-migrate/own-list.json";
+const OWN_LIST: JsonFile<OwnList> = JsonFile::new("/var/lib/xen-migrate/own-list.json");
 
 /// The folder with `HOST.list` and `HOST.configs` for each host. The texts of the configs have a
 /// file of their own, because few commands need them.
 const RECEIVED_FOLDER: &str = "/var/lib/xen-migrate/lists";
 
 /// The file that says when `check --sync-only` ran last.
-const TIMER_PATH: &str = "/run/xen-migrate/sync-timer";
+const LAST_TIMER_RUN: JsonFile<Moment> = JsonFile::new("/run/xen-migrate/sync-timer");
 
 /// The file that says why the timer's last sync has failed. It is in `/run`, because a full or
 /// read-only `/var` may be the reason.
-const FAILURE_PATH: &str = "/run/xen-migrate/sync-failure";
+const FAILURE: JsonFile<String> = JsonFile::new("/run/xen-migrate/sync-failure");
 
 /// Within so many seconds of its last run, the timer counts as running.
 pub(crate) const TIMER_RUNS_WITHIN_SECONDS: u64 = 10 * 60;
-
-/// Reads a JSON file. `None` if it is missing or damaged.
-fn read<T: DeserializeOwned>(system: &dyn System, path: &str) -> Option<T> {
-    serde_json::from_slice(&system.read(Path::new(path)).ok()?).ok()
-}
-
-/// Writes a file, unless it has this value already.
-fn write(system: &dyn System, path: &str, value: &impl Serialize) -> Result<(), Message> {
-    let text = serde_json::to_string(value)?.into_bytes();
-    if system.read(Path::new(path)).is_ok_and(|old| old == text) {
-        return Ok(());
-    }
-    let written = system.replace(Path::new(path), &text);
-    written.map_err(|why| msg!("{}: {}", path, why))
-}
 
 /// The lock for the own list. It is held while the list is sent.
 pub(crate) fn lock_own(system: &dyn System) -> Result<Box<dyn LockGuard + '_>, LockError> {
@@ -62,19 +44,19 @@ pub(crate) fn lock_own(system: &dyn System) -> Result<Box<dyn LockGuard + '_>, L
 }
 
 pub(crate) fn read_own(system: &dyn System) -> OwnList {
-    read(system, OWN_LIST_PATH).unwrap_or_default()
+    OWN_LIST.known(system).unwrap_or_default()
 }
 
 /// Whether no host has ever taken a list of this one. A damaged file does not show that.
 pub(crate) fn has_never_sent(system: &dyn System) -> bool {
-    match read::<OwnList>(system, OWN_LIST_PATH) {
+    match OWN_LIST.known(system) {
         Some(own) => own.past_recipients.is_empty(),
-        None => system.access(Path::new(OWN_LIST_PATH)).is_err(),
+        None => !exists(system, &OWN_LIST.path),
     }
 }
 
 pub(crate) fn save_own(system: &dyn System, own: &OwnList) -> Result<(), Message> {
-    write(system, OWN_LIST_PATH, own)
+    OWN_LIST.save_if_changed(system, own)
 }
 
 pub(crate) fn update_own(
@@ -89,16 +71,14 @@ pub(crate) fn update_own(
 
 /// Saves that the timer has just run.
 pub(crate) fn note_timer_run(system: &dyn System) -> Result<(), Message> {
-    write(system, TIMER_PATH, &Moment::from(system.now()))
+    LAST_TIMER_RUN.save_if_changed(system, &Moment::from(system.now()))
 }
 
 /// Saves why the timer has failed; `None`: a sync has succeeded.
 pub(crate) fn note_sync_failure(system: &dyn System, why: Option<&str>) -> Result<(), Message> {
     match why {
-        Some(why) => write(system, FAILURE_PATH, &why),
-        None if system.access(Path::new(FAILURE_PATH)).is_ok() => {
-            Ok(system.remove(Path::new(FAILURE_PATH))?)
-        }
+        Some(why) => FAILURE.save_if_changed(system, &why.to_string()),
+        None if exists(system, &FAILURE.path) => FAILURE.remove(system),
         None => Ok(()),
     }
 }
@@ -106,19 +86,19 @@ pub(crate) fn note_sync_failure(system: &dyn System, why: Option<&str>) -> Resul
 /// The reasons why a standby may lack this host's current list, for `status`.
 pub(crate) fn problems(system: &dyn System) -> Vec<HostProblem> {
     let mut problems = read_own(system).problems();
-    problems.extend(read(system, FAILURE_PATH).map(|why: String| timer_problem(&why)));
+    problems.extend(FAILURE.known(system).map(|why| timer_problem(&why)));
     problems
 }
 
 /// Whether the timer has run since the boot.
 pub(crate) fn has_timer_run(system: &dyn System) -> bool {
-    system.access(Path::new(TIMER_PATH)).is_ok()
+    exists(system, &LAST_TIMER_RUN.path)
 }
 
 pub(crate) fn is_timer_running(system: &dyn System) -> bool {
     let now = Moment::from(system.now());
-    read(system, TIMER_PATH)
-        .is_some_and(|last: Moment| now.0.abs_diff(last.0) <= TIMER_RUNS_WITHIN_SECONDS)
+    let last_run = LAST_TIMER_RUN.known(system);
+    last_run.is_some_and(|last| now.0.abs_diff(last.0) <= TIMER_RUNS_WITHIN_SECONDS)
 }
 
 /// The lock for the received lists. No peer is asked while it is held.
@@ -127,12 +107,12 @@ pub(crate) fn lock_received(system: &dyn System) -> Result<Box<dyn LockGuard + '
     brief_lock(system, "received-lists", "saving a list of domUs", limit)
 }
 
-fn list_path(host: &HostName) -> String {
-    format!("{RECEIVED_FOLDER}/{host}.list")
+fn list_file(host: &HostName) -> JsonFile<DomuList> {
+    JsonFile::at(format!("{RECEIVED_FOLDER}/{host}.list"))
 }
 
-fn configs_path(host: &HostName) -> String {
-    format!("{RECEIVED_FOLDER}/{host}.configs")
+fn configs_file(host: &HostName) -> JsonFile<ConfigTexts> {
+    JsonFile::at(format!("{RECEIVED_FOLDER}/{host}.configs"))
 }
 
 /// The hosts as their files spell them. One that has gained or lost its domain may have two lists.
@@ -173,11 +153,11 @@ pub(crate) fn domus_on<'a>(
 }
 
 pub(crate) fn read_received(system: &dyn System, host: &HostName) -> Option<DomuList> {
-    read(system, &list_path(host))
+    list_file(host).known(system)
 }
 
 pub(crate) fn received_configs(system: &dyn System, host: &HostName) -> ConfigTexts {
-    read(system, &configs_path(host)).unwrap_or_default()
+    configs_file(host).known(system).unwrap_or_default()
 }
 
 /// Saves the list that a host has sent. The caller holds [`lock_received`].
@@ -188,8 +168,8 @@ pub(crate) fn save_received(
     configs: &ConfigTexts,
 ) -> Result<(), Message> {
     // The list refers to the texts by their digests, so it is saved only once they are.
-    write(system, &configs_path(host), configs)?;
-    write(system, &list_path(host), list)
+    configs_file(host).save_if_changed(system, configs)?;
+    list_file(host).save_if_changed(system, list)
 }
 
 pub(crate) fn update_received(
@@ -203,12 +183,12 @@ pub(crate) fn update_received(
     save_received(system, host, &list, &received_configs(system, host))
 }
 
-/// Removes the list of a host that has gone back to a release without lists.
+/// Removes the list of a host.
 pub(crate) fn discard_received(system: &dyn System, host: &HostName) -> Result<(), Message> {
     for known in senders(system).iter().filter(|name| *name == host) {
         let _lock = lock_received(system)?;
-        system.remove(Path::new(&list_path(known)))?;
-        system.remove(Path::new(&configs_path(known)))?;
+        list_file(known).remove(system)?;
+        configs_file(known).remove(system)?;
     }
     Ok(())
 }
@@ -265,7 +245,11 @@ pub(crate) fn forget(system: &dyn System, domu: &DomuName) -> Result<(), Message
 
 /// Checks that the lists can be read, so that `status` reports a damaged one.
 pub(super) fn audit(audit: &mut FileAudit<'_>) {
-    audit.check_json::<OwnList>(OwnFile::OwnList, OWN_LIST_PATH);
-    audit.check_json_folder::<_, DomuList>(OwnFile::ReceivedList, RECEIVED_FOLDER, ".list");
-    audit.check_json_folder::<_, ConfigTexts>(OwnFile::ReceivedList, RECEIVED_FOLDER, ".configs");
+    audit.check_json(OwnFile::OwnList, OWN_LIST);
+    for host in senders(audit.system) {
+        audit.check_json(OwnFile::ReceivedList(host.clone()), list_file(&host));
+    }
+    for host in owners::<HostName>(audit.system, RECEIVED_FOLDER, ".configs") {
+        audit.check_json(OwnFile::ReceivedList(host.clone()), configs_file(&host));
+    }
 }

@@ -53,12 +53,12 @@ pub(crate) fn read(system: &dyn System) -> Vec<FenceRecord> {
 }
 
 pub(crate) fn save(system: &dyn System, records: &[FenceRecord]) -> Result<(), Message> {
-    if read(system) == records {
+    if !records.is_empty() {
+        RECORD.save_if_changed(system, &records.to_vec())
+    } else if read(system).is_empty() {
         Ok(())
-    } else if records.is_empty() {
-        RECORD.remove(system)
     } else {
-        RECORD.save(system, &records.to_vec())
+        RECORD.remove(system)
     }
 }
 

@@ -108,12 +108,8 @@ pub(crate) fn problems(system: &dyn System, old_copies: &[FormerReplica]) -> Vec
         }
         let job = disk_jobs::read::<UnfinishedDisk>(system, &format!("grow-{resource}"));
         if let Some(command) = owed_verify(system, &resource).filter(|_| job.is_none()) {
-            let advice = Some(Advice::Fix(command));
-            problems.push(HostProblem::new(
-                ProblemKind::VerifyOwed,
-                verify_is_owed(&resource),
-                advice,
-            ));
+            let (what, fix) = (verify_is_owed(&resource), Advice::Fix(command));
+            problems.push(HostProblem::new(ProblemKind::VerifyOwed, what, Some(fix)));
         }
     }
     problems

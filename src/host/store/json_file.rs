@@ -64,6 +64,15 @@ impl<T: Serialize> JsonFile<T> {
         write(system, &self.path, &serde_json::to_vec(content)?)
     }
 
+    /// Like `save`, but spares the disk if the file has this content already.
+    pub(crate) fn save_if_changed(&self, system: &dyn System, content: &T) -> Result<(), Message> {
+        let text = serde_json::to_vec(content)?;
+        if read(system, &self.path).is_ok_and(|old| old.as_ref() == Some(&text)) {
+            return Ok(());
+        }
+        write(system, &self.path, &text)
+    }
+
     pub(crate) fn save_or_log(&self, system: &dyn System, content: &T) {
         system.log_error(self.save(system, content));
     }

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 const RECORD: JsonFile<StoredConf> = JsonFile::new("/run/xen-migrate/last-drbd-conf.json");
 
-#[derive(PartialEq, Serialize, Deserialize)]
+#[derive(Serialize, Deserialize)]
 struct StoredConf {
     resources: Vec<ResourceConfig>,
     with_our_handler: Vec<ResourceName>,
@@ -30,11 +30,7 @@ pub(crate) fn save(system: &dyn System, conf: &ParsedDrbdConf) -> Result<(), Mes
         resources: conf.resources.clone(),
         with_our_handler: conf.with_our_handler.clone(),
     };
-    if RECORD.known(system).is_some_and(|before| before == stored) {
-        return Ok(());
-    }
     // An older version could name a peer that the resource no longer has.
-    RECORD
-        .save(system, &stored)
-        .inspect_err(|_| drop(RECORD.remove(system)))
+    let saved = RECORD.save_if_changed(system, &stored);
+    saved.inspect_err(|_| drop(RECORD.remove(system)))
 }

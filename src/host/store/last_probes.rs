@@ -10,6 +10,7 @@ use crate::core::failover::LastProbe;
 use crate::core::report::names::{HostName, ResourceName};
 use crate::host::store::boot_record;
 use crate::system::System;
+use std::slice;
 use std::time::SystemTime;
 
 /// Held by the `failover ALL` that uses the probes.
@@ -58,32 +59,23 @@ pub(crate) fn forget(system: &dyn System, hosts: &[HostName]) {
 
 /// Notes that a probe, which `ended` at that time, has found these hosts silent.
 pub(crate) fn note_silence(system: &dyn System, hosts: &[HostName], ended: SystemTime) {
-    update(system, |probes| {
-        for probe in probes
-            .iter_mut()
-            .filter(|probe| hosts.contains(&probe.host))
-        {
-            probe.last_silent_at = Some(ended);
-        }
-    });
+    update_probes_of(system, hosts, |probe| probe.last_silent_at = Some(ended));
 }
 
 /// Notes a sign of life, if a `failover ALL` relies on the silence of the host.
 pub(crate) fn note_response(system: &dyn System, host: &HostName) {
-    if find(system, host).is_none() {
-        return;
-    }
-    update(system, |probes| {
-        for probe in probes.iter_mut().filter(|probe| probe.host == *host) {
-            probe.has_responded = true;
-        }
-    });
+    update_probes_of(system, slice::from_ref(host), |it| it.has_responded = true);
 }
 
 pub(crate) fn note_silence_to_handler(system: &dyn System, host: &HostName) {
+    let hosts = slice::from_ref(host);
+    update_probes_of(system, hosts, |probe| probe.was_silent_to_handler = true);
+}
+
+fn update_probes_of(system: &dyn System, hosts: &[HostName], change: impl Fn(&mut LastProbe)) {
     update(system, |probes| {
-        for probe in probes.iter_mut().filter(|probe| probe.host == *host) {
-            probe.was_silent_to_handler = true;
+        for probe in probes.iter_mut().filter(|it| hosts.contains(&it.host)) {
+            change(probe);
         }
     });
 }

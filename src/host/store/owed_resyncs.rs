@@ -5,7 +5,7 @@ use crate::core::drbd::{Disk, Replica, Role};
 use crate::core::replication::forgotten_writes::owed_resync_paths;
 use crate::core::report::message::Message;
 use crate::core::report::names::ResourceName;
-use crate::host::act::services::{delete, exists, write};
+use crate::host::act::services::{delete_or_log, exists, write};
 use crate::system::System;
 
 pub(crate) fn note(system: &dyn System, name: &ResourceName) -> Result<(), Message> {
@@ -14,11 +14,8 @@ pub(crate) fn note(system: &dyn System, name: &ResourceName) -> Result<(), Messa
 }
 
 pub(crate) fn forget(system: &dyn System, name: &ResourceName) {
-    for path in owed_resync_paths(name)
-        .iter()
-        .filter(|it| exists(system, it))
-    {
-        system.log_error(delete(system, path));
+    for path in owed_resync_paths(name) {
+        delete_or_log(system, &path);
     }
 }
 

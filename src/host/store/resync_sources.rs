@@ -55,10 +55,7 @@ pub(crate) fn of(system: &dyn System, replica: &Replica) -> Vec<String> {
         return sources;
     }
     for (peer, path) in paths(system, replica) {
-        let left = system
-            .read_text(&path.to_string_lossy())
-            .unwrap_or_default()
-            .parse();
+        let left = system.read_text_or_empty(&path.to_string_lossy()).parse();
         if left.is_ok_and(|kib: u64| peer.out_of_sync_kib() <= kib) {
             sources.push(peer.name.clone());
         }

@@ -17,10 +17,8 @@ pub(crate) fn stalled(
 ) -> (BTreeMap<ResourceName, Moment>, StillResyncs) {
     let now = Moment::from(system.now());
     let progress = resync_progress(replicas, &boot_record::read(system).resyncs, now);
-    (
-        stalled_resyncs(&progress, now),
-        still_resyncs(&progress, now),
-    )
+    let stalled = stalled_resyncs(&progress, now);
+    (stalled, still_resyncs(&progress, now))
 }
 
 /// Saves how far each resync has come, for a later `stalled`.

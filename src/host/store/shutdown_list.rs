@@ -26,7 +26,7 @@
 use crate::core::inventory::damage::OwnFile;
 use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::{Exit, Failure};
-use crate::core::report::names::DomuName;
+use crate::core::report::names::{DomuName, add_missing};
 use crate::core::stored::state_file::{MigrationState, Moment, StateEntry, StateFile};
 use crate::host::context::Context;
 use crate::host::store::audit::FileAudit;
@@ -121,11 +121,7 @@ impl EvacuatedDomus {
         domus: impl Iterator<Item = DomuName>,
     ) -> Result<(), Failure> {
         let count_before = self.domus.len();
-        for evacuee in domus.map(Evacuee::without_time) {
-            if !self.domus.contains(&evacuee) {
-                self.domus.push(evacuee);
-            }
-        }
+        add_missing(&mut self.domus, domus.map(Evacuee::without_time));
         if self.domus.len() == count_before {
             Ok(())
         } else {
@@ -171,10 +167,7 @@ impl EvacuatedDomus {
             true
         });
         // An interrupted migration may be completed later by `recover`, so it keeps the end open.
-        let is_over = self
-            .domus
-            .iter()
-            .all(|evacuee| evacuee.away_since.is_some());
+        let is_over = self.domus.iter().all(|it| it.away_since.is_some());
         self.ended = is_over.then(|| Moment::from(system.now()));
         self.write(system)
     }
@@ -183,13 +176,12 @@ impl EvacuatedDomus {
     /// before the shutdown began. `None` for any other domU.
     pub(crate) fn why_not_brought_back(&self, entry: &StateEntry) -> Option<String> {
         let begun = self.begun?;
-        let is_listed_without_time = self
-            .domus
-            .contains(&Evacuee::without_time(entry.domu.clone()));
+        let without_time = Evacuee::without_time(entry.domu.clone());
         let was_away_before = entry.state == MigrationState::Away && entry.since < begun;
         // It does come back if it is also listed with the time of an earlier shutdown.
-        let stays_away =
-            is_listed_without_time && was_away_before && !self.is_away_by_shutdown(entry);
+        let stays_away = self.domus.contains(&without_time)
+            && was_away_before
+            && !self.is_away_by_shutdown(entry);
         stays_away.then(|| {
             format!(
                 "{} was migrated at {}, not by the shutdown that began at {begun}, and stays there; to bring it back: {}",

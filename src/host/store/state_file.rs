@@ -44,9 +44,7 @@ struct ForeignStateFile {
 
 /// Whether the last change could not be written to `/etc/xen`.
 pub(crate) fn is_only_in_memory(system: &dyn System) -> bool {
-    system
-        .read(Path::new(IN_MEMORY))
-        .is_ok_and(|text| !text.is_empty())
+    !system.read_text_or_empty(IN_MEMORY).is_empty()
 }
 
 /// Reads the state file. If the file in `/etc/xen` is missing or foreign, its duplicate counts. If
@@ -101,20 +99,17 @@ fn check_no_entry_names_us(
     us: &HostName,
 ) -> Result<(), InspectError> {
     let mut entries = file.state_entries.iter();
-    match entries.find(|entry| entry.host == *us) {
-        Some(entry) => Err(self_reference_error(path, &entry.domu)),
-        None => Ok(()),
-    }
-}
-
-fn self_reference_error(path: &str, domu: &DomuName) -> InspectError {
+    let Some(entry) = entries.find(|entry| entry.host == *us) else {
+        return Ok(());
+    };
     let what = msg!(
         "{}: the entry of {} names this host as the other one",
         path,
-        domu
+        entry.domu
     );
     let advice = msg!("Correct that entry; `xl list` on each host shows where the domU is.");
-    InspectError::FaultyFile(Note::new(what, [Advice::Do(advice)]))
+    let note = Note::new(what, [Advice::Do(advice)]);
+    Err(InspectError::FaultyFile(note))
 }
 
 /// The error for a foreign file, with advice for both of its causes.
@@ -173,28 +168,20 @@ fn read_under_old_name(
     for path in paths(system) {
         files.extend(read_file(system, path)?);
     }
-    let is_this_host_renamed = rename.new == us;
-    if !is_this_host_renamed {
-        return Ok(None);
-    }
     // A file that is not foreign counts as usual, such as one written since the renaming.
-    if !files.iter().all(|file| is_foreign(file, us)) {
+    if rename.new != us || !files.iter().all(|file| is_foreign(file, us)) {
         return Ok(None);
     }
-    Ok(files
-        .into_iter()
-        .find(|file| rename.is_state_file_of_renamed_host(file)))
+    let mut files = files.into_iter();
+    Ok(files.find(|file| rename.is_state_file_of_renamed_host(file)))
 }
 
 /// Whether the duplicate in `/var` has the same entries. It differs if it could not be written, or
 /// if a person has edited one of the files.
 pub(crate) fn duplicate_matches(system: &dyn System) -> bool {
-    let original = read_file(system, PATH);
-    if matches!(original, Ok(None)) {
+    match (read_file(system, PATH), read_file(system, DUPLICATE_PATH)) {
         // There is no state file, and so nothing to duplicate.
-        return true;
-    }
-    match (original, read_file(system, DUPLICATE_PATH)) {
+        (Ok(None), _) => true,
         (Ok(Some(original)), Ok(Some(duplicate))) => {
             original.state_entries == duplicate.state_entries
         }

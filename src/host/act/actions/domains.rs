@@ -20,10 +20,7 @@ pub(super) fn adopt_incoming(
     let toolstack = xen::detect_toolstack(system, context.toolstack)?;
     let domains = xen::domains(system, toolstack)?;
     let incoming = domu.incoming_name();
-    if domains
-        .iter()
-        .any(|domain| domain.id == id && domain.name == incoming)
-    {
+    if domains.iter().any(|it| it.id == id && it.name == incoming) {
         xen::rename(system, toolstack, id, &incoming, domu)?;
     }
     unpause(system, context, id)

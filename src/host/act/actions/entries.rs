@@ -179,9 +179,8 @@ fn forget_restored_resources(system: &dyn System, drbd: &DrbdState, entry: &mut 
 /// Sets an entry. It keeps its time if state and host stay the same, as when an action is repeated.
 fn set_keeping_time(file: &mut StateFile, entry: &StateEntry) {
     let mut entry = entry.clone();
-    if let Some(present) = file
-        .state_entry(&entry.domu)
-        .filter(|present| present.state == entry.state && present.host == entry.host)
+    if let Some(present) = file.state_entry(&entry.domu)
+        && (present.state, &present.host) == (entry.state, &entry.host)
     {
         entry.since = present.since;
     }

@@ -23,14 +23,6 @@ pub(super) enum WantedOptions<'a> {
     TwoPrimariesWith(&'a HostName),
 }
 
-/// What the caller has already read, so that an attempt need not read it again. Each part is used
-/// up by the first attempt that gets to it, so a retry does not rely on it.
-struct EarlierReadings<'a> {
-    drbd: Option<DrbdState>,
-    /// The resource with the options that it is assumed to have now.
-    snapshot: Option<&'a ResourceSnapshot>,
-}
-
 /// Restores the options of drbd.conf.
 pub(crate) fn restore_configured_options(
     system: &dyn System,
@@ -46,12 +38,47 @@ pub(super) fn change_options(
     resource: &ResourceName,
     wanted: WantedOptions<'_>,
 ) -> Result<(), Message> {
-    let mut earlier = EarlierReadings {
-        drbd: context.and_then(|context| context.drbd.clone()),
-        snapshot: context.and_then(|context| snapshot_with_known_options(context, resource)),
+    let changes_for = |snapshot: &ResourceSnapshot| match wanted {
+        WantedOptions::DrbdConf => snapshot.changes_to_restore(),
+        WantedOptions::TwoPrimariesWith(peer) => snapshot.changes_to_migrate(peer),
     };
+    // What the caller has read is used up by the first attempt that gets to it, so a retry does not
+    // rely on it.
+    let mut known_state = context.and_then(|context| context.drbd.clone());
+    let mut known = context.and_then(|context| snapshot_with_known_options(context, resource));
     retry(system, Duration::from_secs(20), || {
-        try_to_change_options(system, &mut earlier, resource, wanted)
+        // The resource is read even if its options are assumed. That gives DRBD's version, and
+        // checks that the resource is up.
+        let (state, mut fresh) = read_replica(system, known_state.take(), resource)?;
+        let assumed = known.take();
+        if assumed.is_none() {
+            state.add_options(system, &mut fresh, None);
+        }
+        let before = assumed.unwrap_or(&fresh);
+        let Some(version) = state.major_version else {
+            return retryable_error("which DRBD this is could not be seen");
+        };
+        // DRBD 8.3 has no options that could be restored.
+        if wanted == WantedOptions::DrbdConf && version == DrbdVersion::V83 {
+            return Ok(());
+        }
+        let Some(changes) = changes_for(before) else {
+            return retryable_error(format!("the options of {resource} could not be read"));
+        };
+        // There is nothing to do if the options were just read, and are right. If that is only
+        // assumed, no command changes them either, but they still have to be read back.
+        if changes.is_empty() && assumed.is_none() {
+            return Ok(());
+        }
+
+        drbd::change_options(system, version, &before.configured, &changes)
+            .map_err(attempt_error)?;
+
+        let after = state.replica_with_options(system, resource);
+        match after.as_ref().and_then(changes_for).as_deref() {
+            Some([]) => Ok(()),
+            _ => retryable_error(format!("setting the options of {resource} had no effect")),
+        }
     })
 }
 
@@ -69,50 +96,6 @@ fn snapshot_with_known_options<'a>(
     (!has_options_by_connection).then_some(known)
 }
 
-/// One attempt: finds out what has to change, changes it, and reads the options back.
-fn try_to_change_options(
-    system: &dyn System,
-    earlier: &mut EarlierReadings<'_>,
-    resource: &ResourceName,
-    wanted: WantedOptions<'_>,
-) -> Result<(), AttemptError> {
-    let changes_for = |snapshot: &ResourceSnapshot| match wanted {
-        WantedOptions::DrbdConf => snapshot.changes_to_restore(),
-        WantedOptions::TwoPrimariesWith(peer) => snapshot.changes_to_migrate(peer),
-    };
-
-    // The resource is read even if its options are assumed. That gives DRBD's version, and checks
-    // that the resource is up.
-    let with_options = earlier.snapshot.is_none();
-    let (state, fresh) = read_replica(system, earlier.drbd.take(), resource, with_options)?;
-    let assumed = earlier.snapshot.take();
-    let before = assumed.unwrap_or(&fresh);
-    let Some(version) = state.major_version else {
-        return retryable_error("which DRBD this is could not be seen");
-    };
-    // DRBD 8.3 has no options that could be restored.
-    if wanted == WantedOptions::DrbdConf && version == DrbdVersion::V83 {
-        return Ok(());
-    }
-    let Some(changes) = changes_for(before) else {
-        return retryable_error(format!("the options of {resource} could not be read"));
-    };
-    // There is nothing to do if the options were just read, and are right. If that is only
-    // assumed, no command changes them either, but they still have to be read back.
-    if changes.is_empty() && assumed.is_none() {
-        return Ok(());
-    }
-
-    drbd::change_options(system, version, &before.configured, &changes).map_err(attempt_error)?;
-
-    let after = state.replica_with_options(system, resource);
-    let changes_left = after.as_ref().and_then(changes_for);
-    match changes_left.as_deref() {
-        Some([]) => Ok(()),
-        _ => retryable_error(format!("setting the options of {resource} had no effect")),
-    }
-}
-
 /// Promotes a resource. DRBD passes the permission for two Primaries on asynchronously, so it can
 /// refuse at first.
 pub(crate) fn promote(system: &dyn System, resource: &ResourceName) -> Result<(), Message> {
@@ -124,10 +107,7 @@ pub(crate) fn promote(system: &dyn System, resource: &ResourceName) -> Result<()
 /// Demotes a resource. The block backend, udev or multipath can hold the device a moment longer, so
 /// it is tried for 30 seconds.
 pub(crate) fn demote(system: &dyn System, resource: &ResourceName) -> Result<(), Message> {
-    let read_afresh = || {
-        let with_options = false;
-        read_replica(system, None, resource, with_options).map(|(_, snapshot)| snapshot)
-    };
+    let read_afresh = || read_replica(system, None, resource).map(|(_, snapshot)| snapshot);
     let mut is_first_attempt = true;
     // Set if the last `drbdadm secondary` has found the device open. If the demotion fails, this
     // replaces the error, because it has advice.
@@ -172,13 +152,12 @@ fn note_if_held_open(error: &DrbdCommandError, snapshot: &ResourceSnapshot) -> O
     Some(Note::new(error.to_message(), [see]))
 }
 
-/// Reads a resource, and fails unless it is up. drbd.conf and the roles are taken from `drbd`, if
-/// given.
+/// Reads a resource without its options, and fails unless it is up. drbd.conf and the roles are
+/// taken from `drbd`, if given.
 pub(crate) fn read_replica(
     system: &dyn System,
     drbd: Option<DrbdState>,
     resource: &ResourceName,
-    with_options: bool,
 ) -> Result<(DrbdState, ResourceSnapshot), AttemptError> {
     let drbd = match drbd {
         Some(drbd) => drbd,
@@ -187,12 +166,7 @@ pub(crate) fn read_replica(
             drbd_state(system, &this_host)
         }
     };
-    let snapshot = if with_options {
-        drbd.replica_with_options(system, resource)
-    } else {
-        drbd.resource_without_options(resource)
-    };
-    match snapshot {
+    match drbd.resource_without_options(resource) {
         _ if !drbd.read_errors.is_empty() => retryable_error(drbd.read_errors.join("; ")),
         Some(snapshot) if snapshot.replica.is_up() => Ok((drbd, snapshot)),
         Some(_) => retryable_error(format!("{resource} is not up here")),

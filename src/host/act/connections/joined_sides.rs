@@ -42,19 +42,15 @@ pub(crate) fn peers_to_resync<'a>(
     configured: &ResourceConfig,
 ) -> Vec<&'a Peer> {
     let has_checked = |host: &HostName| {
-        let us = hostname::host(system);
-        us.is_ok_and(|us| {
-            RemoteHost::new(system, &us, host)
-                .protect_lone_writes(&replica.resource)
-                .is_ok()
+        hostname::host(system).is_ok_and(|us| {
+            let peer = RemoteHost::new(system, &us, host);
+            peer.protect_lone_writes(&replica.resource).is_ok()
         })
     };
     let mut peers = peers_passed_over(replica);
     peers.retain(|peer| {
-        let (record, link) = (
-            stale_generations::read(system),
-            DrbdLink::of(peer, Some(configured)),
-        );
+        let record = stale_generations::read(system);
+        let link = DrbdLink::of(peer, Some(configured));
         let mut left = record.of_failovers();
         let left = left.find(|it| it.resource == replica.resource && link.leads_to(&it.host));
         left.is_none_or(|it| has_checked(&it.host))

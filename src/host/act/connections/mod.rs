@@ -101,9 +101,8 @@ fn partner_in_migration(
     resource: &ResourceName,
 ) -> Result<Option<HostName>, Message> {
     let file = state_file::read(system, &hostname::host(system)?)?;
-    let entry = file
-        .state_entry(&context.domu)
-        .filter(|entry| entry.resources_to_restore.contains(resource));
+    let entry = file.state_entry(&context.domu);
+    let entry = entry.filter(|entry| entry.resources_to_restore.contains(resource));
     Ok(entry.map(|entry| entry.host.clone()))
 }
 
@@ -172,13 +171,8 @@ pub(super) fn take_data_of(
     if peer.connection == Connection::Connected {
         return Ok(());
     }
-    let permit = connect_permit(
-        system,
-        context,
-        &snapshot,
-        peer,
-        ConnectIntent::DiscardUnchanged,
-    )?;
+    let intent = ConnectIntent::DiscardUnchanged;
+    let permit = connect_permit(system, context, &snapshot, peer, intent)?;
     let connection = connection(&snapshot, peer);
     // `--discard-my-data` is an option of a new connect, so the present attempt is ended first.
     if peer.connection != Connection::StandAlone && !snapshot.replica.has_given_up {
@@ -213,13 +207,9 @@ pub(crate) fn reconnect(
     };
     let secondary = secondary.filter(|it| it.role == Role::Secondary);
     let secondary_end = LinkEnd::connected_secondary(resource, secondary.ok_or_else(changed)?);
-    let end = LinkEnd::from_replica(
-        end.host.to_message(),
-        end.configured,
-        end.replica,
-        secondary,
-    )
-    .with_policies_of(&snapshot);
+    let host = end.host.to_message();
+    let end = LinkEnd::from_replica(host, end.configured, end.replica, secondary)
+        .with_policies_of(&snapshot);
     let permit = may_connect(&end, &secondary_end, ConnectIntent::KeepBothSides)
         .map_err(|refusal| refusal.message())?;
 
@@ -270,20 +260,15 @@ pub(super) fn resync(
 
 /// The handle with which DRBD's commands are run for the connection to `peer`.
 fn connection<'a>(resource: &'a ResourceSnapshot, peer: &'a Peer) -> PeerConnection<'a> {
-    let file = &resource.configured;
-    PeerConnection {
-        configured: file,
-        peer,
-    }
+    let configured = &resource.configured;
+    PeerConnection { configured, peer }
 }
 
 /// Whether drbd.conf is known to have only one peer for the resource. Then there is no third host,
 /// and DRBD need not be asked.
 fn has_one_peer(context: &ActionContext, resource: &ResourceName) -> bool {
-    let configured = context
-        .drbd
-        .as_ref()
-        .and_then(|drbd| drbd.configured_resource(resource));
+    let drbd = context.drbd.as_ref();
+    let configured = drbd.and_then(|drbd| drbd.configured_resource(resource));
     configured.is_some_and(|configured| configured.peers.len() < 2)
 }
 
@@ -294,8 +279,10 @@ fn read_with_options(
     known_state: Option<DrbdState>,
     resource: &ResourceName,
 ) -> Result<(DrbdState, ResourceSnapshot), Message> {
-    let with_options = true;
-    actions::read_replica(system, known_state, resource, with_options).map_err(|(why, _)| why)
+    let (drbd, mut snapshot) =
+        actions::read_replica(system, known_state, resource).map_err(|(why, _)| why)?;
+    drbd.add_options(system, &mut snapshot, None);
+    Ok((drbd, snapshot))
 }
 
 /// Reads DRBD's version and the present state of the resource, which must be up.
@@ -303,9 +290,7 @@ fn inspect(
     system: &dyn System,
     resource: &ResourceName,
 ) -> Result<(DrbdVersion, ResourceSnapshot), Message> {
-    let with_options = false;
-    let (drbd, snapshot) =
-        actions::read_replica(system, None, resource, with_options).map_err(|(why, _)| why)?;
+    let (drbd, snapshot) = actions::read_replica(system, None, resource).map_err(|(why, _)| why)?;
     let version = drbd.major_version;
     let version = version.ok_or_else(|| msg!("cannot read the version of DRBD"))?;
     Ok((version, snapshot))

@@ -10,8 +10,8 @@ use crate::core::drbd::Peer;
 use crate::core::drbd::links::DrbdLink;
 use crate::core::replication::connect::{ConnectIntent, ConnectPermit, LinkEnd, may_connect};
 use crate::core::report::message::Message;
-use crate::core::report::names::{HostName, ResourceName};
-use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
+use crate::core::report::names::HostName;
+use crate::core::snapshot::ResourceSnapshot;
 use crate::host::act::actions::ActionContext;
 use crate::host::observe::hostname;
 use crate::host::peers::Peers;
@@ -32,28 +32,23 @@ pub(super) fn connect_permit(
     let link = DrbdLink::of(peer, Some(&resource.configured));
     // Until the other host has answered, its role, its changes and its quorum are unknown.
     let mut peer_end = LinkEnd::far_end_of(name, &link);
-    // The host is asked only if these can matter.
-    if does_quorum_matter(resource, &link, intent) || is_refused_by_policy(&local_end, &peer_end) {
+    // DRBD may overwrite the end without the quorum. An end without a disk has no data at stake. And
+    // to resume connecting to an absent third only restores the state from before the migration.
+    let does_quorum_matter = resource.configured.quorum
+        && !link.is_diskless
+        && intent != ConnectIntent::ResumeConnecting;
+    // The host is asked only if its end can matter.
+    if does_quorum_matter || is_refused_by_policy(&local_end, &peer_end) {
         // If DRBD names no host, a resource's only peer must be the partner.
         let only_peer = (resource.replica.peers.len() == 1).then_some(&context.partner);
-        if let Some(host) = link.host().or(only_peer)
-            && let Some(there) = ask(system, context, &this_host, host, name)
-        {
+        let hosts = Vec::from_iter(link.host().or(only_peer).cloned());
+        let wanted = [(context.domu.clone(), vec![name.clone()])];
+        let mut answers = Peers::new(system, &this_host).ask_all(system, &hosts, &wanted);
+        if let Some(there) = answers.pop() {
             peer_end = LinkEnd::of(&there, name, &this_host);
         }
     }
     may_connect(&local_end, &peer_end, intent).map_err(|refusal| refusal.message())
-}
-
-/// Whether the permit depends on which end has the quorum. DRBD may overwrite the one without.
-fn does_quorum_matter(
-    resource: &ResourceSnapshot,
-    link: &DrbdLink<'_>,
-    intent: ConnectIntent,
-) -> bool {
-    // An end without a disk has no data at stake. And to resume connecting to an absent third only
-    // restores the state from before the migration.
-    resource.configured.quorum && !link.is_diskless && intent != ConnectIntent::ResumeConnecting
 }
 
 /// Whether a policy for split brains forbids the connect. Of an unknown end the worst is assumed,
@@ -72,25 +67,11 @@ fn read_local_end(
     peer: &Peer,
 ) -> Result<LinkEnd, Message> {
     // Only DRBD 9 has names for its connections.
-    let is_drbd_9 = peer.is_named();
-    if !is_drbd_9 {
+    if !peer.is_named() {
         return Ok(LinkEnd::from_snapshot(this_host, resource, Some(peer)));
     }
     // DRBD 9 keeps its policies for split brains while it is StandAlone, whatever drbd.conf says.
     // So the options in force count too.
-    let in_force = with_options_in_force(system, context, resource)?;
-    // `in_force` has drbd.conf as it was when `context.drbd` was read. The file may have changed
-    // since, so its policies in the newer `resource` are added.
-    Ok(LinkEnd::from_snapshot(this_host, &in_force, Some(peer)).with_policies_of(resource))
-}
-
-/// The resource with the options that the kernel has in force. drbd.conf is not read again if
-/// `context` has it.
-fn with_options_in_force(
-    system: &dyn System,
-    context: &ActionContext,
-    resource: &ResourceSnapshot,
-) -> Result<ResourceSnapshot, Message> {
     let name = &resource.replica.resource;
     let (drbd, mut in_force) = read_with_options(system, context.drbd.clone(), name)?;
     if in_force.options.is_none() {
@@ -103,20 +84,7 @@ fn with_options_in_force(
     if resource.configured.quorum {
         drbd.add_generations(system, [&mut in_force.replica]);
     }
-    Ok(in_force)
-}
-
-/// What another host shows of the resource, if it answers.
-fn ask(
-    system: &dyn System,
-    context: &ActionContext,
-    this_host: &HostName,
-    host: &HostName,
-    resource: &ResourceName,
-) -> Option<DomuSnapshot> {
-    let wanted = [(context.domu.clone(), vec![resource.clone()])];
-    let hosts = std::slice::from_ref(host);
-    Peers::new(system, this_host)
-        .ask_all(system, hosts, &wanted)
-        .pop()
+    // `in_force` has drbd.conf as it was when `context.drbd` was read. The file may have changed
+    // since, so its policies in the newer `resource` are added.
+    Ok(LinkEnd::from_snapshot(this_host, &in_force, Some(peer)).with_policies_of(resource))
 }

@@ -53,11 +53,9 @@ pub(crate) fn resume_and_await_peers(system: &dyn System) -> Result<(), Message>
     let poll = Poll::new(system, TIME_TO_CONNECT, Duration::from_millis(500));
     while !resumed.is_empty() && poll.pause() {
         let replicas = here.query_replicas(system)?;
-        resumed.retain(|name| {
-            !replicas
-                .iter()
-                .any(|it| it.resource == *name && it.is_connected())
-        });
+        for replica in replicas.iter().filter(|it| it.is_connected()) {
+            resumed.retain(|name| *name != replica.resource);
+        }
     }
     Ok(())
 }

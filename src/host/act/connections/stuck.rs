@@ -4,7 +4,6 @@
 //! because two looks that are far apart may have met the beginnings of two healthy resyncs.
 
 use super::{ATTEMPTS, reconnect, wait_until};
-use crate::core::drbd::links::links;
 use crate::core::drbd::{Peer, Replica};
 use crate::core::fleet::{Remedy, Standstill, is_resyncing, may_have_standstill, standstills};
 use crate::core::migration::by_hand::recover_afterwards;
@@ -120,16 +119,15 @@ fn watch(
     loop {
         let (mut own, mut questions) = (Vec::new(), Vec::new());
         for (domu, names) in wanted {
-            for mut here in names
-                .iter()
-                .filter_map(|it| drbd.resource_without_options(it))
-            {
+            for name in names {
+                let Some(mut here) = drbd.resource_without_options(name) else {
+                    continue;
+                };
                 if may_have_standstill(&here.replica) {
                     drbd.add_generations(system, [&mut here.replica]);
                 }
-                for link in links(&here.replica, Some(&here.configured)) {
-                    let host = link.connected_host_with_disk();
-                    questions.extend(host.map(|it| (it.clone(), (domu.clone(), names.clone()))));
+                for host in drbd.connected_hosts(name) {
+                    questions.push((host, (domu.clone(), names.clone())));
                 }
                 own.push((domu, here));
             }
@@ -190,19 +188,16 @@ fn end_one(
     let link = stuck.link_to_end(us).ok_or_else(|| stuck.note(domu))?;
     let with_see = |why| Note::new(why, [Advice::See("dmesg | grep drbd".to_string())]);
     if super::joined_sides::leave(system, link.near.replica, link.near.configured) {
-        return Err(Note::new(
-            msg!("DRBD {} is StandAlone", name),
-            [Advice::compare_sides()],
-        ));
+        let what = msg!("DRBD {} is StandAlone", name);
+        return Err(Note::new(what, [Advice::compare_sides()]));
     }
+    let what = stuck.message();
     let text = match link.remedy {
-        Remedy::Reconnect => msg!("{}: {}; reconnecting ...", domu, stuck.message()),
-        Remedy::ResyncToPeer => msg!("{}: {}; restarting it ...", domu, stuck.message()),
-        Remedy::FullResync | Remedy::ReconnectAndFullResync => msg!(
-            "{}: {}; resyncing the whole disk here ...",
-            domu,
-            stuck.message()
-        ),
+        Remedy::Reconnect => msg!("{}: {}; reconnecting ...", domu, what),
+        Remedy::ResyncToPeer => msg!("{}: {}; restarting it ...", domu, what),
+        Remedy::FullResync | Remedy::ReconnectAndFullResync => {
+            msg!("{}: {}; resyncing the whole disk here ...", domu, what)
+        }
     };
     system.log(&text.english());
     context.warn_asker(text);
@@ -225,7 +220,7 @@ fn end_one(
     // invalidated, the note stands in for that. So whatever interrupts this does no harm.
     let mut is_owed = link.remedy != Remedy::Reconnect;
     if is_owed {
-        owed_resyncs::note(system, name).map_err(|why| Note::new(why, None))?;
+        owed_resyncs::note(system, name)?;
     }
     if link.remedy != Remedy::FullResync {
         let while_apart = || {

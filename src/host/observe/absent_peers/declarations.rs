@@ -8,7 +8,7 @@
 //!   *lapses* for a disk when they differ. [`crate::core::stored::dead_host`] has the details.
 
 use crate::core::drbd::Role;
-use crate::core::drbd::links::{DrbdLink, resource_connected_to};
+use crate::core::drbd::links::DrbdLink;
 use crate::core::report::names::{HostName, ResourceName};
 use crate::core::stored::dead_host::{DeadHost, DiskDeclaration};
 use crate::core::stored::lost_replicas::LostReplicas;
@@ -29,8 +29,7 @@ impl DrbdState {
 
     /// Describes the evidence in DRBD that a host which was declared dead has been up, if any.
     pub(crate) fn sign_of_life(&self, system: &dyn System, dead: &DeadHost) -> Option<String> {
-        if let Some(name) = resource_connected_to(&self.replicas, &self.conf.resources, &dead.host)
-        {
+        if let Some(name) = self.resource_connected_to(&dead.host) {
             return Some(format!("DRBD {name} is connected to it"));
         }
         let name = self.failed_handshake(system, dead)?;
@@ -60,10 +59,7 @@ impl DrbdState {
         let state_file = hostname::host(system).and_then(|us| state_file::read(system, &us));
         let is_migrating =
             state_file.is_ok_and(|file| file.state_entries.iter().any(StateEntry::is_unfinished));
-        if is_migrating {
-            return None;
-        }
-        Some(name)
+        (!is_migrating).then_some(name)
     }
 
     /// The declarations that still count, each reduced to the wanted disks for which it has not
@@ -80,24 +76,16 @@ impl DrbdState {
         for mut dead in self.declared_dead_hosts(system) {
             dead.disks.retain(|name, _| is_wanted(name));
             let names_wanted_disks = !dead.disks.is_empty();
-            self.remove_lapsed_disks(system, &mut dead);
+            let names = Vec::from_iter(dead.disks.keys());
+            let uuids_now = self.bitmap_uuids_of_each(system, &names, &dead.host);
+            dead.disks
+                .retain(|name, uuids| uuids_now.get(name) == Some(uuids));
             let has_lapsed = names_wanted_disks && dead.disks.is_empty();
             if !has_lapsed {
                 found.push(dead);
             }
         }
         found
-    }
-
-    /// Removes the disks whose bitmap UUIDs are no longer those of the declaration.
-    fn remove_lapsed_disks(&self, system: &dyn System, dead: &mut DeadHost) {
-        let names: Vec<&ResourceName> = dead.disks.keys().collect();
-        let peers = self.dead_peers(system, std::slice::from_ref(&*dead), &names);
-        for peer in peers {
-            if peer.check_still_counts().is_err() {
-                dead.disks.remove(&peer.resource);
-            }
-        }
     }
 
     /// One [`DiskDeclaration`] for each declaration and each of these resources that it names. It has the
@@ -171,11 +159,9 @@ impl DrbdState {
         if !self.is_ahead_of_absent_peers(system, name) {
             return false;
         }
-        let peers = self.dead_peers(system, &self.declared_dead_hosts(system), &[name]);
-        self.absent_links(name).iter().all(|link| {
-            peers
-                .iter()
-                .any(|dead| link.leads_only_to(&dead.host) && dead.check_still_counts().is_ok())
-        })
+        let mut peers = self.dead_peers(system, &self.declared_dead_hosts(system), &[name]);
+        peers.retain(|dead| dead.check_still_counts().is_ok());
+        let is_declared = |link: &DrbdLink<'_>| peers.iter().any(|it| link.leads_only_to(&it.host));
+        self.absent_links(name).iter().all(is_declared)
     }
 }

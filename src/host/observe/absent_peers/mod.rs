@@ -7,13 +7,11 @@
 
 mod declarations;
 
-use crate::core::drbd::generation::VolumeUuids;
-use crate::core::drbd::links::{DrbdLink, links};
-use crate::core::drbd::{Disk, DrbdVersion, Peer, ResourceConfig};
+use crate::core::drbd::links::DrbdLink;
+use crate::core::drbd::{Disk, Peer, Replica, ResourceConfig};
 use crate::core::report::names::{HostName, ResourceName};
 use crate::core::stored::absence::AbsentPeer;
 use crate::core::stored::dead_host::BitmapUuids;
-use crate::drbd::DrbdError;
 use crate::host::observe::inspect::DrbdState;
 use crate::host::store::rewritten_uuids;
 use crate::system::System;
@@ -22,10 +20,7 @@ use std::collections::BTreeMap;
 impl DrbdState {
     /// The links to hosts that have a disk of the resource and are not connected.
     pub(crate) fn absent_links(&self, name: &ResourceName) -> Vec<DrbdLink<'_>> {
-        let Some(replica) = self.kernel_replica(name) else {
-            return Vec::new();
-        };
-        let mut absent = links(replica, self.configured_resource(name));
+        let mut absent = self.links_of(name);
         absent.retain(|link| !link.is_connected() && !link.is_diskless);
         absent
     }
@@ -38,8 +33,8 @@ impl DrbdState {
         name: &ResourceName,
         host: &HostName,
     ) -> Option<BitmapUuids> {
-        self.read_absent_peer(system, name, host)?
-            .proof_of_absence()
+        self.bitmap_uuids_of_each(system, &[name], host)
+            .remove(name)
     }
 
     /// Like `bitmap_uuids`, for several resources, whose metadata is read in parallel. A resource
@@ -50,44 +45,48 @@ impl DrbdState {
         names: &[&ResourceName],
         host: &HostName,
     ) -> BTreeMap<ResourceName, BitmapUuids> {
-        let wanted: Vec<_> = names
-            .iter()
-            .filter_map(|name| self.get_gi_arguments(name, host))
-            .collect();
-        let answers = self.metadata.uuids_of_each(system, &wanted);
-        let mut found = BTreeMap::new();
-        for ((config, _), answer) in wanted.iter().zip(answers) {
-            let peer = from_get_gi_answer(system, &config.resource, host, answer);
-            if let Some(uuids) = peer.and_then(|peer| peer.proof_of_absence()) {
-                found.insert(config.resource.clone(), uuids);
-            }
-        }
-        found
+        let peers = self.read_absent_peer(system, names, host).into_iter();
+        peers
+            .filter_map(|it| Some((it.resource.clone(), it.proof_of_absence()?)))
+            .collect()
     }
 
     /// What the metadata has about each host with a disk that DRBD is trying to connect to.
     pub(crate) fn absent_peers(&self, system: &dyn System, name: &ResourceName) -> Vec<AbsentPeer> {
-        self.absent_links(name)
-            .iter()
-            .filter_map(|link| self.read_absent_peer(system, name, link.host()?))
-            .collect()
+        let absent = self.absent_links(name);
+        let hosts = absent.iter().filter_map(DrbdLink::host);
+        Vec::from_iter(hosts.flat_map(|host| self.read_absent_peer(system, &[name], host)))
     }
 
-    /// What the metadata of a resource has about one absent host. `None` if that cannot be read, or
-    /// the host is not absent.
+    /// What the metadata of each resource has about one host. A resource is left out if that cannot
+    /// be read, or the host is not absent.
     fn read_absent_peer(
         &self,
         system: &dyn System,
-        name: &ResourceName,
+        names: &[&ResourceName],
         host: &HostName,
-    ) -> Option<AbsentPeer> {
-        let (config, peer) = self.get_gi_arguments(name, host)?;
-        from_get_gi_answer(
-            system,
-            name,
-            host,
-            self.metadata.uuids(system, config, peer),
-        )
+    ) -> Vec<AbsentPeer> {
+        let wanted = Vec::from_iter(
+            names
+                .iter()
+                .filter_map(|it| self.get_gi_arguments(it, host)),
+        );
+        let answers = self.metadata.uuids_of_each(system, &wanted);
+        let mut peers = Vec::new();
+        for ((config, _), answer) in wanted.iter().zip(answers) {
+            match answer {
+                Ok(volumes) => peers.push(AbsentPeer {
+                    resource: config.resource.clone(),
+                    host: host.clone(),
+                    volumes,
+                    // A resync between the survivors can replace the bitmap UUIDs although the host
+                    // has stayed away. This host then keeps a note of the original ones.
+                    rewritten_uuids: rewritten_uuids::find(system, &config.resource, host),
+                }),
+                Err(why) => system.log(&why.to_string()),
+            }
+        }
+        peers
     }
 
     /// What `get-gi` needs to read the metadata about a host: the resource as drbd.conf has it, and
@@ -98,13 +97,7 @@ impl DrbdState {
         name: &ResourceName,
         host: &HostName,
     ) -> Option<(&ResourceConfig, &Peer)> {
-        // `get_gi` understands only the output of these versions.
-        if !matches!(self.major_version, Some(DrbdVersion::V84 | DrbdVersion::V9)) {
-            return None;
-        }
-        // For a detached disk, drbdadm prints the UUIDs that it last had, which may be out of date.
-        let volumes = &self.kernel_replica(name)?.volumes;
-        if volumes.iter().any(|volume| volume.disk.is_lost()) {
+        if !self.has_trusted_uuids(name) {
             return None;
         }
         let absent = self.absent_links(name);
@@ -117,19 +110,22 @@ impl DrbdState {
         Some((self.configured_resource(name)?, link.peer?))
     }
 
+    /// Whether `get-gi` can be believed. For a detached disk, drbdadm prints the UUIDs that it last
+    /// had, which may be out of date.
+    pub(super) fn has_trusted_uuids(&self, name: &ResourceName) -> bool {
+        let is_attached = |it: &Replica| it.volumes.iter().all(|volume| !volume.disk.is_lost());
+        self.is_84_or_9() && self.kernel_replica(name).is_some_and(is_attached)
+    }
+
     /// The absent hosts that the disk has gone on without.
     pub(crate) fn absent_hosts_left_behind(
         &self,
         system: &dyn System,
         name: &ResourceName,
     ) -> Vec<HostName> {
-        let absent = self.absent_links(name);
-        absent
-            .iter()
-            .filter_map(DrbdLink::host)
-            .filter(|host| self.bitmap_uuids(system, name, host).is_some())
-            .cloned()
-            .collect()
+        let mut peers = self.absent_peers(system, name);
+        peers.retain(|peer| peer.proof_of_absence().is_some());
+        peers.into_iter().map(|peer| peer.host).collect()
     }
 
     /// Whether the disk is Consistent, and has gone on without each absent host.
@@ -156,24 +152,4 @@ impl DrbdState {
         let absent = self.absent_links(name).len();
         absent > 0 && self.absent_hosts_left_behind(system, name).len() == absent
     }
-}
-
-/// Makes an [`AbsentPeer`] of the answer of `get-gi`, or logs its error.
-fn from_get_gi_answer(
-    system: &dyn System,
-    name: &ResourceName,
-    host: &HostName,
-    answer: Result<Vec<VolumeUuids>, DrbdError>,
-) -> Option<AbsentPeer> {
-    let volumes = answer
-        .inspect_err(|why| system.log(&why.to_string()))
-        .ok()?;
-    Some(AbsentPeer {
-        resource: name.clone(),
-        host: host.clone(),
-        volumes,
-        // A resync between the survivors can replace the bitmap UUIDs although the host has stayed
-        // away. This host then keeps a note of the original ones.
-        rewritten_uuids: rewritten_uuids::find(system, name, host),
-    })
 }

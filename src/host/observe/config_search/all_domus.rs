@@ -6,7 +6,7 @@ use crate::core::domu_config;
 use crate::core::domu_config::rivals::RivalConfigs;
 use crate::core::inventory::ConfigSummary;
 use crate::core::report::message::Message;
-use crate::core::report::names::{DomuName, ResourceName, unique};
+use crate::core::report::names::{DomuName, ResourceName, add_missing};
 use crate::core::storage::{DiskSnapshot, own_resources_of, shared_resources_of};
 use crate::host::observe::inspect::HostState;
 use crate::msg;
@@ -23,13 +23,17 @@ pub(in crate::host::observe) struct ConfigIndex {
 }
 
 impl ConfigIndex {
+    pub(super) fn config_of(&self, domu: &DomuName) -> Option<&ConfigSummary> {
+        self.configs.iter().find(|config| config.domu == *domu)
+    }
+
     pub(super) fn rivals_for(&self, domu: &DomuName) -> Option<&RivalConfigs> {
         self.rivals.iter().find(|rivals| rivals.domu == *domu)
     }
 
     /// Whether any file is for the domU, usable or not.
     pub(super) fn mentions(&self, domu: &DomuName) -> bool {
-        self.configs.iter().any(|config| config.domu == *domu)
+        self.config_of(domu).is_some()
             || self.rivals_for(domu).is_some()
             || self.faulty.iter().any(|file| file.is_for(domu))
     }
@@ -41,8 +45,13 @@ impl HostState {
         &self.config_index(system).configs
     }
 
+    /// The one among them that is for this domU.
+    pub(crate) fn config_of(&self, system: &dyn System, domu: &DomuName) -> Option<&ConfigSummary> {
+        self.config_index(system).config_of(domu)
+    }
+
     pub(super) fn config_index(&self, system: &dyn System) -> &ConfigIndex {
-        self.config_index.get_or_init(|| {
+        self.lazy.config_index.get_or_init(|| {
             let files = self.parse_all_config_files(system);
             let rivals = self.all_rivals(system, &files);
             let (valid, faulty) = files
@@ -61,13 +70,7 @@ impl HostState {
         &self,
         system: &dyn System,
     ) -> Vec<ParsedFile> {
-        let in_table = self.table.entries.iter().map(|entry| &entry.domu);
-        let in_state_file = self
-            .state_file
-            .state_entries
-            .iter()
-            .map(|state_entry| &state_entry.domu);
-        let known: Vec<&DomuName> = in_table.chain(in_state_file).collect();
+        let known = Vec::from_iter(self.domus_with_entry());
         self.parse_files(system, &config_paths(system, &known), |_| true)
     }
 
@@ -88,10 +91,8 @@ impl HostState {
             let Ok((domu, config)) = file.definition() else {
                 continue;
             };
-            if rivals
-                .iter()
-                .any(|rivals| rivals.domu == domu && rivals.chosen.is_none())
-            {
+            let is_undecided = |it: &RivalConfigs| it.domu == domu && it.chosen.is_none();
+            if rivals.iter().any(is_undecided) {
                 continue;
             }
             let path = file.path().to_string();
@@ -104,15 +105,10 @@ impl HostState {
                 }
                 continue;
             }
-            let config_index = found.len();
             // This does not yet guess on which resources an absent disk may appear.
             let disks = self.disks_without_guesses(system, &config.disks);
-            for disk in disks
-                .iter()
-                .filter(|disk| self.is_absent_disk(system, disk))
-            {
-                absent_disks.push((config_index, disk.clone()));
-            }
+            let absent = disks.iter().filter(|it| self.is_absent_disk(system, it));
+            absent_disks.extend(absent.map(|disk| (found.len(), disk.clone())));
             found.push(self.summarize_config(domu, path, &disks));
         }
         // On which shared resources an absent disk may appear depends on all configs, so that is
@@ -120,13 +116,7 @@ impl HostState {
         for (config_index, mut disk) in absent_disks {
             disk.may_be_on = self.resources_for_absent_disk(system, &disk, &found);
             let config = &mut found[config_index];
-            config.shared_resources = unique(
-                config
-                    .shared_resources
-                    .iter()
-                    .chain(&disk.may_be_on)
-                    .cloned(),
-            );
+            add_missing(&mut config.shared_resources, disk.may_be_on.clone());
             // An absent disk is *missing* only if it may appear once a shared resource is ready.
             if disk.is_missing() {
                 config.missing_disk.get_or_insert(disk);
@@ -156,10 +146,7 @@ impl HostState {
             missing_disk: None,
             // A disk that only one host at a time can use, although DRBD allows two Primaries below
             // it, such as a thin volume.
-            one_host_disk: disks
-                .iter()
-                .find(|disk| self.is_one_host_disk(disk))
-                .cloned(),
+            one_host_disk: disks.iter().find(|it| self.is_one_host_disk(it)).cloned(),
             other_paths: Vec::new(),
         }
     }
@@ -197,11 +184,12 @@ impl HostState {
 
     /// Each DRBD resource that a config uses, with its domU.
     pub(crate) fn resource_owners(&self, system: &dyn System) -> Vec<(ResourceName, DomuName)> {
-        let owned = |config: &ConfigSummary| {
-            let names = config.resources.clone().into_iter();
-            let domu = config.domu.clone();
-            names.map(move |name| (name, domu.clone()))
-        };
-        self.all_configs(system).iter().flat_map(owned).collect()
+        let mut owners = Vec::new();
+        for config in self.all_configs(system) {
+            for name in &config.resources {
+                owners.push((name.clone(), config.domu.clone()));
+            }
+        }
+        owners
     }
 }

@@ -24,10 +24,12 @@ use crate::core::snapshot::ConfigSnapshot;
 use crate::core::storage::DiskSnapshot;
 use crate::host::observe::domu_configs::{ConfigText, FOLDERS};
 use crate::host::observe::inspect::HostState;
+use crate::host::observe::xendomains::file_name;
 use crate::system::System;
 use parsed_file::{ParsedFile, may_be_for};
 use std::io::ErrorKind;
 use std::path::Path;
+use std::slice;
 
 /// The config file of a domU, and the disks in it.
 type FoundConfig = (ConfigSnapshot, Vec<DiskSnapshot>);
@@ -70,20 +72,18 @@ impl HostState {
             let Some(file) = files.first() else { continue };
             faulty.get_or_insert_with(|| self.observe_config(system, file, None).0);
             // The boot reads this file, so no other one may stand in for it unnoticed.
-            if files
-                .iter()
-                .any(|file| self.is_own_boot_file(system, file, domu))
-            {
+            if self.has_own_boot_file(system, &files, domu) {
                 break;
             }
         }
         (faulty, Vec::new())
     }
 
-    fn is_own_boot_file(&self, system: &dyn System, file: &ParsedFile, domu: &DomuName) -> bool {
-        folder_of(file.path()) == BOOT_FOLDER
-            && file.is_for(domu)
-            && !self.may_be_clone(system, file.path(), domu)
+    fn has_own_boot_file(&self, system: &dyn System, files: &[ParsedFile], of: &DomuName) -> bool {
+        let mut for_boot = files
+            .iter()
+            .filter(|it| folder_of(it.path()) == BOOT_FOLDER);
+        for_boot.any(|file| file.is_for(of) && !self.may_be_clone(system, file.path(), of))
     }
 
     /// The files that define the domU, and the unreadable ones that are named after it. Copies
@@ -129,20 +129,14 @@ impl HostState {
         }
         // Advice names this file as the one to correct.
         let faulty = files.iter().find(|file| file.definition().is_err());
-        let why = rivals.describe().english();
-        Some(unusable_config(
-            faulty.unwrap_or(first_valid),
-            why,
-            Some(rivals),
-        ))
+        let (file, why) = (faulty.unwrap_or(first_valid), rivals.describe().english());
+        Some(unusable_config(file, why, Some(rivals)))
     }
 
     /// The files in which to search for a domU's config.
     fn paths_to_search(&self, system: &dyn System, domu: &DomuName) -> Vec<String> {
-        let may_be_found = self
-            .config_index
-            .get()
-            .is_none_or(|index| index.mentions(domu));
+        let index = self.lazy.config_index.get();
+        let may_be_found = index.is_none_or(|index| index.mentions(domu));
         // If all configs were read and none is for the domU, only a file that was left out then, or
         // is new, can still be found. Without a sign of that the search is skipped, or every table
         // entry without a config would open all the files again.
@@ -161,7 +155,7 @@ impl HostState {
         system: &dyn System,
         domu: &DomuName,
     ) -> Option<ConfigText> {
-        if self.toolstack == Toolstack::Xm || self.config_index.get().is_some() {
+        if self.toolstack == Toolstack::Xm || self.lazy.config_index.get().is_some() {
             return None;
         }
         let paths = config_paths(system, &[domu]);
@@ -173,12 +167,8 @@ impl HostState {
     /// Finds the config by [`HostState::all_configs`], if that was called before. Otherwise looking
     /// at 1,000 domUs would open 1,000 files for each of them. `None`: the caller has to search.
     fn config_from_cache(&self, system: &dyn System, domu: &DomuName) -> Option<FoundConfig> {
-        let index = self.config_index.get()?;
-        let path = &index
-            .configs
-            .iter()
-            .find(|config| &config.domu == domu)?
-            .path;
+        let index = self.lazy.config_index.get()?;
+        let path = &index.config_of(domu)?.path;
         // `all_configs` skips `/etc/xen/DOMU` unless the table or the state file has the domU. A
         // search does read that file, and may come to it before the one in the cache.
         let without_ending = format!("/etc/xen/{domu}");
@@ -186,13 +176,10 @@ impl HostState {
             return None;
         }
         // `all_configs` also leaves out a faulty file in the boot folder, which may end a search.
-        let mut faulty = index.faulty.iter();
-        if faulty.any(|file| self.is_own_boot_file(system, file, domu)) {
+        if self.has_own_boot_file(system, &index.faulty, domu) {
             return None;
         }
-        let file = self
-            .files_for(system, std::slice::from_ref(path), domu)
-            .pop()?;
+        let file = self.files_for(system, slice::from_ref(path), domu).pop()?;
         file.definition().ok()?;
         Some(self.observe_config(system, &file, index.rivals_for(domu).cloned()))
     }
@@ -211,11 +198,10 @@ impl HostState {
         let observed = ConfigSnapshot {
             path: file.path().to_string(),
             digest: file.text.digest(),
-            read_error: None,
             requirements: Some(self.requirements_of_config(system, config)),
             settings: Some(config.settings.clone()),
             rivals,
-            has_foreign_disk: false,
+            ..ConfigSnapshot::default()
         };
         (observed, self.disks_of_config(system, &config.disks))
     }
@@ -225,12 +211,9 @@ impl HostState {
 fn unusable_config(file: &ParsedFile, why: String, rivals: Option<RivalConfigs>) -> FoundConfig {
     let observed = ConfigSnapshot {
         path: file.path().to_string(),
-        digest: String::new(),
         read_error: Some(why),
-        settings: None,
-        requirements: None,
         rivals,
-        has_foreign_disk: false,
+        ..ConfigSnapshot::default()
     };
     (observed, Vec::new())
 }
@@ -242,20 +225,16 @@ fn folder_of(path: &str) -> &str {
 /// Whether any of the folders has a file `DOMU`, `DOMU.cfg` or `DOMU.conf`, even an unreadable one.
 /// Unlike [`is_named_after`], this does not find a name with a number in front.
 fn has_file_with_exact_name(system: &dyn System, domu: &DomuName) -> bool {
-    let is_missing = |path: &String| {
-        system
-            .read(Path::new(path))
-            .is_err_and(|why| why.kind() == ErrorKind::NotFound)
-    };
-    FOLDERS
-        .iter()
-        .flat_map(|folder| CONFIG_EXTENSIONS.map(|end| format!("{folder}/{domu}{end}")))
-        .any(|path| !is_missing(&path))
+    let in_folder = |folder| CONFIG_EXTENSIONS.map(|end| format!("{folder}/{domu}{end}"));
+    FOLDERS.into_iter().flat_map(in_folder).any(|path| {
+        let text = system.read(Path::new(&path));
+        !text.is_err_and(|why| why.kind() == ErrorKind::NotFound)
+    })
 }
 
 /// The file name without its extension: `web` for `/etc/xen/web.cfg`.
 pub(super) fn stem(path: &str) -> &str {
-    let name = path.rsplit('/').next().unwrap_or(path);
+    let name = file_name(path);
     name.strip_suffix(".cfg")
         .or_else(|| name.strip_suffix(".conf"))
         .unwrap_or(name)

@@ -18,6 +18,12 @@ pub(in crate::host::observe) struct ParsedFile {
 }
 
 impl HostState {
+    /// The config at `path`. `None` if it cannot be read, or has an error.
+    pub(crate) fn read_config(&self, system: &dyn System, path: &str) -> Option<DomuConfig> {
+        let mut files = self.parse_files(system, &[path.to_string()], |_| true);
+        files.pop()?.config.ok()
+    }
+
     /// Opens these files, and has the toolstack parse those that are wanted. The order stays, and
     /// folders are left out.
     pub(super) fn parse_files(
@@ -40,14 +46,14 @@ impl HostState {
                 _ => {}
             }
         }
-        let unopened_count = files.len();
+        let has_unopened = !files.is_empty();
         if !opened.is_empty() {
             for (text, config) in self.config_reader.read(system, self.toolstack, opened) {
                 let config = config.map_err(|why| why.to_string());
                 files.push(ParsedFile { text, config });
             }
         }
-        if unopened_count > 0 {
+        if has_unopened {
             files.sort_by_cached_key(|file| paths.iter().position(|path| path == file.path()));
         }
         files

@@ -1,5 +1,6 @@
 //! Names the config files of this host that no start would use, for `status` and `check`.
 
+use crate::core::drbd::ResourceConfig;
 use std::io::ErrorKind;
 use std::path::Path;
 
@@ -20,6 +21,10 @@ use crate::host::observe::inspect::HostState;
 use crate::msg;
 use crate::system::System;
 
+fn config_fault(what: Message) -> HostProblem {
+    HostProblem::new(ProblemKind::ConfigFault, what, None)
+}
+
 impl HostState {
     /// A problem for each wanted domU that several files define in different ways, or whose file in
     /// the boot folder has the disk of another.
@@ -30,16 +35,13 @@ impl HostState {
     ) -> Vec<HostProblem> {
         let all = self.config_index(system).rivals.iter();
         let differing = all.filter(|rivals| !rivals.are_equal && is_wanted(&rivals.domu));
-        let mut found: Vec<Message> = differing.map(RivalConfigs::describe).collect();
+        let mut found = Vec::from_iter(differing.map(RivalConfigs::describe));
         for config in self.all_configs(system) {
             if config.is_for_boot() && is_wanted(&config.domu) {
                 found.extend(self.why_config_is_foreign(system, config));
             }
         }
-        found
-            .into_iter()
-            .map(|what| HostProblem::new(ProblemKind::ConfigFault, what, None))
-            .collect()
+        found.into_iter().map(config_fault).collect()
     }
 
     /// `why_disks_are_foreign` for the disks of this config.
@@ -62,9 +64,7 @@ impl HostState {
         path: &str,
         disks: &[DiskSnapshot],
     ) -> Option<Message> {
-        let written = disks
-            .iter()
-            .filter(|disk| disk.writable && disk.is_on_drbd());
+        let written = disks.iter().filter(|it| it.writable && it.is_on_drbd());
         for (position, disk) in written.enumerate() {
             let wanted = UsedDisks::of(std::slice::from_ref(disk));
             if wanted.is_empty() {
@@ -109,9 +109,7 @@ impl HostState {
         reported: &[String],
     ) -> Vec<HostProblem> {
         let is_reported = |path: &str| {
-            let mut configs = snapshots
-                .iter()
-                .filter_map(|snapshot| snapshot.config.found());
+            let mut configs = snapshots.iter().filter_map(|it| it.config.found());
             reported.iter().any(|other| other == path)
                 || configs.any(|config| config.path == path && config.rivals.is_none())
         };
@@ -120,11 +118,7 @@ impl HostState {
             if let Err(why) = system.list(Path::new(folder))
                 && why.kind() != ErrorKind::NotFound
             {
-                problems.push(HostProblem::new(
-                    ProblemKind::ConfigFault,
-                    msg!("cannot read {}: {}", folder, why),
-                    None,
-                ));
+                problems.push(config_fault(msg!("cannot read {}: {}", folder, why)));
             }
         }
         for file in &self.config_index(system).faulty {
@@ -132,8 +126,7 @@ impl HostState {
                 && !is_reported(file.path())
                 && self.may_be_on_drbd(system, file)
             {
-                let what = msg!("cannot read {}: {}", file.path(), why);
-                problems.push(HostProblem::new(ProblemKind::ConfigFault, what, None));
+                problems.push(config_fault(msg!("cannot read {}: {}", file.path(), why)));
             }
         }
         problems
@@ -167,28 +160,19 @@ impl HostState {
     fn may_be_on_drbd(&self, system: &dyn System, file: &ParsedFile) -> bool {
         // A template has a placeholder where a config has a resource.
         let text = String::from_utf8_lossy(&file.text.bytes);
-        let mut resources = self.drbd.conf.resources.iter();
-        let names_drbd = text.contains("drbd")
-            && resources.any(|resource| {
-                text.contains(resource.resource.as_str())
-                    || resource
-                        .volumes
-                        .iter()
-                        .any(|volume| text.contains(&volume.device))
-            });
-        let in_table = self.table.entries.iter().map(|entry| &entry.domu);
-        let in_state_file = self
-            .state_file
-            .state_entries
-            .iter()
-            .map(|entry| &entry.domu);
+        let is_in_text = |it: &ResourceConfig| {
+            text.contains(it.resource.as_str())
+                || it
+                    .volumes
+                    .iter()
+                    .any(|volume| text.contains(&volume.device))
+        };
+        let names_drbd = text.contains("drbd") && self.drbd.conf.resources.iter().any(is_in_text);
         let lists = self.received_lists(system).values();
         let listed = lists.flat_map(|list| list.current_records().map(|(domu, _)| domu));
+        let mut known = self.domus_with_entry().chain(listed);
         folder_of(file.path()) == BOOT_FOLDER
             || (names_drbd && file.stated_name().is_some())
-            || in_table
-                .chain(in_state_file)
-                .chain(listed)
-                .any(|domu| file.is_for(domu))
+            || known.any(|domu| file.is_for(domu))
     }
 }

@@ -9,6 +9,7 @@ use crate::core::stored::domu_list::DomuList;
 use crate::core::stored::domu_list::ListedDomu;
 use crate::host::observe::domu_configs::FOLDERS;
 use crate::host::observe::inspect::HostState;
+use crate::host::observe::xendomains::file_name;
 use crate::system::System;
 use std::collections::BTreeMap;
 
@@ -127,10 +128,7 @@ impl HostState {
             }
         }
         // What it had before it left a host counts only until a list has its disks since.
-        if records
-            .iter()
-            .any(|record| !record.resources_in_use.is_empty())
-        {
+        if records.iter().any(|it| !it.resources_in_use.is_empty()) {
             records.retain(|record| !record.resources_in_use.is_empty());
         }
         let used = records.iter().map(|record| record.last_used_disks());
@@ -158,7 +156,7 @@ impl HostState {
 }
 
 fn has_listed_name(records: &[&ListedDomu], path: &str) -> bool {
-    let name = path.rsplit('/').next().unwrap_or(path);
+    let name = file_name(path);
     records.iter().any(|record| record.config_file_name == name)
 }
 

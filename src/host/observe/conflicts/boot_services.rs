@@ -28,16 +28,15 @@ fn enabled_units(system: &dyn System) -> Vec<String> {
     enabled
 }
 
+fn has_resource_units(enabled: &[String]) -> bool {
+    enabled.iter().any(|it| it.starts_with("drbd@"))
+}
+
 /// Whether nothing brings up DRBD's resources at boot. Without systemd that cannot be told.
 pub(crate) fn is_drbd_left_down(system: &dyn System) -> bool {
-    let has_own_units = || {
-        enabled_units(system)
-            .iter()
-            .any(|it| it.starts_with("drbd@"))
-    };
     system.list(Path::new(SYSTEMD_WANTS_FOLDER)).is_ok()
         && !has_drbd_service(system)
-        && !has_own_units()
+        && !has_resource_units(&enabled_units(system))
         && !has_other_manager(system)
 }
 
@@ -63,10 +62,7 @@ pub(super) fn resources_without_unit<'a>(
     resources: &'a [ResourceConfig],
 ) -> Vec<(&'a ResourceName, String)> {
     let enabled = enabled_units(system);
-    if !enabled.iter().any(|it| it.starts_with("drbd@"))
-        || has_drbd_service(system)
-        || has_other_manager(system)
-    {
+    if !has_resource_units(&enabled) || has_drbd_service(system) || has_other_manager(system) {
         return Vec::new();
     }
     let with_unit = |it: &'a ResourceConfig| (&it.resource, unit_of(&it.resource));
@@ -104,12 +100,8 @@ pub(crate) fn has_drbd_service(system: &dyn System) -> bool {
 /// As a unit, or else as an init script.
 fn is_enabled(system: &dyn System, service: &str) -> bool {
     let links = system.list(Path::new("/etc/rc2.d")).unwrap_or_default();
-    let starts_script = |link: &String| {
-        let name = link
-            .strip_prefix('S')
-            .map(|it| it.trim_start_matches(char::is_numeric));
-        name == Some(service)
-    };
+    let started = links.iter().filter_map(|link| link.strip_prefix('S'));
+    let mut scripts = started.map(|it| it.trim_start_matches(char::is_numeric));
     starts_at_boot(system, &[&format!("{service}.service")]) == Some(true)
-        || links.iter().any(starts_script)
+        || scripts.any(|name| name == service)
 }

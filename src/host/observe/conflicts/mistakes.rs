@@ -2,7 +2,7 @@
 
 use super::boot_services::resources_without_unit;
 use crate::core::config::settings::shell_value;
-use crate::core::drbd::NO_DISK;
+use crate::core::drbd::{NO_DISK, Replica};
 use crate::core::inventory::{HostProblem, ProblemKind};
 use crate::core::report::advice::Advice;
 use crate::core::report::names::{ResourceName, join};
@@ -31,10 +31,8 @@ impl HostState {
             let fix = Advice::Fix(format!("echo XENDOMAINS_MIGRATE= >> {file}"));
             problems.push(HostProblem::new(ProblemKind::Xendomains, what, Some(fix)));
         }
-        for name in record::known(system)
-            .verifies
-            .overdue(Moment::from(system.now()).0)
-        {
+        let now = Moment::from(system.now()).0;
+        for name in record::known(system).verifies.overdue(now) {
             let what = msg!(
                 "DRBD has refused for a month to verify {}; the timer's log says why",
                 name
@@ -46,12 +44,8 @@ impl HostState {
             let names = join(left_down.iter().map(|(name, _)| name), ", ");
             let units = join(left_down.iter().map(|(_, unit)| quoted(unit)), " ");
             let what = msg!("no unit brings up DRBD {} at boot", names);
-            let fix = Advice::Fix(format!("systemctl enable {units}"));
-            problems.push(HostProblem::new(
-                ProblemKind::DrbdNotAtBoot,
-                what,
-                Some(fix),
-            ));
+            let fix = Some(Advice::Fix(format!("systemctl enable {units}")));
+            problems.push(HostProblem::new(ProblemKind::DrbdNotAtBoot, what, fix));
         }
         for dangling in &self.drbd.conf.dangling_resync_afters {
             let what = msg!(
@@ -71,9 +65,8 @@ impl HostState {
             for volume in configured.volumes.iter().filter(|it| it.disk != NO_DISK) {
                 let slaves = format!("/sys/class/block/drbd{}/slaves", volume.minor);
                 let attached = system.list(Path::new(&slaves)).unwrap_or_default();
-                let is_named = |device: &String| {
-                    device == file_name(&resolved(system, Path::new(&volume.disk)))
-                };
+                let is_named =
+                    |device: &String| device == file_name(&resolved(system, &volume.disk));
                 if !attached.is_empty() && !attached.iter().any(is_named) {
                     let what = msg!(
                         "{} is not the volume that DRBD {} has attached, which the next boot would not find; give the volume its name back, or correct drbd.conf",
@@ -98,8 +91,7 @@ impl HostState {
             for disk in disks {
                 if disk.is_writable_disk()
                     && disk.kind() == DiskKind::NotOnDrbd
-                    && let Some(name) =
-                        backing_devices.get(&resolved(system, Path::new(&disk.target)))
+                    && let Some(name) = backing_devices.get(&resolved(system, &disk.target))
                 {
                     let what = msg!(
                         "{} writes to {}, below DRBD {}, so the other replicas only seem UpToDate; they need a full resync, and its config needs the DRBD device",
@@ -107,11 +99,8 @@ impl HostState {
                         disk.target,
                         name
                     );
-                    problems.push(HostProblem::new(
-                        ProblemKind::WriteBelowDrbd,
-                        what,
-                        self.full_resync(name),
-                    ));
+                    let advice = self.full_resync(name);
+                    problems.push(HostProblem::new(ProblemKind::WriteBelowDrbd, what, advice));
                 }
             }
         }
@@ -123,10 +112,7 @@ impl HostState {
         let mut devices = BTreeMap::new();
         for configured in &self.drbd.conf.resources {
             for volume in &configured.volumes {
-                devices.insert(
-                    resolved(system, Path::new(&volume.disk)),
-                    &configured.resource,
-                );
+                devices.insert(resolved(system, &volume.disk), &configured.resource);
             }
         }
         devices
@@ -134,18 +120,10 @@ impl HostState {
 
     /// `None`: it would overwrite a disk that another host is using.
     fn full_resync(&self, name: &ResourceName) -> Option<Advice> {
-        if self
-            .drbd
-            .kernel_replica(name)
-            .is_some_and(|it| it.peer_is_primary())
-        {
-            return None;
-        }
+        let replica = self.drbd.kernel_replica(name);
         let condition = msg!("it is shut down, and {} has its newest data", self.host);
-        Some(Advice::If(
-            condition,
-            format!("drbdadm invalidate-remote {name}"),
-        ))
+        let resync = Advice::If(condition, format!("drbdadm invalidate-remote {name}"));
+        (!replica.is_some_and(Replica::peer_is_primary)).then_some(resync)
     }
 }
 
@@ -184,18 +162,9 @@ fn stopped_timer(system: &dyn System) -> Option<HostProblem> {
 
 /// How many seconds after the boot the unit was started. `None`: it is not active.
 fn active_since(system: &dyn System, unit: &str) -> Option<u64> {
-    let shown = Call::new(
-        "systemctl",
-        [
-            "show",
-            "-p",
-            "ActiveState,ActiveEnterTimestampMonotonic",
-            unit,
-        ],
-    )
-    .stdout_on(system)?;
-    let microseconds: u64 = shell_value(&shown, "ActiveEnterTimestampMonotonic")?
-        .parse()
-        .ok()?;
+    let keys = "ActiveState,ActiveEnterTimestampMonotonic";
+    let shown = Call::new("systemctl", ["show", "-p", keys, unit]).stdout_on(system)?;
+    let since = shell_value(&shown, "ActiveEnterTimestampMonotonic")?;
+    let microseconds: u64 = since.parse().ok()?;
     (shell_value(&shown, "ActiveState")? == "active").then_some(microseconds / 1_000_000)
 }

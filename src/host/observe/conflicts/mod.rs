@@ -57,13 +57,13 @@ impl ExternallyManagedDomus {
     /// Those of Pacemaker alone, whether it is running or not.
     fn of_pacemaker(system: &dyn System) -> ExternallyManagedDomus {
         let mut domus = ExternallyManagedDomus::default();
+        let is_ours = |it: &PacemakerResource| it.agent == "ocf:xen-drbd:domu";
         match cib::read(system) {
-            Ok(resources) => domus.resources = resources,
+            Ok(resources) => domus
+                .resources
+                .extend(resources.into_iter().filter(is_ours)),
             Err((path, why)) => domus.cib_error = Some(unreadable_cib(path, why)),
         }
-        domus
-            .resources
-            .retain(|resource| resource.agent == "ocf:xen-drbd:domu");
         domus
     }
 
@@ -87,15 +87,9 @@ impl ExternallyManagedDomus {
 
     /// The id of the Pacemaker resource that runs the domU.
     fn pacemaker_resource_id(&self, domu: &DomuName) -> Option<&str> {
-        self.resources
-            .iter()
-            .find(|resource| {
-                resource
-                    .domu_identifiers
-                    .iter()
-                    .any(|word| word == domu.as_str())
-            })
-            .map(|resource| resource.id.as_str())
+        let mut resources = self.resources.iter();
+        let resource = resources.find(|it| it.domu_identifiers.contains(&domu.to_string()))?;
+        Some(&resource.id)
     }
 
     /// Why our commands refuse the domU, and how a person moves it instead. `None`: they do not.

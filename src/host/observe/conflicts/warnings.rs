@@ -43,10 +43,8 @@ impl ConflictingServices {
         match cib::read(system) {
             Ok(resources) => services.resources = resources,
             Err((path, why)) => {
-                let what = unreadable_cib(path, why);
-                services
-                    .general_notes
-                    .push(note_with_fix(what, "crm_resource --list"));
+                let note = note_with_fix(unreadable_cib(path, why), "crm_resource --list");
+                services.general_notes.push(note);
             }
         }
         services.general_notes.extend(notes_on_boot(system));
@@ -108,10 +106,8 @@ impl ConflictingServices {
                 "xendomains restores it from {}, older than its disks",
                 image
             );
-            notes.push(note_with_fix(
-                what,
-                &format!("mv -i {} /root/", quoted(image)),
-            ));
+            let set_aside = format!("mv -i {} /root/", quoted(image));
+            notes.push(note_with_fix(what, &set_aside));
         }
         notes
     }
@@ -119,16 +115,10 @@ impl ConflictingServices {
     /// A note for each resource with which Pacemaker runs the domU.
     fn notes_on_pacemaker(&self, file: &str, domu: Option<&str>) -> Vec<Note> {
         let mut notes = Vec::new();
-        for PacemakerResource {
-            id,
-            agent,
-            domu_identifiers,
-        } in &self.resources
-        {
-            if domu_identifiers
-                .iter()
-                .any(|word| refers_to_domu(word, file, domu))
-            {
+        for resource in &self.resources {
+            let (id, agent) = (&resource.id, &resource.agent);
+            let mut words = resource.domu_identifiers.iter();
+            if words.any(|word| refers_to_domu(word, file, domu)) {
                 let what = msg!(
                     "Pacemaker starts and stops it as well, as {} ({})",
                     id,
@@ -223,23 +213,16 @@ mod tests {
 
     #[test]
     fn a_resource_of_pacemaker_is_found_by_its_file_or_name_and_not_where_it_lets_go() {
-        assert!(
-            notes("web.cfg", "web").contains("as vm-web (ocf:heartbeat:Xen)"),
-            "{}",
-            notes("web.cfg", "web")
-        );
-        assert!(
-            notes("10-web", "web").contains("--resource vm-web --meta"),
-            "by the domU's name"
-        );
-        assert!(
-            notes("m", "mail").contains("as mail (ocf:heartbeat:Xen)"),
-            "nothing but its id"
-        );
-        assert!(
-            notes("n", "news").contains("as vm-news (ocf:heartbeat:VirtualDomain)"),
-            "by its template"
-        );
+        for (file, domu, expected) in [
+            ("web.cfg", "web", "as vm-web (ocf:heartbeat:Xen)"),
+            // By the domU's name, by nothing but its id, and by its template.
+            ("10-web", "web", "--resource vm-web --meta"),
+            ("m", "mail", "as mail (ocf:heartbeat:Xen)"),
+            ("n", "news", "as vm-news (ocf:heartbeat:VirtualDomain)"),
+        ] {
+            let found = notes(file, domu);
+            assert!(found.contains(expected), "{file}: {found}");
+        }
         assert_eq!(notes("db", "db"), "[]", "it is not managed");
         assert_eq!(notes("other.cfg", "other"), "[]");
     }

@@ -64,7 +64,7 @@ pub(super) fn offers(system: &dyn System) -> Offers {
 
 /// Whether the qemu that xl starts is installed.
 pub(super) fn has_qemu(system: &dyn System) -> bool {
-    QEMU.iter().any(|path| exists(system, path) == Some(true))
+    QEMU.iter().any(|it| exists(system, it) == Some(true))
 }
 
 pub(super) fn has_uefi_firmware(system: &dyn System) -> bool {
@@ -87,9 +87,8 @@ fn cpu_digest(system: &dyn System) -> Option<String> {
     let text = system.read_text("/proc/cpuinfo").ok()?;
     let mut digest = Sha256::new();
     for line in text.lines().take_while(|line| !line.is_empty()) {
-        if line
-            .split_once(':')
-            .is_some_and(|(key, _)| KEYS.contains(&key.trim()))
+        if let Some((key, _)) = line.split_once(':')
+            && KEYS.contains(&key.trim())
         {
             digest.update(line);
         }
@@ -120,9 +119,8 @@ pub(crate) fn answer_inquiry(system: &dyn System, inquiry: &Inquiry, asker: &Hos
     if inquiry.cpuid {
         // `xen-cpuid -p` prints Xen's CPUID policies, from which `policy` picks one by its name.
         // The `Max` policies have the most that a guest of each type can get on this host.
-        let text = Call::new("xen-cpuid", ["-p"])
-            .stdout_on(system)
-            .unwrap_or_default();
+        let shown = Call::new("xen-cpuid", ["-p"]).stdout_on(system);
+        let text = shown.unwrap_or_default();
         details.cpuid = HostCpuid {
             pv: policy(&text, "PV Max"),
             hvm: policy(&text, "HVM Max"),
@@ -192,11 +190,8 @@ fn needs_mapping_check(disk: &DiskAtPath, drbd: &DrbdState) -> bool {
 /// Adds the replica of each resource below `disk`, unless an earlier disk has added it.
 fn add_replicas_below(disk: &DiskAtPath, drbd: &DrbdState, details: &mut Details) {
     for name in disk.stack.iter().flat_map(|stack| &stack.resources) {
-        let is_listed = details
-            .replicas
-            .iter()
-            .any(|listed| listed.replica.resource == *name);
-        if !is_listed {
+        let mut listed = details.replicas.iter();
+        if !listed.any(|it| it.replica.resource == *name) {
             details.replicas.extend(drbd.resource_without_options(name));
         }
     }
@@ -205,15 +200,8 @@ fn add_replicas_below(disk: &DiskAtPath, drbd: &DrbdState, details: &mut Details
 /// Whether root's own ssh gets to that host, as `xl migrate` would use it. `None`: one of the hosts
 /// was too busy to tell.
 pub(super) fn can_log_in(system: &dyn System, host: &HostName) -> Option<bool> {
-    let words = [
-        "-o",
-        "BatchMode=yes",
-        "-o",
-        "ConnectTimeout=10",
-        "--",
-        host.as_str(),
-        "true",
-    ];
+    let options = ["-o", "BatchMode=yes", "-o", "ConnectTimeout=10"];
+    let words = options.into_iter().chain(["--", host.as_str(), "true"]);
     match system.run(&Call::new("ssh", words).with_time_limit(Duration::from_secs(20))) {
         Ok(output) if output.is_success() => Some(true),
         Ok(output) if ssh::may_be_overload(&output.stderr) => None,
@@ -225,10 +213,8 @@ pub(super) fn can_log_in(system: &dyn System, host: &HostName) -> Option<bool> {
 /// The first column of `xl cpupool-list`, without its heading.
 pub(super) fn cpu_pool_names(system: &dyn System) -> Option<Vec<String>> {
     let text = Call::new("xl", ["cpupool-list"]).stdout_on(system)?;
-    let names = text
-        .lines()
-        .skip(1)
-        .filter_map(|line| line.split_whitespace().next());
+    let rows = text.lines().skip(1);
+    let names = rows.filter_map(|line| line.split_whitespace().next());
     Some(names.map(String::from).collect())
 }
 
@@ -239,23 +225,18 @@ fn cpuid_of_domus(system: &dyn System, inquiry: &Inquiry) -> BTreeMap<DomuName, 
     if xen::version(system).is_none_or(|version| is_older_xen(&version, "4.14")) {
         return BTreeMap::new();
     }
-    let mut running: Vec<(DomuName, u32)> = Vec::new();
+    let (mut running, mut calls) = (Vec::new(), Vec::new());
     for domain in xen::domains(system, Toolstack::Xl).unwrap_or_default() {
         if let Ok(domu) = domain.name.parse()
             && inquiry.guest_cpuids.contains(&domu)
         {
             running.push((domu, domain.id));
+            calls.push(Call::new("xen-cpuid", ["-p", &domain.id.to_string()]));
         }
     }
-    let calls: Vec<Call> = running
-        .iter()
-        .map(|(_, id)| Call::new("xen-cpuid", ["-p", &id.to_string()]))
-        .collect();
+    let answers = system.run_all(&calls, MAX_PARALLEL_CALLS);
     let mut found = BTreeMap::new();
-    for ((domu, id), answer) in running
-        .into_iter()
-        .zip(system.run_all(&calls, MAX_PARALLEL_CALLS))
-    {
+    for ((domu, id), answer) in running.into_iter().zip(answers) {
         let text = answer.map(|output| output.stdout).unwrap_or_default();
         found.extend(policy(&text, &format!("Domain {id}")).map(|cpuid| (domu, cpuid)));
     }

@@ -22,7 +22,7 @@ use crate::core::storage::{
 };
 use crate::host::observe::inspect::HostState;
 use crate::host::observe::shared_resources::domu_writing_through;
-use crate::host::store::domu_lock;
+use crate::host::start_facts::domu_lock_holder;
 use crate::system::System;
 use crate::xen;
 use std::collections::HashSet;
@@ -41,16 +41,12 @@ impl HostState {
 
     /// Whether this host may have a shared resource that is Primary both here and on a peer.
     fn may_write_together_with_a_peer(&self) -> bool {
-        // No resource in drbd.conf allows two Primaries.
-        if !self.may_share_a_resource() {
-            return false;
-        }
         let may_have_two_primaries = |replica: &Replica| {
             let may_have_unseen_primary =
                 !replica.is_connected() && self.allows_two_primaries(&replica.resource);
             replica.role == Role::Primary && (replica.peer_is_primary() || may_have_unseen_primary)
         };
-        self.drbd.replicas.iter().any(may_have_two_primaries)
+        self.may_share_a_resource() && self.drbd.replicas.iter().any(may_have_two_primaries)
     }
 
     /// Whether there is a guest whose disks the toolstack has not shown. It may be using any disk.
@@ -95,22 +91,18 @@ impl HostState {
 
     /// The running users. They are looked up once, and then kept.
     pub(crate) fn disk_users(&self, system: &dyn System) -> &[DiskUser] {
-        self.disk_users
-            .get_or_init(|| self.find_running_users(system))
-    }
-
-    fn find_running_users(&self, system: &dyn System) -> Vec<DiskUser> {
-        let mut users = Vec::new();
-        for (domain, disks) in self.domains_with_disks(system) {
-            if !self.is_guest(system, domain) {
-                continue;
+        self.lazy.disk_users.get_or_init(|| {
+            let mut users = Vec::new();
+            for (domain, disks) in self.domains_with_disks(system) {
+                // This leaves out the extra domains of a migration.
+                if self.is_guest(system, domain)
+                    && let Some(domu) = domu_writing_through(domain)
+                {
+                    users.extend(self.users_of(system, &domu, disks, DiskUse::Running));
+                }
             }
-            // This leaves out the extra domains of a migration.
-            if let Some(domu) = domu_writing_through(domain) {
-                users.extend(self.users_of(system, &domu, disks, DiskUse::Running));
-            }
-        }
-        users
+            users
+        })
     }
 
     /// The running and the imminent users. This reads all configs, so only a start asks for it.
@@ -150,11 +142,7 @@ impl HostState {
             return Some(DiskUse::BetweenDomains);
         }
         // A command is working on it, and may be starting or receiving it.
-        let is_held = |lock: String| system.lock_holder(&lock).is_some();
-        if is_held(domu_lock::lock_name(domu)) || is_held(domu_lock::receive_lock_name(domu)) {
-            return Some(DiskUse::Locked);
-        }
-        None
+        domu_lock_holder(system, domu).map(|_| DiskUse::Locked)
     }
 
     /// One [`DiskUser`] for each extent that the domU writes to through these disks, and that
@@ -189,12 +177,9 @@ impl HostState {
             return vec![stack.extent.clone()];
         }
         // The disk is a resource of its own. Another host can use that only with two Primaries.
-        let configured = disk
-            .resource
-            .as_ref()
-            .and_then(|name| self.drbd.configured_resource(name));
-        let Some(configured) = configured.filter(|configured| configured.options.two_primaries)
-        else {
+        let name = disk.resource.as_ref();
+        let configured = name.and_then(|name| self.drbd.configured_resource(name));
+        let Some(configured) = configured.filter(|it| it.options.two_primaries) else {
             return Vec::new();
         };
         // If the path of a device tells which of several volumes it is, only that one counts.
@@ -204,10 +189,7 @@ impl HostState {
         {
             return vec![device.extent(&self.drbd.conf.resources)];
         }
-        configured
-            .volumes
-            .iter()
-            .map(|volume| DiskExtent::of_volume(&configured.resource, volume.number))
-            .collect()
+        let volumes = configured.volumes.iter();
+        Vec::from_iter(volumes.map(|it| DiskExtent::of_volume(&configured.resource, it.number)))
     }
 }

@@ -16,11 +16,8 @@ impl HostState {
         resource: &ResourceName,
     ) -> Vec<String> {
         let referenced = self.referenced_extents(system);
-        let Some(configured) = self.drbd.configured_resource(resource) else {
-            return Vec::new();
-        };
         let mut unreferenced = Vec::new();
-        for drbd_volume in &configured.volumes {
+        for drbd_volume in self.drbd.configured_volumes(resource) {
             // The extent of a logical volume is named by its uuid.
             for (uuid, name) in block_layers::logical_volumes_on(system, drbd_volume.minor) {
                 if !referenced.contains(&uuid) {

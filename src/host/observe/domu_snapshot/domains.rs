@@ -10,7 +10,7 @@ use crate::core::host_facts::asked::IfRequested;
 use crate::core::report::xen::{BlockDevice, Domain, Toolstack};
 use crate::core::snapshot::{DomainNameKind, DomainSnapshot, DomuSnapshot};
 use crate::core::storage::DiskSnapshot;
-use crate::host::observe::inspect::{DisksOfDomain, HostState};
+use crate::host::observe::inspect::HostState;
 use crate::host::store::caps;
 use crate::system::System;
 use crate::xen::{self, XenError};
@@ -76,7 +76,12 @@ impl HostState {
         observed: &mut DomainSnapshot,
         snapshot: &mut DomuSnapshot,
     ) {
-        let stored = match self.stored_config_of_domain(system, observed.domain.id) {
+        // `xl list -l` leaves out a domain that it cannot read. Asked for that one alone, it says
+        // why.
+        let id = observed.domain.id;
+        let stored = self.stored_config(system, id).cloned();
+        let stored = match stored.map_or_else(|| xen::stored_config(system, self.toolstack, id), Ok)
+        {
             Ok(stored) => stored,
             Err(error) => {
                 // Only the domain that runs the domU has to be readable. Any other may be in the
@@ -108,41 +113,27 @@ impl HostState {
         &self,
         system: &dyn System,
     ) -> impl Iterator<Item = (&Domain, &[DiskSnapshot])> {
-        let all = self.domain_disks.get_or_init(|| {
-            let read = |stored: &xen::StoredDomainConfig| {
-                Some(DisksOfDomain {
-                    id: stored.id?,
-                    disks: self.disks_without_guesses(system, &stored.disks),
-                })
-            };
-            self.stored_configs_of_all_domains(system)
-                .iter()
-                .filter_map(read)
+        let all = self.lazy.domain_disks.get_or_init(|| {
+            let configs = self.stored_configs_of_all_domains(system).iter();
+            configs
+                .filter_map(|it| Some((it.id?, self.disks_without_guesses(system, &it.disks))))
                 .collect()
         });
         // The disks are matched by id, because up to Xen 4.4 `xl list -l` prints the name that a
         // domain was created with.
-        all.iter().filter_map(|of_domain| {
-            let domain = self
-                .domains
-                .iter()
-                .find(|domain| domain.id == of_domain.id)?;
-            Some((domain, of_domain.disks.as_slice()))
+        all.iter().filter_map(|(id, disks)| {
+            let domain = self.domains.iter().find(|domain| domain.id == *id)?;
+            Some((domain, disks.as_slice()))
         })
     }
 
-    fn stored_config_of_domain(
+    pub(in crate::host::observe) fn stored_config(
         &self,
         system: &dyn System,
         id: u32,
-    ) -> Result<xen::StoredDomainConfig, XenError> {
+    ) -> Option<&xen::StoredDomainConfig> {
         let mut all_domains = self.stored_configs_of_all_domains(system).iter();
-        // `xl list -l` leaves out a domain that it cannot read. Asked for that one alone, it says
-        // why.
-        match all_domains.find(|stored| stored.id == Some(id)) {
-            Some(stored) => Ok(stored.clone()),
-            None => xen::stored_config(system, self.toolstack, id),
-        }
+        all_domains.find(|stored| stored.id == Some(id))
     }
 
     /// The stored configs of all domains. Empty if they cannot be read.
@@ -153,7 +144,7 @@ impl HostState {
         let call = xen::argv::list_long(self.toolstack, None);
         let read =
             || xen::parse_all_stored_configs(self.toolstack, system.run(&call)).unwrap_or_default();
-        self.stored_configs.get_or_init(read)
+        self.lazy.stored_configs.get_or_init(read)
     }
 }
 

@@ -1,7 +1,7 @@
 //! The *minimal* snapshot of a domU, with which every other snapshot begins. It is made of what the
 //! [`HostState`] has read already, and of small files such as the locks and the domU's notes.
 
-use crate::core::config::migrate_options::{self, CheckedOptions};
+use crate::core::config::migrate_options;
 use crate::core::host_facts::asked::IfRequested;
 use crate::core::host_facts::needs::Needs;
 use crate::core::memory_stream::WireAbilities;
@@ -33,28 +33,28 @@ impl HostState {
         known_resources: &[ResourceName],
     ) -> DomuSnapshot {
         let state_entry = self.state_file.state_entry(domu).cloned();
-        let with_changed_options = state_entry
-            .iter()
-            .flat_map(|state_entry| &state_entry.resources_to_restore);
+        let with_changed_options = state_entry.iter().flat_map(|it| &it.resources_to_restore);
         let names: BTreeSet<&ResourceName> = with_changed_options.chain(known_resources).collect();
-        let replicas = names
-            .into_iter()
-            .filter_map(|name| self.drbd.resource_without_options(name))
-            .collect();
-        let options = self.entry_options(domu);
+        let replica = |name| self.drbd.resource_without_options(name);
+        let replicas = names.into_iter().filter_map(replica).collect();
+        let entry = self.table.entry(domu);
+        // An entry with an error has no options.
+        let options = entry.and_then(|it| migrate_options::check(self.toolstack, &it.options).ok());
+        let max_pause = entry.and_then(|it| migrate_options::written_max_pause(&it.options));
+        let fqdn = self
+            .lazy
+            .fqdn
+            .get_or_init(|| hostname::fqdn(system, &self.host));
         let ignored = options.iter().flat_map(|options| &options.ignored_checks);
         let domains = self.domains.iter();
-        let nameless_domains = domains.filter(|domain| domain.name == NO_DOMAIN_NAME);
+        let nameless_domains = domains.clone().filter(|it| it.name == NO_DOMAIN_NAME);
         let has_no_key = !ssh::has_key(system, &self.host);
         DomuSnapshot {
             // This program and this host.
             protocol: PROTOCOL,
             version: env!("CARGO_PKG_VERSION").to_string(),
             host: self.host.clone(),
-            fqdn: self
-                .fqdn
-                .get_or_init(|| hostname::fqdn(system, &self.host))
-                .clone(),
+            fqdn: fqdn.clone(),
             toolstack: self.toolstack,
             drbd_version: self.drbd.major_version,
             nameless_domain_count: nameless_domains.count() as u32,
@@ -67,22 +67,14 @@ impl HostState {
 
             // The domU.
             domu: domu.clone(),
-            domains: self
-                .domains
-                .iter()
-                .filter_map(|domain| minimal_domain_snapshot(domu, domain))
-                .collect(),
+            domains: Vec::from_iter(domains.filter_map(|it| minimal_domain_snapshot(domu, it))),
             replicas,
             read_errors: self.drbd.read_errors.clone(),
             state_entry,
-            table_hosts: self.table.entry(domu).map(|entry| entry.hosts.clone()),
+            table_hosts: entry.map(|entry| entry.hosts.clone()),
             listed_homes: self.listed_homes_of_domain(system, domu),
             ignored_checks: ignored.map(ToString::to_string).collect(),
-            max_pause: self
-                .table
-                .entry(domu)
-                .and_then(|entry| migrate_options::written_max_pause(&entry.options))
-                .map(str::to_string),
+            max_pause: max_pause.map(str::to_string),
             domu_lock_holder: system.lock_holder(&lock_name(domu)),
             receive_lock_holder: system.lock_holder(&receive_lock_name(domu)),
 
@@ -137,11 +129,6 @@ impl HostState {
             shared_replicas: self.shared_replicas(disks),
             ..self.minimal_snapshot(system, domu, &own)
         }
-    }
-
-    /// The options of the domU's entry in the table. An entry with an error has none.
-    fn entry_options(&self, domu: &DomuName) -> Option<CheckedOptions> {
-        migrate_options::check(self.toolstack, &self.table.entry(domu)?.options).ok()
     }
 }
 

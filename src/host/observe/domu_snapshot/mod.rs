@@ -18,7 +18,6 @@ mod domains;
 mod minimal;
 mod replicas;
 
-use crate::core::drbd::DrbdVersion;
 use crate::core::host_facts::asked::IfRequested;
 use crate::core::placement::HostRecords;
 use crate::core::report::names::{DomuName, ResourceName};
@@ -84,9 +83,9 @@ impl HostState {
         // The config. Its disks count only without a domain, whose own disks may differ from them.
         if !is_arrival {
             let (mut config, disks_of_config) = self.find_config(system, domu);
-            if let Some(config) = config
-                .as_mut()
-                .filter(|it| it.is_in_boot_folder() && !has_domain)
+            if let Some(config) = &mut config
+                && config.is_in_boot_folder()
+                && !has_domain
             {
                 let why = self.why_disks_are_foreign(system, domu, &config.path, &disks_of_config);
                 config.has_foreign_disk = why.is_some();
@@ -144,13 +143,10 @@ impl HostState {
             SnapshotPurpose::Sending => self.info.get().is_none() && xen::version(system).is_none(),
             SnapshotPurpose::Arrival => false,
         };
-        let wants_stored_configs = has_domain && !is_arrival && self.stored_configs.get().is_none();
+        let wants_stored_configs =
+            has_domain && !is_arrival && self.lazy.stored_configs.get().is_none();
         // DRBD 8.3 cannot show the options of all resources in one call.
-        let can_show_all_options = matches!(
-            self.drbd.major_version,
-            Some(DrbdVersion::V84 | DrbdVersion::V9)
-        );
-        let wants_options = self.drbd_options.get().is_none() && can_show_all_options;
+        let wants_options = self.drbd_options.get().is_none() && self.drbd.is_84_or_9();
         // The config file that is named like the domU, if a dry run of `xl` has yet to parse it.
         let config_to_parse = if is_arrival {
             None
@@ -176,7 +172,10 @@ impl HostState {
         }
         if let Some(answer) = next_answer_if(wants_stored_configs) {
             let stored_configs = xen::parse_all_stored_configs(toolstack, answer);
-            let _ = self.stored_configs.set(stored_configs.unwrap_or_default());
+            let _ = self
+                .lazy
+                .stored_configs
+                .set(stored_configs.unwrap_or_default());
         }
         if let Some(options) = next_answer_if(wants_options) {
             let _ = self.drbd_options.set(drbd::parse_show_all(options));
@@ -213,12 +212,8 @@ impl HostState {
         if snapshot.seems_stopped_everywhere() && snapshot.domu_lock_holder.is_none() {
             // What cannot be read is left for a start to report.
             let disks = self.drbd.disks(system, &self.host);
-            let shared = Vec::from_iter(
-                snapshot
-                    .shared_replicas
-                    .iter()
-                    .map(|it| &it.replica.resource),
-            );
+            let shared = snapshot.shared_replicas.iter();
+            let shared = Vec::from_iter(shared.map(|it| &it.replica.resource));
             let known = &snapshot.left_behind.clone().for_domu(domu, &shared);
             let old_data =
                 |it: &ResourceSnapshot| disks.old_data(known, &it.replica.resource).ok()?;
@@ -247,7 +242,11 @@ impl HostState {
     /// `General` snapshot it always is, and for `Sending` at least if the guest is PV. Without it,
     /// `free_memory` stays 0.
     fn add_host_facts(&self, system: &dyn System, snapshot: &mut DomuSnapshot) {
-        let mut offers = self.offers.get_or_init(|| details::offers(system)).clone();
+        let mut offers = self
+            .lazy
+            .offers
+            .get_or_init(|| details::offers(system))
+            .clone();
         offers.bridges.clone_from(self.bridges(system));
         if let Some(info) = self.info.get() {
             // Xen needs shadow paging to migrate a PV guest live.

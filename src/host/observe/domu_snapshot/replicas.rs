@@ -26,12 +26,10 @@ impl HostState {
         let is_arrival = purpose == SnapshotPurpose::Arrival;
         self.add_replicas(system, known_resources, snapshot);
         self.add_other_replicas_of_config(snapshot);
-        let disks_of_config = snapshot
+        let of_config = snapshot
             .config_requirements()
-            .into_iter()
-            .flat_map(|requirements| &requirements.disks);
-        snapshot.shared_replicas =
-            self.shared_replicas(snapshot.disks.iter().chain(disks_of_config));
+            .map_or(&[][..], |it| &it.disks);
+        snapshot.shared_replicas = self.shared_replicas(snapshot.disks.iter().chain(of_config));
         if !is_arrival {
             snapshot.disk_users = self.conflicting_disk_users(system, snapshot);
         }
@@ -55,38 +53,29 @@ impl HostState {
         known_resources: &[ResourceName],
         snapshot: &mut DomuSnapshot,
     ) {
-        let with_changed_options = snapshot
-            .state_entry
-            .iter()
-            .flat_map(|entry| &entry.resources_to_restore);
-        let of_disks = snapshot
-            .disks
-            .iter()
-            .filter_map(|disk| disk.resource.as_ref());
+        let entry = snapshot.state_entry.iter();
+        let with_changed_options = entry.flat_map(|entry| &entry.resources_to_restore);
+        let of_disks = snapshot.disks.iter().filter_map(|it| it.resource.as_ref());
         let names = unique(of_disks.chain(with_changed_options).chain(known_resources)).into_iter();
         let replicas = names.filter_map(|name| {
+            let mut resource = self.drbd.resource_without_options(name)?;
             self.drbd
-                .replica_with_options_from(system, name, self.drbd_options.get())
+                .add_options(system, &mut resource, self.drbd_options.get());
+            Some(resource)
         });
         snapshot.replicas = replicas.collect();
     }
 
     /// Adds the replicas that only the config names, because the running domain does not use them.
     fn add_other_replicas_of_config(&self, snapshot: &mut DomuSnapshot) {
+        let in_use = Vec::from_iter(snapshot.resources().cloned());
         if let IfRequested::Known(Some(config)) = &mut snapshot.config
             && let Some(requirements) = &mut config.requirements
         {
-            for name in own_resources_of(&requirements.disks) {
-                if !snapshot
-                    .replicas
-                    .iter()
-                    .any(|resource| resource.replica.resource == *name)
-                {
-                    requirements
-                        .other_replicas
-                        .extend(self.drbd.resource_without_options(name));
-                }
-            }
+            let mut names = own_resources_of(&requirements.disks);
+            names.retain(|name| !in_use.contains(name));
+            let replica = |name| self.drbd.resource_without_options(name);
+            requirements.other_replicas = names.into_iter().filter_map(replica).collect();
         }
     }
 
@@ -112,7 +101,7 @@ impl HostState {
     fn add_absent_hosts(&self, system: &dyn System, snapshot: &mut DomuSnapshot) {
         let with_thirds: Vec<ResourceName> = snapshot
             .all_replicas()
-            .filter(|resource| has_third_host(resource))
+            .filter(|resource| resource.configured.peers.len() > 1)
             .map(|resource| resource.replica.resource.clone())
             .collect();
         if with_thirds.is_empty() {
@@ -154,8 +143,4 @@ impl HostState {
         }
         users
     }
-}
-
-fn has_third_host(resource: &ResourceSnapshot) -> bool {
-    resource.configured.peers.len() > 1
 }

@@ -135,19 +135,7 @@ impl HostStateCache {
             toolstack: self.toolstack,
             info: self.info,
             config_reader: self.config_reader,
-            config_index: Rc::default(),
-            taken_over: Rc::default(),
-            own_list: Rc::default(),
-            received_lists: Rc::default(),
-            left_behind: Rc::default(),
-            fqdn: Rc::default(),
-            offers: OnceCell::new(),
-            bridges: Rc::default(),
-            balloon: OnceCell::new(),
-            stored_configs: Rc::default(),
-            domain_disks: Rc::default(),
-            with_guests_on_top: Rc::default(),
-            disk_users: Rc::default(),
+            lazy: Rc::default(),
             drbd_options: OnceCell::new(),
             is_for_many_domus: false,
         })
@@ -160,7 +148,5 @@ fn run_side_by_side(
     calls: [Call; 2],
 ) -> (Result<Output, CallError>, Result<Output, CallError>) {
     let mut results = system.run_all(&calls, calls.len());
-    let second = results.remove(1);
-    let first = results.remove(0);
-    (first, second)
+    (results.remove(0), results.remove(0))
 }

@@ -12,7 +12,6 @@ mod cache;
 mod error;
 
 use crate::core::config::migrate_tab::Table;
-use crate::core::drbd::DrbdVersion;
 use crate::core::host_facts::network::Bridges;
 use crate::core::report::names::{DomuName, HostName, ResourceName};
 use crate::core::report::xen::{Domain, Toolstack};
@@ -25,6 +24,7 @@ use crate::core::stored::state_file::StateFile;
 use crate::drbd;
 use crate::host::observe::config_search::ConfigIndex;
 use crate::host::observe::domu_configs::ConfigReader;
+use crate::host::observe::drbd_state::options_in_force;
 use crate::host::observe::{bridges, hostname};
 use crate::host::store::state_file;
 use crate::system::System;
@@ -41,9 +41,7 @@ pub(crate) use error::InspectError;
 
 /// The state of this host that is the same for all its domUs.
 ///
-/// The public fields are there from the start. Each `OnceCell` is filled when its value is first
-/// needed, mostly by the method of the same name. A clone of the state shares the cells that are in
-/// an `Rc`, so that neither has to read what the other has read.
+/// The public fields are there from the start. The rest is read when it is first needed.
 #[derive(Debug, Clone)]
 pub(crate) struct HostState {
     pub host: HostName,
@@ -58,48 +56,48 @@ pub(crate) struct HostState {
     /// [`HostState::prefetch_for_many_domus`] was called.
     pub(super) is_for_many_domus: bool,
 
-    // The host and its Xen.
-    /// The fully qualified name of this host.
-    pub(super) fqdn: Rc<OnceCell<String>>,
     /// The output of `xl info`.
     pub(super) info: Rc<OnceCell<xen::XenInfo>>,
+    /// The DRBD options in force, of all resources.
+    pub(super) drbd_options: OnceCell<drbd::ShowOutput>,
+    pub(super) lazy: Rc<LazyFacts>,
+}
+
+/// Each cell is filled when its value is first needed, mostly by the method of [`HostState`] with
+/// the same name. The clones of a state share them, so that none reads what another has read.
+#[derive(Debug, Default)]
+pub(super) struct LazyFacts {
+    // The host and its Xen.
+    /// The fully qualified name of this host.
+    pub(super) fqdn: OnceCell<String>,
     /// What this host offers to a domU that comes to it, such as its CPU.
     pub(super) offers: OnceCell<Offers>,
     /// The network bridges.
-    bridges: Rc<OnceCell<Bridges>>,
+    bridges: OnceCell<Bridges>,
     /// What Domain-0 can give up, in MiB.
     pub(super) balloon: OnceCell<u64>,
 
     // The domUs: their configs, and where they belong.
     /// What all config files define.
-    pub(super) config_index: Rc<OnceCell<ConfigIndex>>,
+    pub(super) config_index: OnceCell<ConfigIndex>,
     /// The domUs that this host keeps in place of their homes.
-    pub(super) taken_over: Rc<OnceCell<BTreeMap<DomuName, Takeover>>>,
+    pub(super) taken_over: OnceCell<BTreeMap<DomuName, Takeover>>,
     /// The list of domUs that this host sends to its standbys.
-    pub(super) own_list: Rc<OnceCell<DomuList>>,
+    pub(super) own_list: OnceCell<DomuList>,
     /// The lists that other hosts have sent.
-    pub(super) received_lists: Rc<OnceCell<ReceivedLists>>,
+    pub(super) received_lists: OnceCell<ReceivedLists>,
     /// The record of the generations that were left behind.
-    pub(super) left_behind: Rc<OnceCell<StaleGenerations>>,
+    pub(super) left_behind: OnceCell<StaleGenerations>,
 
     // The domains and their disks.
     /// The output of `xl list -l`.
-    pub(super) stored_configs: Rc<OnceCell<Vec<xen::StoredDomainConfig>>>,
-    /// The disks of the domains in `xl list -l`.
-    pub(super) domain_disks: Rc<OnceCell<Vec<DisksOfDomain>>>,
+    pub(super) stored_configs: OnceCell<Vec<xen::StoredDomainConfig>>,
+    /// The id and the disks of each domain in `xl list -l`.
+    pub(super) domain_disks: OnceCell<Vec<(u32, Vec<DiskSnapshot>)>>,
     /// The resources on which some domU has a volume or an image.
-    pub(super) with_guests_on_top: Rc<OnceCell<BTreeSet<ResourceName>>>,
+    pub(super) with_guests_on_top: OnceCell<BTreeSet<ResourceName>>,
     /// The domUs that write to a disk, or are about to.
-    pub(super) disk_users: Rc<OnceCell<Vec<DiskUser>>>,
-    /// The DRBD options in force, of all resources.
-    pub(super) drbd_options: OnceCell<drbd::ShowOutput>,
-}
-
-/// The disks of the domain with this id.
-#[derive(Debug)]
-pub(super) struct DisksOfDomain {
-    pub id: u32,
-    pub disks: Vec<DiskSnapshot>,
+    pub(super) disk_users: OnceCell<Vec<DiskUser>>,
 }
 
 /// Inspects this host. `wanted` is the toolstack of `--toolstack`. Without it, the first toolstack
@@ -140,7 +138,8 @@ pub(crate) fn host_state_without_domains(
 impl HostState {
     /// The network bridges, which are read only once.
     pub(crate) fn bridges(&self, system: &dyn System) -> &Bridges {
-        self.bridges
+        self.lazy
+            .bridges
             .get_or_init(|| bridges::inspect(system, &self.interfaces))
     }
 
@@ -162,15 +161,10 @@ impl HostState {
 
     /// How much memory Domain-0 can give up by ballooning, in MiB.
     pub(super) fn balloon(&self, system: &dyn System, info: &xen::XenInfo) -> u64 {
-        *self.balloon.get_or_init(|| {
-            let dom0 = self.domains.iter().find(|domain| domain.id == 0);
-            xen::spare_memory(
-                system,
-                self.toolstack,
-                info,
-                dom0.map_or(0, |dom0| dom0.memory),
-            )
-        })
+        let dom0 = self.domains.iter().find(|domain| domain.id == 0);
+        let dom0_memory = dom0.map_or(0, |dom0| dom0.memory);
+        let read = || xen::spare_memory(system, self.toolstack, info, dom0_memory);
+        *self.lazy.balloon.get_or_init(read)
     }
 
     /// Reads the state file again, and forgets DRBD's options. That is enough after an action that
@@ -192,14 +186,11 @@ impl HostState {
     pub(crate) fn prefetch_for_many_domus(self, system: &dyn System) -> HostState {
         // This call is only made to fill the cell.
         self.all_configs(system);
-        self.drbd_options
-            .get_or_init(|| match self.drbd.major_version {
-                Some(DrbdVersion::V84 | DrbdVersion::V9) => {
-                    drbd::parse_show_all(system.run(&drbd::argv::show_all()))
-                }
-                // 8.3 cannot show all resources in one call.
-                Some(DrbdVersion::V83) | None => drbd::ShowOutput::default(),
-            });
+        self.drbd_options.get_or_init(|| {
+            let options = self.drbd.is_84_or_9().then(|| options_in_force(system));
+            // 8.3 cannot show all resources in one call.
+            options.unwrap_or_default()
+        });
         HostState {
             is_for_many_domus: true,
             ..self
@@ -216,15 +207,25 @@ impl HostState {
         config.is_some()
     }
 
-    /// Whether the table, the state file, a domain or a config file has this name.
-    pub(crate) fn knows_domu(&self, system: &dyn System, domu: &DomuName) -> bool {
-        let mut domains = self.domains.iter();
+    /// Whether the table has the domU, also on a faulty line, or the state file.
+    pub(super) fn has_entry(&self, domu: &DomuName) -> bool {
         self.table.entry(domu).is_some()
             || self.table.faulty_line(domu).is_some()
             || self.state_file.state_entry(domu).is_some()
-            || domains.any(|domain| {
-                domain_name_kind(domu, &domain.name).is_some() && self.is_guest(system, domain)
-            })
+    }
+
+    /// The domUs with a valid entry in the table, and those of the state file.
+    pub(super) fn domus_with_entry(&self) -> impl Iterator<Item = &DomuName> {
+        let in_table = self.table.entries.iter().map(|entry| &entry.domu);
+        in_table.chain(self.state_file.domus())
+    }
+
+    /// Whether the table, the state file, a domain or a config file has this name.
+    pub(crate) fn knows_domu(&self, system: &dyn System, domu: &DomuName) -> bool {
+        let mut domains = self.domains.iter();
+        self.has_entry(domu)
+            || domains
+                .any(|it| domain_name_kind(domu, &it.name).is_some() && self.is_guest(system, it))
             || self.has_config(system, domu)
     }
 }

@@ -8,7 +8,10 @@ mod other_hosts;
 mod scope_filter;
 
 use crate::core::config::migrate_tab::TableEntry;
-use crate::core::inventory::{ConfigSummary, Inventory, InventoryScope, InventoryTableEntry};
+use crate::core::drbd::Replica;
+use crate::core::inventory::{
+    ConfigSummary, Inventory, InventoryScope, InventoryTableEntry, domu_of,
+};
 use crate::core::report::names::{DomuName, HostName, ResourceName};
 use crate::core::snapshot::PROTOCOL;
 use crate::core::standby::selection::last_seen_elsewhere;
@@ -20,7 +23,7 @@ use crate::host::observe::inspect::{HostState, InspectError};
 use crate::host::store::disk_jobs;
 use crate::host::store::record;
 use crate::host::store::{
-    autostart_files, domu_lock, domu_records, maintenance, remembered_fleet, resyncs, shutdown_mark,
+    autostart_files, domu_lock, domu_records, maintenance, resyncs, shutdown_mark,
 };
 use crate::peer::ssh;
 use crate::system::System;
@@ -41,184 +44,105 @@ pub(crate) const BLOCK_DRBD: &str = "/etc/xen/scripts/block-drbd";
 /// The fields that only some commands need are left empty, and `crate::fleet` adds them.
 pub(crate) fn take_inventory(
     context: Context<'_>,
-    host_state: HostState,
+    host_state: &HostState,
     scope: &InventoryScope,
     asker: Option<&HostName>,
     wants_metadata: impl Fn(&ResourceName) -> bool,
 ) -> Result<Inventory, InspectError> {
     let system = context.system;
+    let (us, drbd) = (&host_state.host, &host_state.drbd);
     let mut configs = host_state.all_configs(system).to_vec();
-    let filter = ScopeFilter::new(&host_state, &configs, scope);
-    configs.retain(|c| filter.has_domu(&c.domu));
-    // The further facts that `check` needs.
-    let health = if scope.includes_health {
-        Some(health::inspect(
-            context,
-            &host_state,
-            scope,
-            &configs,
-            asker,
-        )?)
-    } else {
-        None
-    };
-
-    // Gather the facts that need the whole `host_state`.
-    let peers = peers(&host_state);
-    let remembered = remembered_fleet::read(system);
-    let (stalled_resyncs, still_resyncs) = resyncs::stalled(system, &host_state.drbd.replicas);
-    let needs_metadata = |name: &ResourceName| filter.has_resource(name) && wants_metadata(name);
-    // The hosts that were declared dead, each with the disks for which that still counts.
-    let mut dead_hosts = host_state
-        .drbd
-        .valid_dead_declarations(system, needs_metadata);
-    // A declaration without disks cannot lapse, so it ends when its host is retired.
-    dead_hosts.retain(|dead| {
-        !dead.disks.is_empty()
-            || peers.contains(&dead.host)
-            || remembered
-                .other_hosts(&host_state.host)
-                .contains(&dead.host)
-    });
-    let mut taken_over = host_state.takeovers_in_force(system).clone();
-    taken_over.retain(|domu, _| filter.has_domu(domu));
-    // The disks that DRBD does not call UpToDate, although no absent host has newer data.
-    let resources = host_state
-        .drbd
-        .replicas
-        .iter()
-        .map(|replica| &replica.resource);
-    let consistent_but_newest = resources
-        .filter(|name| needs_metadata(name) && host_state.is_newest_despite_drbd(system, name))
-        .cloned()
-        .collect();
-    let mut unwatched = Vec::from_iter(
-        host_state
-            .drbd
-            .replicas
-            .iter()
-            .map(|it| it.resource.clone()),
-    );
-    unwatched.retain(|name| {
-        needs_metadata(name)
-            && cut_links::may_have_slept_through_writes(system, &host_state.drbd, name)
-    });
-    let known = host_state.left_behind(system);
-    let disks = host_state.drbd.disks(system, &host_state.host);
-    let with_outdated_data = disks.with_old_data(known, needs_metadata);
-    let left_behind = known.about(|name| filter.has_resource(name));
-    // The guests that run here on a shared resource which is not connected. The advice for a split
-    // brain must spare them.
-    let is_shared = |name: &ResourceName| {
-        configs
-            .iter()
-            .any(|config| config.shared_resources.contains(name))
-    };
-    let guests_while_disconnected = host_state.guests_while_disconnected(system, is_shared);
-    let bridges = host_state.bridges(system).clone();
-    let last_seen_elsewhere = last_seen_elsewhere(
-        host_state.own_list(system),
-        host_state.received_lists(system),
-    )
-    .into_iter()
-    .filter(|domu| filter.has_domu(domu))
-    .cloned()
-    .collect();
-    let mut received_lists = host_state.received_lists(system).clone();
-    for list in received_lists.values_mut() {
-        list.domus.retain(|domu, _| filter.has_domu(domu));
-        // Only the host that keeps a list needs the versions of its configs.
-        for domu_in_list in list.domus.values_mut() {
-            domu_in_list.config = None;
-        }
+    let filter = ScopeFilter::new(host_state, &configs, scope);
+    configs.retain(|config| filter.has_domu(&config.domu));
+    let (mut health, mut problems) = (None, Vec::new());
+    if scope.includes_health {
+        health = Some(health::inspect(
+            context, host_state, scope, &configs, asker,
+        )?);
+        problems.extend(record::problem(system));
     }
 
-    let listed_domus = host_state.own_list(system).domus.keys().cloned().collect();
-    let lost_replicas = host_state.drbd.lost_replicas(system);
-
-    // Take `host_state` apart, and keep of each part what is in the scope.
-    let HostState {
-        mut domains,
-        mut drbd,
-        mut table,
-        mut state_file,
-        ..
-    } = host_state;
-    let (busy_domus, receiving) = locked_domus(system, &state_file, &configs);
-    // Domain 0 is this host itself.
-    domains.retain(|d| d.id != 0 && filter.has_domain(&d.name));
-    drbd.replicas.retain(|r| filter.has_resource(&r.resource));
-    drbd.conf
-        .resources
-        .retain(|config| filter.has_resource(&config.resource));
-    state_file
-        .state_entries
-        .retain(|state_entry| filter.has_domu(&state_entry.domu));
-    table.entries.retain(|entry| filter.has_domu(&entry.domu));
-    let awaiting_autostart = domus_awaiting_autostart(system, &configs);
-    let without_options = |entry: TableEntry| InventoryTableEntry {
-        domu: entry.domu,
-        hosts: entry.hosts,
+    let peers = peers(host_state);
+    let record = record::known(system);
+    let (stalled_resyncs, still_resyncs) = resyncs::stalled(system, &drbd.replicas);
+    let needs_metadata = |name: &ResourceName| filter.has_resource(name) && wants_metadata(name);
+    let mut dead_hosts = drbd.valid_dead_declarations(system, needs_metadata);
+    // A declaration without disks cannot lapse, so it ends when its host is retired.
+    let is_in_fleet =
+        |host: &_| peers.contains(host) || record.fleet.other_hosts(us).contains(host);
+    dead_hosts.retain(|dead| !dead.disks.is_empty() || is_in_fleet(&dead.host));
+    let (mut consistent_but_newest, mut unwatched) = (Vec::new(), Vec::new());
+    for name in drbd.replicas.iter().map(|replica| &replica.resource) {
+        if needs_metadata(name) && host_state.is_newest_despite_drbd(system, name) {
+            consistent_but_newest.push(name.clone());
+        }
+        if needs_metadata(name) && cut_links::may_have_slept_through_writes(system, drbd, name) {
+            unwatched.push(name.clone());
+        }
+    }
+    let known = host_state.left_behind(system);
+    let is_shared = |name: &_| configs.iter().any(|it| it.shared_resources.contains(name));
+    let (own_list, lists) = (
+        host_state.own_list(system),
+        host_state.received_lists(system),
+    );
+    let (busy_domus, receiving) = locked_domus(system, &host_state.state_file, &configs);
+    let without_options = |entry: &TableEntry| InventoryTableEntry {
+        domu: entry.domu.clone(),
+        hosts: entry.hosts.clone(),
     };
-    let mut marks = domu_records::marks(system);
-    marks.retain(|domu, _| filter.has_domu(domu));
-    let mut last_primaries = record::known(system).last_primaries.clone();
-    last_primaries.retain(|name, _| filter.has_resource(name));
-    let mut last_replicated = record::known(system).last_replicated.clone();
-    last_replicated.retain(|name, _| {
-        filter.has_resource(name)
-            && drbd
-                .kernel_replica(name)
-                .is_none_or(|it| !it.is_connected())
-    });
-    Ok(Inventory {
-        last_replicated,
-        last_primaries,
-        unfinished_disks: disk_jobs::with_old_volumes(system, &host_state.host),
-        cancelled_disk_jobs: record::known(system).cancelled_disk_jobs.clone(),
-        former_replicas: record::known(system).former_replicas.clone(),
-        marks,
-        stalled_resyncs,
-        still_resyncs,
-        damaged_marks: Default::default(),
-        dead_hosts,
-        taken_over,
-        consistent_but_newest,
-        unwatched,
-        with_outdated_data,
-        left_behind,
-        guests_while_disconnected,
-        bridges,
-        received_lists,
-        listed_domus,
-        lost_replicas,
-        busy_domus,
-        receiving,
-        awaiting_autostart,
-        last_seen_elsewhere,
-        peers,
-        peers_not_shown_by_kernel: peers_with_unknown_role(&drbd.conf.resources, &drbd.replicas),
-        drbd_addresses: drbd.conf.addresses,
-        configured: drbd.conf.resources,
+
+    let mut inventory = Inventory {
         protocol: PROTOCOL,
         version: env!("CARGO_PKG_VERSION").to_string(),
+        host: us.clone(),
         toolstack: host_state.toolstack,
         now: Moment::from(system.now()),
-        domains,
-        replicas: drbd.replicas,
-        state_entries: state_file.state_entries,
-        table_entries: table.entries.into_iter().map(without_options).collect(),
-        read_errors: drbd.read_errors,
+        domains: host_state.domains.clone(),
+        replicas: drbd.replicas.clone(),
+        configured: drbd.conf.resources.clone(),
+        drbd_addresses: drbd.conf.addresses.clone(),
+        read_errors: drbd.read_errors.clone(),
+        state_entries: host_state.state_file.state_entries.clone(),
+        table_entries: Vec::from_iter(host_state.table.entries.iter().map(without_options)),
+        last_replicated: record.last_replicated.clone(),
+        last_primaries: record.last_primaries.clone(),
+        cancelled_disk_jobs: record.cancelled_disk_jobs.clone(),
+        former_replicas: record.former_replicas.clone(),
+        remembered: record.fleet.clone(),
+        unfinished_disks: disk_jobs::with_old_volumes(system, us),
+        marks: domu_records::marks(system),
+        damaged_marks: BTreeMap::new(),
+        taken_over: host_state.takeovers_in_force(system).clone(),
+        with_outdated_data: drbd.disks(system, us).with_old_data(known, needs_metadata),
+        left_behind: known.about(|name| filter.has_resource(name)),
+        guests_while_disconnected: host_state.guests_while_disconnected(system, is_shared),
+        bridges: host_state.bridges(system).clone(),
+        received_lists: lists.clone(),
+        listed_domus: own_list.domus.keys().cloned().collect(),
+        last_seen_elsewhere: last_seen_elsewhere(own_list, lists)
+            .into_iter()
+            .cloned()
+            .collect(),
+        lost_replicas: drbd.lost_replicas(system),
+        awaiting_autostart: domus_awaiting_autostart(system, &configs),
+        peers_not_shown_by_kernel: peers_with_unknown_role(&drbd.conf.resources, &drbd.replicas),
         maintenance: maintenance::description(system),
         may_go_down: shutdown_mark::may_go_down(system),
-        configs,
-        problems: Vec::from_iter(health.as_ref().and_then(|_| record::problem(system))),
+        has_narrow_keys: ssh::has_narrow_keys(system),
         health: health.map(Box::new),
-        host: host_state.host,
-        remembered,
+        stalled_resyncs,
+        still_resyncs,
+        dead_hosts,
+        consistent_but_newest,
+        unwatched,
+        busy_domus,
+        receiving,
+        peers,
+        configs,
+        problems,
         // Added by the commands that need them.
         accepts_commands: false,
-        has_narrow_keys: ssh::has_narrow_keys(system),
         notifier: None,
         cluster: None,
         failover_refusals: BTreeMap::new(),
@@ -226,7 +150,23 @@ pub(crate) fn take_inventory(
         disk_users: vec![],
         snapshots: vec![],
         capacity: None,
-    })
+    };
+    filter.apply_to(&mut inventory);
+    // Xen's service domains are left out. Telling them may run a program.
+    inventory.domains.retain(|domain| {
+        let is_in_scope = domu_of(&domain.name).is_none_or(|domu| scope.includes(&domu));
+        domain.id != 0 && (!is_in_scope || host_state.is_guest(system, domain))
+    });
+    inventory
+        .last_replicated
+        .retain(|name, _| !drbd.kernel_replica(name).is_some_and(Replica::is_connected));
+    // Only the host that keeps a list needs the versions of its configs.
+    for list in inventory.received_lists.values_mut() {
+        for listed in list.domus.values_mut() {
+            listed.config = None;
+        }
+    }
+    Ok(inventory)
 }
 
 /// The domUs of these configs that `xen-drbd-auto` is waiting to start.
@@ -252,10 +192,8 @@ fn locked_domus(
     state_file: &StateFile,
     configs: &[ConfigSummary],
 ) -> (Vec<DomuName>, Vec<DomuName>) {
-    let in_state_file = state_file.state_entries.iter().map(|entry| &entry.domu);
-    let domus: BTreeSet<&DomuName> = in_state_file
-        .chain(configs.iter().map(|config| &config.domu))
-        .collect();
+    let with_config = configs.iter().map(|config| &config.domu);
+    let domus = BTreeSet::from_iter(state_file.domus().chain(with_config));
     let (mut busy, mut receiving) = (vec![], vec![]);
     let is_held = |lock: String| system.lock_holder(&lock).is_some();
     for domu in domus {

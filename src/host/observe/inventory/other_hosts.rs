@@ -26,10 +26,7 @@ pub(super) fn peers_with_unknown_role(
     configured: &[ResourceConfig],
     replicas: &[Replica],
 ) -> Vec<(ResourceName, Option<String>)> {
-    let replicas: HashMap<_, _> = replicas
-        .iter()
-        .map(|replica| (&replica.resource, replica))
-        .collect();
+    let replicas: HashMap<_, _> = replicas.iter().map(|it| (&it.resource, it)).collect();
     // DRBD 8 does not name its peer. Unless that is Secondary, it is not known which host of
     // drbd.conf may be using the resource.
     let is_named_or_secondary = |peer: &Peer| peer.is_named() || peer.role == Role::Secondary;

@@ -3,7 +3,7 @@
 //! `scope.domus` has those domUs, each with the resources that the asking host knows of it. If it
 //! is empty, the inventory is for all domUs.
 
-use crate::core::inventory::{ConfigSummary, InventoryScope, domu_of};
+use crate::core::inventory::{ConfigSummary, Inventory, InventoryScope, domu_of};
 use crate::core::report::names::{DomuName, ResourceName};
 use crate::host::observe::inspect::HostState;
 use std::collections::HashSet;
@@ -41,9 +41,26 @@ impl<'a> ScopeFilter<'a> {
         self.scope.includes(domu) || self.users_of_disks.contains(domu)
     }
 
-    pub(super) fn has_domain(&self, name: &str) -> bool {
+    /// Takes out what belongs to other domUs.
+    pub(super) fn apply_to(&self, it: &mut Inventory) {
         // A domain is called `(null)` while it is created or destroyed, so it may be of any domU.
-        name == "(null)" || domu_of(name).is_some_and(|domu| self.has_domu(&domu))
+        it.domains.retain(|domain| {
+            domain.name == "(null)" || domu_of(&domain.name).is_some_and(|it| self.has_domu(&it))
+        });
+        it.state_entries.retain(|entry| self.has_domu(&entry.domu));
+        it.table_entries.retain(|entry| self.has_domu(&entry.domu));
+        it.marks.retain(|domu, _| self.has_domu(domu));
+        it.taken_over.retain(|domu, _| self.has_domu(domu));
+        it.last_seen_elsewhere.retain(|domu| self.has_domu(domu));
+        for list in it.received_lists.values_mut() {
+            list.domus.retain(|domu, _| self.has_domu(domu));
+        }
+        it.replicas.retain(|it| self.has_resource(&it.resource));
+        it.configured.retain(|it| self.has_resource(&it.resource));
+        it.last_primaries.retain(|name, _| self.has_resource(name));
+        it.last_replicated.retain(|name, _| self.has_resource(name));
+        it.peers_not_shown_by_kernel
+            .retain(|(name, _)| self.has_resource(name));
     }
 
     pub(super) fn has_resource(&self, name: &ResourceName) -> bool {
@@ -64,9 +81,7 @@ fn users_of_disks(
     if scope.domus.is_empty() || scope.includes_health {
         return Vec::new();
     }
-    let (asked, others): (Vec<&ConfigSummary>, Vec<&ConfigSummary>) = configs
-        .iter()
-        .partition(|config| scope.includes(&config.domu));
+    let (asked, others): (Vec<_>, Vec<_>) = configs.iter().partition(|it| scope.includes(&it.domu));
     let disks: HashSet<&ResourceName> = asked.iter().flat_map(|config| &config.resources).collect();
     others
         .into_iter()

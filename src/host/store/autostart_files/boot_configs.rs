@@ -34,24 +34,18 @@ pub(crate) fn configs(
     host_state: &HostState,
 ) -> Result<Vec<NamedConfig>, Message> {
     let files = config_file_names(system)?;
-    let paths: Vec<String> = files
-        .iter()
-        .map(|file| format!("{FOLDER}/{file}"))
-        .collect();
-    let mut found = plan_starts(system, host_state, paths.clone());
+    let paths = Vec::from_iter(files.iter().map(|file| format!("{FOLDER}/{file}")));
+    let mut found = plan_starts(system, host_state, &paths);
     for rivals in rivals_of_boot_files(system, host_state, &paths, &found) {
         for planned in &mut found {
-            if planned
-                .as_ref()
-                .is_ok_and(|start| rivals.rules_out(&start.path))
+            if let Ok(start) = planned
+                && rivals.rules_out(&start.path)
             {
                 *planned = Err(rivals_error(&rivals));
             }
         }
     }
-    if domus_of(&found).len() < found.iter().flatten().count() {
-        refuse_remaining_duplicates(&mut found);
-    }
+    refuse_remaining_duplicates(&mut found);
     let in_folder = domus_of(&found);
     refuse_disks_of_others(system, host_state, &mut found);
     let mut configs: Vec<NamedConfig> = files.into_iter().zip(found).collect();
@@ -63,11 +57,7 @@ pub(crate) fn configs(
 }
 
 fn domus_of(found: &[Result<PlannedStart, ConfigError>]) -> HashSet<DomuName> {
-    found
-        .iter()
-        .flatten()
-        .map(|start| start.domu.clone())
-        .collect()
+    HashSet::from_iter(found.iter().flatten().map(|start| start.domu.clone()))
 }
 
 /// The rivals that concern the files at `paths`, which were read as `found`. Usually each file has
@@ -106,14 +96,12 @@ fn refuse_disks_of_others(
 
 /// Lets a domU wait that still has two configs, because one could not be read for the choice.
 fn refuse_remaining_duplicates(found: &mut [Result<PlannedStart, ConfigError>]) {
-    let domus: Vec<DomuName> = found
-        .iter()
-        .flatten()
-        .map(|start| start.domu.clone())
-        .collect();
+    let mut seen = HashSet::new();
+    let mut repeated = Vec::from_iter(found.iter().flatten().map(|start| start.domu.clone()));
+    repeated.retain(|domu| !seen.insert(domu.clone()));
     for planned in found {
         if let Ok(start) = planned
-            && domus.iter().filter(|domu| **domu == start.domu).count() > 1
+            && repeated.contains(&start.domu)
         {
             *planned = Err(read_error(format!("{} has several configs", start.domu)));
         }
@@ -152,10 +140,8 @@ fn other_boot_configs(
         if config.path.starts_with(FOLDER) {
             continue;
         }
-        let at_boot = host_state
-            .placement(system, domu, Some(&config.path))
-            .at_boot;
-        if at_boot != AtBoot::No {
+        let placement = host_state.placement(system, domu, Some(&config.path));
+        if placement.at_boot != AtBoot::No {
             // The order goes by the name of the config file in the peers' lists. A domU that is in
             // none of them is sorted by its own name.
             let name_if_unlisted = domu.as_str();
@@ -168,10 +154,9 @@ fn other_boot_configs(
 
 /// The names of the config files in the folder.
 pub(crate) fn config_file_names(system: &dyn System) -> Result<Vec<String>, Message> {
-    Ok(all_names(system)?
-        .into_iter()
-        .filter(|name| why_ignored(system, name).is_none())
-        .collect())
+    let mut names = all_names(system)?;
+    names.retain(|name| why_ignored(system, name).is_none());
+    Ok(names)
 }
 
 /// The other files in the folder, and why they are not configs. The list is empty if the folder

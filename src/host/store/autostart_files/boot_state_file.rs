@@ -70,7 +70,7 @@ pub(crate) fn forget_decision_if(
     let read_if_outdated = || {
         try_boot_state(system)
             .ok()
-            .filter(|state| is_outdated(state, domu))
+            .filter(|it| is_outdated(it, domu))
     };
     // The first reading avoids a needless lock. Only the second one, under the lock, is changed.
     // `lock` does not wait: it fails if a round has the lock.

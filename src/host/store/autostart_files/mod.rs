@@ -18,6 +18,7 @@ use crate::core::autostart::boot_state::BootState;
 use crate::core::domu_config;
 use crate::core::inventory::damage::OwnFile;
 use crate::host::store::audit::FileAudit;
+use crate::host::store::json_file::JsonFile;
 
 /// The folder with the configs that start at boot.
 pub(crate) const FOLDER: &str = domu_config::BOOT_FOLDER;
@@ -32,5 +33,6 @@ pub(crate) const ROUND_LOCK: &str = "xen-drbd-auto";
 pub(crate) use crate::system::lock::DAEMON_LOCK as DAEMON;
 
 pub(super) fn audit(audit: &mut FileAudit<'_>) {
-    audit.check_json::<BootState>(OwnFile::BootState, BOOT_STATE_FILE);
+    let file = JsonFile::<BootState>::new(BOOT_STATE_FILE);
+    audit.check_json(OwnFile::BootState, file);
 }

@@ -12,6 +12,7 @@ use crate::core::storage::DiskSnapshot;
 use crate::host::act::services::write;
 use crate::host::observe::config_search::domu_of_config;
 use crate::host::observe::domu_configs::ConfigText;
+use crate::host::observe::domu_disks::disk_fault;
 use crate::host::observe::inspect::HostState;
 use crate::msg;
 use crate::system::System;
@@ -51,7 +52,7 @@ pub(crate) fn plan_start(
     host_state: &HostState,
     path: &str,
 ) -> Result<PlannedStart, ConfigError> {
-    plan_starts(system, host_state, vec![path.to_string()]).remove(0)
+    plan_starts(system, host_state, &[path.to_string()]).remove(0)
 }
 
 /// Like [`plan_start`], for the config that the search has found for a domU.
@@ -78,7 +79,7 @@ pub(super) fn rivals_error(rivals: &RivalConfigs) -> ConfigError {
 pub(super) fn plan_starts(
     system: &dyn System,
     host_state: &HostState,
-    paths: Vec<String>,
+    paths: &[String],
 ) -> Vec<Result<PlannedStart, ConfigError>> {
     let open = |path: &String| {
         let file = ConfigText::open(system, path);
@@ -122,15 +123,11 @@ fn check_config(
     if let Some(why) = host_state.drbd.conf_read_error() {
         return Err(read_error(why));
     }
-    let mut disks = Vec::new();
-    let mut faults = Vec::new();
+    let (mut disks, mut faults) = (Vec::new(), Vec::new());
     for disk in &config.disks {
         match host_state.check_disk_for_start(system, disk) {
             Ok(observed) => disks.push(observed),
-            Err(why) => faults.push(format!(
-                "{path}: disk {} ({}): {why}",
-                disk.vdev, disk.target
-            )),
+            Err(why) => faults.push(format!("{path}: {}", disk_fault(disk, &why))),
         }
     }
     if !faults.is_empty() {

@@ -168,10 +168,8 @@ pub(super) fn put_aside(system: &dyn System, saved: &HostRecord) -> Result<(), M
 }
 
 fn damaged(path: &str, why: Message) -> Note {
-    Note::new(
-        why,
-        [advice_to_accept_loss(format!("mv {path} {path}.damaged"))],
-    )
+    let set_aside = format!("mv {path} {path}.damaged");
+    Note::new(why, [advice_to_accept_loss(set_aside)])
 }
 
 impl<'a> OldFiles<'a> {

@@ -304,10 +304,8 @@ fn prepare(
 
 /// Whether a change would outlast a reboot. Only a write shows that.
 pub(crate) fn is_writable(system: &dyn System) -> bool {
-    let prepared = prepare(system, |_| {}, ChangeKind::Rewrite, LOCK_WAIT)
-        .ok()
-        .flatten();
-    prepared.is_some_and(|it| it.before.replace_by(system, &it.after).is_ok())
+    let prepared = prepare(system, |_| {}, ChangeKind::Rewrite, LOCK_WAIT);
+    matches!(prepared, Ok(Some(it)) if it.before.replace_by(system, &it.after).is_ok())
 }
 
 /// Takes in what a process of an earlier release has stored since the migration.
@@ -336,11 +334,8 @@ pub(crate) fn mend(system: &dyn System) {
 pub(crate) fn problem(system: &dyn System) -> Option<HostProblem> {
     if let Err(mut why) = read(system) {
         let what = msg!("no domU starts here: {}", why.what);
-        return Some(HostProblem::new(
-            ProblemKind::RecordLost,
-            what,
-            why.advice.pop(),
-        ));
+        let advice = why.advice.pop();
+        return Some(HostProblem::new(ProblemKind::RecordLost, what, advice));
     }
     let what = msg!("/var and /etc cannot be written: a reboot would lose this host's last notes");
     let is_at_risk = Copies::current(system).is_only_in_memory();

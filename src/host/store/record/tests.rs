@@ -259,17 +259,12 @@ fn a_migration_that_fails_at_any_write_goes_on_later() {
         let whole = read(&host.system).unwrap();
         fs::create_dir_all(host.path(stuck).parent().unwrap()).unwrap();
         host.make_read_only(stuck);
+        let has_safeguards = || read(&host.system).unwrap().has_safeguards_of(&whole);
         mend(&host.system);
-        assert!(
-            read(&host.system).unwrap().has_safeguards_of(&whole),
-            "{stuck}"
-        );
+        assert!(has_safeguards(), "{stuck}");
         host.make_writable(stuck);
         mend(&host.system);
-        assert!(
-            read(&host.system).unwrap().has_safeguards_of(&whole),
-            "{stuck}"
-        );
+        assert!(has_safeguards(), "{stuck}");
         assert!(format_1::is_put_aside(&host.system), "{stuck}");
     }
 }

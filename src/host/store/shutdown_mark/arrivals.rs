@@ -6,7 +6,7 @@ use crate::host::context::Context;
 use crate::host::store::domu_lock::{lock_name, receive_lock_name};
 use crate::host::store::state_file;
 use crate::msg;
-use crate::system::{LockHolder, To};
+use crate::system::LockHolder;
 use std::time::Duration;
 
 /// How long to wait for incoming migrations without `--deadline`.
@@ -32,16 +32,11 @@ pub(crate) fn wait_for_arrivals(context: Context<'_>, us: &HostName, until: Opti
         let Ok(state_file) = state_file::read(system, us) else {
             return;
         };
-        let entries = state_file
-            .state_entries
-            .iter()
-            .filter(|entry| entry.state.is_incoming());
-        let entries: Vec<&StateEntry> = entries.collect();
+        let mut entries = state_file.state_entries;
+        entries.retain(|entry| entry.state.is_incoming());
         let now = system.clock();
-        if entries
-            .iter()
-            .any(|entry| lock_holder_and_source(context, entry).is_some())
-        {
+        let is_worked_on = |entry| lock_holder_and_source(context, entry).is_some();
+        if entries.iter().any(is_worked_on) {
             last_busy = now;
         }
         if entries.is_empty() || now - last_busy >= CONFIRMATION_TIME || poll.is_over() {
@@ -51,9 +46,11 @@ pub(crate) fn wait_for_arrivals(context: Context<'_>, us: &HostName, until: Opti
             has_announced_wait = true;
             let names = entries
                 .iter()
-                .map(|entry| format!("{} ({})", entry.domu, entry.host));
-            let text = msg!("Waiting for incoming migrations: {}", join(names, ", "));
-            context.console.print_message(To::Err, &text);
+                .map(|it| format!("{} ({})", it.domu, it.host));
+            context.err(msg!(
+                "Waiting for incoming migrations: {}",
+                join(names, ", ")
+            ));
         }
         if !poll.pause() {
             return;

@@ -17,7 +17,7 @@ use crate::core::report::command::OwnCommand;
 use crate::core::report::message::Message;
 use crate::core::stored::state_file::Moment;
 use crate::msg;
-use crate::system::{Console, LockHolder, System, To};
+use crate::system::{Console, System, To};
 use std::io;
 use std::path::Path;
 use std::time::Duration;
@@ -39,9 +39,8 @@ pub(crate) const BATCH_LOCK: &str = "all";
 /// Why this host counts as shutting down; `None` if it stays up. It counts so while
 /// `migrate --shutdown` holds [`BATCH_LOCK`], and if the shutdown mark is set or cannot be read.
 pub(crate) fn why_shutting_down(system: &dyn System) -> Option<String> {
-    if let Some(holder) = system
-        .lock_holder(BATCH_LOCK)
-        .filter(LockHolder::evacuates_for_shutdown)
+    if let Some(holder) = system.lock_holder(BATCH_LOCK)
+        && holder.evacuates_for_shutdown()
     {
         return Some(holder.to_string());
     }
@@ -94,14 +93,12 @@ pub(crate) fn clear_emptied(system: &dyn System) {
 /// process runs, its lock has the same effect.
 pub(crate) fn mark_shutting_down(system: &dyn System, console: &dyn Console) {
     if let Err(why) = write_current_time(system, GOING_DOWN) {
-        console.print_message(
-            To::Err,
-            &msg!(
-                "Warning: cannot write {} ({}): later migrations to this host are not refused",
-                GOING_DOWN,
-                why
-            ),
+        let warning = msg!(
+            "Warning: cannot write {} ({}): later migrations to this host are not refused",
+            GOING_DOWN,
+            why
         );
+        console.print_message(To::Err, &warning);
     }
 }
 
@@ -114,10 +111,8 @@ pub(crate) fn clear_shutdown_mark(system: &dyn System, console: &dyn Console) {
     let path = Path::new(GOING_DOWN);
     let is_set = system.read(path).is_ok_and(|text| !text.is_empty());
     if is_set && let Err(why) = system.replace(path, b"") {
-        console.print_message(
-            To::Err,
-            &msg!("Warning: cannot remove {}: {}", GOING_DOWN, why),
-        );
+        let warning = msg!("Warning: cannot remove {}: {}", GOING_DOWN, why);
+        console.print_message(To::Err, &warning);
     }
 }
 
