@@ -275,9 +275,9 @@ const CHANGING_CALLS: [&str; 12] = [
 fn changing_functions() -> BTreeSet<(String, String)> {
     let mut functions = Vec::new();
     for (file, text) in sources() {
-        // The probe of a file system leaves nothing behind.
-        let is_probe = file.ends_with("write_probe.rs");
-        if !file.starts_with("src/host/") || file.ends_with("tests.rs") || is_probe {
+        // The probe of a file system leaves nothing behind, and no result depends on the cache.
+        let is_harmless = file.ends_with("write_probe.rs") || file.ends_with("parsed_configs.rs");
+        if !file.starts_with("src/host/") || file.ends_with("tests.rs") || is_harmless {
             continue;
         }
         for item in tests_cut(&text).split("\n}\n") {

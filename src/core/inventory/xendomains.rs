@@ -50,26 +50,6 @@ pub enum NoShutdownReason {
     OpenRc,
 }
 
-/// The settings that tell Xen's own script which domUs to shut down. Debian's script has none.
-#[derive(Debug, Default)]
-pub(crate) struct StopSettings<'a> {
-    /// `XENDOMAINS_AUTO_ONLY`: stop only the domUs that xendomains starts.
-    pub auto_only: Option<&'a str>,
-    /// `XENDOMAINS_SHUTDOWN`: the options of `xl shutdown` for each domU. Empty: it is not run.
-    pub shutdown: Option<&'a str>,
-    /// See [`SHUTDOWN_ALL_SETTING`].
-    pub shutdown_all: Option<&'a str>,
-}
-
-impl StopSettings<'_> {
-    /// Whether these settings leave a domU running that is not in the folder of xendomains (`stop`
-    /// in `xendomains.in`). False for a file with none of them, which is Debian's.
-    pub(crate) fn leave_domus_running(&self) -> bool {
-        let skips_shutdown_all = self.shutdown_all.is_none_or(str::is_empty);
-        skips_shutdown_all && (self.auto_only == Some("true") || self.shutdown == Some(""))
-    }
-}
-
 impl NoShutdownReason {
     /// What is wrong, and how to correct it.
     pub(crate) fn describe(&self) -> (Message, Advice) {

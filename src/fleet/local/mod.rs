@@ -171,6 +171,7 @@ impl LocalStatus {
     /// Whether this host has anything under the domU's name, so that it is no typing error.
     pub(crate) fn knows(&self, domu: &Domu<'_>) -> bool {
         let here = domu.here();
+        // More than an entry is a domain, a state entry, a config or a disk.
         here.table_hosts.is_some()
             || here.has_more_than_table_entry()
             || self.host_state.table.faulty_line(&domu.name).is_some()

@@ -7,7 +7,7 @@ use crate::core::config::plain_text;
 use crate::core::domu_config::{CONFIG_COPIES_FOLDER, DomuConfig};
 use crate::core::protocol::hex;
 use crate::core::report::xen::Toolstack;
-use crate::host::store::parsed_configs::ParsedConfigs;
+use crate::host::store::parsed_configs;
 use crate::system::{Call, CallError, Output, System};
 use crate::xen::parse::xm_config;
 use crate::xen::{self, ConfigError};
@@ -117,7 +117,7 @@ impl ConfigReader {
         if self.0.borrow().contains_key(&digest) {
             return true;
         }
-        let Some(config) = ParsedConfigs::open(system).read(&digest) else {
+        let Some(config) = parsed_configs::read(system, &digest) else {
             return false;
         };
         self.0.borrow_mut().insert(digest, Ok(config));
@@ -136,7 +136,7 @@ impl ConfigReader {
         let config =
             config.map_err(|error| error.with_cause_and_no_secrets(&file.path, &file.bytes));
         if let Ok(config) = &config {
-            ParsedConfigs::open(system).save(&file.digest(), config);
+            parsed_configs::save(system, &file.digest(), config);
         }
         self.0.borrow_mut().insert(file.digest(), config);
     }

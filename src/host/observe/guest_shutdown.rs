@@ -2,9 +2,7 @@
 //! warn if nothing does. Without our systemd unit, that is the job of xendomains.
 
 use crate::core::config::settings::shell_value;
-use crate::core::inventory::xendomains::{
-    NoShutdownReason, OPENRC_LOCAL, SHUTDOWN_ALL_SETTING, StopSettings,
-};
+use crate::core::inventory::xendomains::{NoShutdownReason, OPENRC_LOCAL, SHUTDOWN_ALL_SETTING};
 use crate::host::observe::conflicts::{shuts_domus_down, starts_at_boot};
 use crate::host::observe::xendomains::SETTINGS_FILES;
 use crate::system::System;
@@ -33,15 +31,19 @@ pub(super) fn why_no_shutdown(system: &dyn System) -> Option<NoShutdownReason> {
     if let Some(command) = command_to_enable(system) {
         return Some(NoShutdownReason::Disabled(command));
     }
-    let stop = StopSettings {
-        auto_only: shell_value(&settings, "XENDOMAINS_AUTO_ONLY"),
-        shutdown: shell_value(&settings, "XENDOMAINS_SHUTDOWN"),
-        shutdown_all: shell_value(&settings, SHUTDOWN_ALL_SETTING),
-    };
-    if stop.leave_domus_running() && !script.contains(DEBIAN_HELPER) {
+    if leave_domus_running(&settings) && !script.contains(DEBIAN_HELPER) {
         return Some(NoShutdownReason::Settings(file.to_string()));
     }
     None
+}
+
+/// Whether these settings leave a domU running that is not in the folder of xendomains (`stop` in
+/// `xendomains.in`). False for a file with none of them, which is Debian's.
+fn leave_domus_running(settings: &str) -> bool {
+    let skips_last_shutdown = shell_value(settings, SHUTDOWN_ALL_SETTING).is_none_or(str::is_empty);
+    let stops_only_its_own = shell_value(settings, "XENDOMAINS_AUTO_ONLY") == Some("true");
+    let skips_each_shutdown = shell_value(settings, "XENDOMAINS_SHUTDOWN") == Some("");
+    skips_last_shutdown && (stops_only_its_own || skips_each_shutdown)
 }
 
 /// The command that enables xendomains. `None`: it is enabled, or the init system is not known.

@@ -1,6 +1,6 @@
 //! Notes the roles that DRBD shows of the other hosts, for the time when it has lost them.
 
-use crate::core::drbd::DrbdVersion;
+use crate::core::drbd::{DrbdVersion, Replica, ResourceConfig};
 use crate::core::replication::unreplicated_writes::consent_path;
 use crate::core::report::names::{HostName, ResourceName};
 use crate::core::snapshot::DomuSnapshot;
@@ -34,11 +34,26 @@ pub(crate) fn note_without_domains(system: &dyn System, drbd: &DrbdState) {
 /// Notes the roles of one domU's disks, as after its migration.
 pub(crate) fn note_of_domu(system: &dyn System, snapshot: &DomuSnapshot) {
     let disks = &snapshot.replicas;
+    let replicas = Vec::from_iter(disks.iter().map(|it| it.replica.clone()));
+    let configured = Vec::from_iter(disks.iter().map(|it| it.configured.clone()));
+    let is_used_here = &|_: &_| snapshot.running_domain().is_some();
+    let is_kept = |name: &_| snapshot.replica(name).is_none();
+    save_roles(system, &replicas, &configured, is_used_here, is_kept);
+}
+
+/// Of the last Primaries of resources that are not `configured`, only those stay that are kept.
+fn save_roles(
+    system: &dyn System,
+    replicas: &[Replica],
+    configured: &[ResourceConfig],
+    is_used_here: &dyn Fn(&ResourceName) -> bool,
+    is_kept: impl Fn(&ResourceName) -> bool,
+) {
     let stops = LazyCell::new(|| stops_by_resource(system));
     let seen = SeenRoles {
-        replicas: &Vec::from_iter(disks.iter().map(|it| it.replica.clone())),
-        configured: &Vec::from_iter(disks.iter().map(|it| it.configured.clone())),
-        is_used_here: &|_| snapshot.running_domain().is_some(),
+        replicas,
+        configured,
+        is_used_here,
         stops_on: &|name| stops.get(name).cloned().unwrap_or_default(),
     };
     let us = hostname::host(system);
@@ -46,10 +61,9 @@ pub(crate) fn note_of_domu(system: &dyn System, snapshot: &DomuSnapshot) {
         if let Ok(us) = &us {
             last_primary::update_writers(&mut record.last_writers, us, &seen);
         }
-        let records = &mut record.last_primaries;
-        let changed = last_primary::update(records, &seen);
-        records.retain(|name, _| disks.iter().all(|it| it.replica.resource != *name));
-        records.extend(changed);
+        let changed = last_primary::update(&record.last_primaries, &seen);
+        record.last_primaries.retain(|name, _| is_kept(name));
+        record.last_primaries.extend(changed);
     });
 }
 
@@ -72,25 +86,13 @@ fn note_with(system: &dyn System, drbd: &DrbdState, is_used_here: &dyn Fn(&Resou
     if !drbd.read_errors.is_empty() {
         return;
     }
-    let stops = LazyCell::new(|| stops_by_resource(system));
-    let seen = SeenRoles {
-        replicas: &drbd.replicas,
-        configured: &drbd.conf.resources,
-        is_used_here,
-        stops_on: &|name| stops.get(name).cloned().unwrap_or_default(),
-    };
+    let (replicas, configured) = (&drbd.replicas, &drbd.conf.resources);
     let now = Moment::from(system.now()).0;
     let _ = boot_record::update(system, |record| {
         let all = &mut record.watched_peers;
-        *all = watched_peers::update(all, seen.replicas, seen.configured, now);
+        *all = watched_peers::update(all, replicas, configured, now);
     });
-    let us = hostname::host(system);
-    let _ = record::note(system, |record| {
-        if let Ok(us) = &us {
-            last_primary::update_writers(&mut record.last_writers, us, &seen);
-        }
-        record.last_primaries = last_primary::update(&record.last_primaries, &seen);
-    });
+    save_roles(system, replicas, configured, is_used_here, |_| false);
 }
 
 /// For a guest that starts here, which the timer may never see.

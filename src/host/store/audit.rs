@@ -3,7 +3,9 @@
 //! Most code carries on without a damaged file, so that the damage prevents no failover. This
 //! module reports it.
 
-use crate::core::inventory::damage::{DamagedFile, OwnFile};
+use crate::core::inventory::damage::DamagedFile;
+use crate::core::report::advice::Note;
+use crate::core::report::command::OwnCommand;
 use crate::core::report::message::Message;
 use crate::core::report::names::DomuName;
 use crate::host::store::json_file::{JsonFile, owners};
@@ -23,7 +25,8 @@ pub(super) struct FileAudit<'a> {
     failed: Vec<DamagedFile>,
 }
 
-/// Reads the files of all modules, and returns those that are damaged or unreadable.
+/// Reads the files of all modules, and returns those that are damaged or unreadable. Caches are
+/// not among them: they are written anew.
 pub(crate) fn damaged_files(system: &dyn System) -> Vec<DamagedFile> {
     let mut audit = FileAudit {
         system,
@@ -31,11 +34,13 @@ pub(crate) fn damaged_files(system: &dyn System) -> Vec<DamagedFile> {
     };
     autostart_files::audit(&mut audit);
     for domu in owners::<DomuName>(system, caps::FOLDER, ".cap") {
-        audit.check_json(OwnFile::Cap(domu.clone()), caps::record(&domu));
+        let loss = msg!("{} may still be slowed by a migration", domu);
+        audit.check_json(loss, caps::record(&domu));
     }
     for path in [cluster_maintenance::PATH, cluster_maintenance::RUNTIME_PATH] {
-        let file = cluster_maintenance::record(path);
-        audit.check_json(OwnFile::ClusterMaintenance, file);
+        let loss = msg!("the cluster's maintenance does not end here");
+        let end = OwnCommand::EndClusterMaintenance.as_fix_if(msg!("the work is done"));
+        audit.check_json(Note::new(loss, [end]), cluster_maintenance::record(path));
     }
     domu_lists::audit(&mut audit);
     history::audit(&mut audit);
@@ -46,10 +51,11 @@ pub(crate) fn damaged_files(system: &dyn System) -> Vec<DamagedFile> {
 }
 
 impl FileAudit<'_> {
-    /// Reads a file, if it exists. `fault` returns what is wrong with it.
+    /// Reads a file, if it exists. `fault` returns what is wrong with it. `loss` is what that
+    /// means, as for [`DamagedFile::new`].
     pub(super) fn check_file(
         &mut self,
-        file: OwnFile,
+        loss: impl Into<Note>,
         path: &str,
         fault: impl Fn(&[u8]) -> Option<Message>,
     ) {
@@ -59,12 +65,16 @@ impl FileAudit<'_> {
             Err(why) => Some(why.into()),
         };
         if let Some(why) = why {
-            self.failed.push(file.describe_damage(path, &why));
+            self.failed.push(DamagedFile::new(path, &why, loss.into()));
         }
     }
 
-    pub(super) fn check_json<T: DeserializeOwned>(&mut self, kind: OwnFile, file: JsonFile<T>) {
-        self.check_file(kind, &file.path, |bytes| {
+    pub(super) fn check_json<T: DeserializeOwned>(
+        &mut self,
+        loss: impl Into<Note>,
+        file: JsonFile<T>,
+    ) {
+        self.check_file(loss, &file.path, |bytes| {
             let error = serde_json::from_slice::<T>(bytes).err()?;
             Some(at_line(error.line()))
         });
@@ -73,11 +83,11 @@ impl FileAudit<'_> {
     /// Reads a file with one record on each line, and reports the first invalid line.
     pub(super) fn check_lines(
         &mut self,
-        file: OwnFile,
+        loss: impl Into<Note>,
         path: &str,
         is_valid: impl Fn(&[u8]) -> bool,
     ) {
-        self.check_file(file, path, |bytes| {
+        self.check_file(loss, path, |bytes| {
             let mut lines = bytes.split(|byte| *byte == b'\n');
             let index = lines.position(|line| !line.trim_ascii().is_empty() && !is_valid(line))?;
             Some(at_line(index + 1))

@@ -8,7 +8,6 @@
 
 use crate::core::drbd::Replica;
 use crate::core::inventory::HostProblem;
-use crate::core::inventory::damage::OwnFile;
 use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, HostName, ResourceName};
 use crate::core::standby::delivery::{OwnList, timer_problem};
@@ -18,6 +17,7 @@ use crate::host::act::services::exists;
 use crate::host::store::audit::FileAudit;
 use crate::host::store::brief_lock::brief_lock;
 use crate::host::store::json_file::{JsonFile, owners};
+use crate::msg;
 use crate::system::{LockError, LockGuard, System};
 use std::time::Duration;
 
@@ -245,11 +245,12 @@ pub(crate) fn forget(system: &dyn System, domu: &DomuName) -> Result<(), Message
 
 /// Checks that the lists can be read, so that `status` reports a damaged one.
 pub(super) fn audit(audit: &mut FileAudit<'_>) {
-    audit.check_json(OwnFile::OwnList, OWN_LIST);
+    audit.check_json(msg!("it is not known what the standbys have"), OWN_LIST);
+    let loss = |host: &HostName| msg!("a failover guesses until {} sends its list again", host);
     for host in senders(audit.system) {
-        audit.check_json(OwnFile::ReceivedList(host.clone()), list_file(&host));
+        audit.check_json(loss(&host), list_file(&host));
     }
-    for host in owners::<HostName>(audit.system, RECEIVED_FOLDER, ".configs") {
-        audit.check_json(OwnFile::ReceivedList(host.clone()), configs_file(&host));
+    for host in owners(audit.system, RECEIVED_FOLDER, ".configs") {
+        audit.check_json(loss(&host), configs_file(&host));
     }
 }

@@ -4,7 +4,6 @@
 
 use crate::core::batch::deadline::MigrationSpeeds;
 use crate::core::config::settings::SettingsFile;
-use crate::core::inventory::damage::OwnFile;
 use crate::core::memory_stream::options::WireOptions;
 use crate::core::pause::millis;
 use crate::core::report::exit::{CommandResult, Exit};
@@ -15,6 +14,7 @@ use crate::host::context::Context;
 use crate::host::store::audit::FileAudit;
 use crate::host::store::brief_lock::brief_lock;
 use crate::host::store::settings;
+use crate::msg;
 use crate::system::System;
 use std::io;
 use std::path::Path;
@@ -179,7 +179,7 @@ fn append(system: &dyn System, record: &HistoryRecord) -> io::Result<()> {
 
 /// Finds the lines that cannot be parsed, so that `status` reports the damage.
 pub(super) fn audit(audit: &mut FileAudit<'_>) {
-    audit.check_lines(OwnFile::History, PATH, |line| {
+    audit.check_lines(msg!("the history is incomplete"), PATH, |line| {
         serde_json::from_slice::<HistoryRecord>(line).is_ok()
     });
 }

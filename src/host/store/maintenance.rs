@@ -3,7 +3,8 @@
 //! The file survives a reboot, and expires at the time in it.
 
 use crate::cli::common::LONGEST_REASON;
-use crate::core::inventory::damage::OwnFile;
+use crate::core::report::advice::Note;
+use crate::core::report::command::OwnCommand;
 use crate::core::report::message::Message;
 use crate::core::stored::state_file::Moment;
 use crate::host::store::audit::{FileAudit, at_line};
@@ -64,7 +65,9 @@ pub(crate) fn why_host_refuses_domus(system: &dyn System) -> Option<Message> {
 
 /// Reports the file as damaged if it has text that does not begin with a time.
 pub(super) fn audit(audit: &mut FileAudit<'_>) {
-    audit.check_file(OwnFile::Maintenance, PATH, |bytes| {
+    let end = OwnCommand::EndMaintenance.as_fix_if(msg!("it is over"));
+    let loss = Note::new(msg!("this host stays in maintenance"), [end]);
+    audit.check_file(loss, PATH, |bytes| {
         let text = String::from_utf8_lossy(bytes);
         let is_valid = text.trim().is_empty() || parse_end_time(&text).is_some();
         (!is_valid).then(|| at_line(1))

@@ -18,36 +18,23 @@ const FOLDER: &str = "/run/xen-migrate/configs";
 /// `xl` takes defaults from this file, such as the bridge.
 const XL_CONF: &str = "/etc/xen/xl.conf";
 
-/// The cache as it applies to this program and to the present `xl.conf`.
-pub(crate) struct ParsedConfigs<'a> {
-    system: &'a dyn System,
-    /// What the result depends on, apart from the config.
-    circumstances: Sha256,
+/// The file for the config with this digest, as it applies to this program and to the present
+/// `xl.conf`.
+fn file(system: &dyn System, digest: &str) -> JsonFile<DomuConfig> {
+    let xl_conf = system.read(Path::new(XL_CONF)).unwrap_or_default();
+    let key = Sha256::new()
+        .chain_update(env!("CARGO_PKG_VERSION"))
+        .chain_update(xl_conf)
+        .chain_update(digest)
+        .finalize();
+    JsonFile::at(format!("{FOLDER}/{}.json", hex(&key)))
 }
 
-impl<'a> ParsedConfigs<'a> {
-    pub(crate) fn open(system: &'a dyn System) -> ParsedConfigs<'a> {
-        let xl_conf = system.read(Path::new(XL_CONF)).unwrap_or_default();
-        let circumstances = Sha256::new()
-            .chain_update(env!("CARGO_PKG_VERSION"))
-            .chain_update(xl_conf);
-        ParsedConfigs {
-            system,
-            circumstances,
-        }
-    }
+pub(crate) fn read(system: &dyn System, digest: &str) -> Option<DomuConfig> {
+    file(system, digest).known(system)
+}
 
-    pub(crate) fn read(&self, digest: &str) -> Option<DomuConfig> {
-        self.record(digest).known(self.system)
-    }
-
-    /// An error is ignored: without the file, the next reader only takes longer.
-    pub(crate) fn save(&self, digest: &str, config: &DomuConfig) {
-        let _ = self.record(digest).save(self.system, config);
-    }
-
-    fn record(&self, digest: &str) -> JsonFile<DomuConfig> {
-        let key = self.circumstances.clone().chain_update(digest).finalize();
-        JsonFile::at(format!("{FOLDER}/{}.json", hex(&key)))
-    }
+/// An error is ignored: without the file, the next reader only takes longer.
+pub(crate) fn save(system: &dyn System, digest: &str, config: &DomuConfig) {
+    let _ = file(system, digest).save(system, config);
 }

@@ -23,7 +23,6 @@
 //!
 //! The file's first line is a comment.
 
-use crate::core::inventory::damage::OwnFile;
 use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::{Exit, Failure};
 use crate::core::report::names::{DomuName, add_missing};
@@ -286,7 +285,8 @@ pub(crate) fn unlist_before_migration(context: Context<'_>, domu: &DomuName) {
 
 /// Reports the lines that are no comment, and from which nothing can be parsed.
 pub(super) fn audit(audit: &mut FileAudit<'_>) {
-    audit.check_lines(OwnFile::SentAtShutdown, PATH, |line| {
+    let loss = msg!("domUs may not return after an evacuation");
+    audit.check_lines(loss, PATH, |line| {
         let line = &String::from_utf8_lossy(line);
         line.starts_with('#') || EvacuatedDomus::parse(line) != EvacuatedDomus::default()
     });

@@ -6,7 +6,6 @@
 
 use crate::core::config::migrate_tab::MAX_ENTRIES;
 use crate::core::config::{file_error, plain_text};
-use crate::core::inventory::damage::OwnFile;
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;
 use crate::core::report::message::Message;
@@ -286,7 +285,9 @@ fn write(system: &dyn System, text: &str) -> io::Result<()> {
 /// Audits the duplicate. The state file itself needs no audit: if it is damaged, [`read`] fails,
 /// and the command reports that error.
 pub(super) fn audit(audit: &mut FileAudit<'_>) {
-    audit.check_file(OwnFile::StateFileCopy, DUPLICATE_PATH, |bytes| {
+    let copy = Advice::Fix(format!("cp {PATH} {DUPLICATE_PATH}"));
+    let loss = Note::new(msg!("the state file has no duplicate"), [copy]);
+    audit.check_file(loss, DUPLICATE_PATH, |bytes| {
         let faults = state_file::parse(&plain_text::normalized_text(bytes)).err()?;
         Some(at_line(faults.first()?.line as usize))
     });

@@ -32,8 +32,8 @@ pub(super) fn connect_permit(
     let link = DrbdLink::of(peer, Some(&resource.configured));
     // Until the other host has answered, its role, its changes and its quorum are unknown.
     let mut peer_end = LinkEnd::far_end_of(name, &link);
-    // DRBD may overwrite the end without the quorum. An end without a disk has no data at stake. And
-    // to resume connecting to an absent third only restores the state from before the migration.
+    // DRBD may overwrite the end without the quorum. An end without a disk has no data at stake.
+    // To resume connecting to an absent third only restores the state from before the migration.
     let does_quorum_matter = resource.configured.quorum
         && !link.is_diskless
         && intent != ConnectIntent::ResumeConnecting;

@@ -20,8 +20,6 @@ use std::path::Path;
 pub(crate) struct ConflictingServices {
     /// The configs that xendomains starts, and the saved images that it restores.
     xendomains: Xendomains,
-    /// The text of each config that xendomains starts, in the order of `xendomains.configs`.
-    xendomains_config_texts: Vec<Vec<u8>>,
     /// The resources with which Pacemaker runs domUs, with any agent.
     resources: Vec<PacemakerResource>,
     /// Notes that concern all domUs.
@@ -36,10 +34,6 @@ impl ConflictingServices {
             xendomains: Xendomains::inspect(system),
             ..ConflictingServices::default()
         };
-        for path in &services.xendomains.configs {
-            let bytes = system.read(Path::new(path)).unwrap_or_default();
-            services.xendomains_config_texts.push(bytes);
-        }
         match cib::read(system) {
             Ok(resources) => services.resources = resources,
             Err((path, why)) => {
@@ -80,11 +74,11 @@ impl ConflictingServices {
         let our_path = format!("{}/{file}", autostart_files::FOLDER);
         let our_text = system.read(Path::new(&our_path)).ok();
         let our_path_if_readable = our_text.is_some().then_some(our_path.as_str());
-        let their_paths = self.xendomains.configs.iter();
         let mut notes = Vec::new();
-        for (their_path, their_text) in their_paths.zip(&self.xendomains_config_texts) {
+        for their_path in &self.xendomains.configs {
+            let their_text = system.read(Path::new(their_path)).unwrap_or_default();
             // A link to the config, or a duplicate of it, starts the same domU under any file name.
-            let is_same_text = our_text.as_ref() == Some(their_text);
+            let is_same_text = our_text.as_ref() == Some(&their_text);
             if refers_to_domu(file_name(their_path), file, domu) || is_same_text {
                 let what = msg!("xendomains starts it as well, without checking DRBD");
                 let advice = self

@@ -12,16 +12,10 @@ use crate::system::System;
 use std::collections::BTreeMap;
 
 /// The inquiries for some migrations, collected so that each host is asked only once.
-/// The key is the name that the host has for itself.
+/// The key is the name that the host has for itself. Beside each inquiry stands the end of the
+/// migration that is not this host, by the name under which it is reached.
 #[derive(Default)]
-pub(crate) struct Inquiries(BTreeMap<HostName, InquiryForHost>);
-
-/// What one host is to be asked.
-struct InquiryForHost {
-    /// The end of the migration that is not this host, by the name under which it is reached.
-    peer: HostName,
-    inquiry: Inquiry,
-}
+pub(crate) struct Inquiries(BTreeMap<HostName, (HostName, Inquiry)>);
 
 /// The answers of each host, by the name that it has for itself.
 pub(crate) struct InquiryAnswers(BTreeMap<HostName, Details>);
@@ -38,11 +32,8 @@ impl Inquiries {
     /// The inquiry for the host of this snapshot, which is empty at first.
     fn inquiry_for(&mut self, snapshot: &DomuSnapshot, peer: &HostName) -> &mut Inquiry {
         let entry = self.0.entry(snapshot.host.clone());
-        let for_host = entry.or_insert_with(|| InquiryForHost {
-            peer: peer.clone(),
-            inquiry: Inquiry::default(),
-        });
-        &mut for_host.inquiry
+        let (_, inquiry) = entry.or_insert_with(|| (peer.clone(), Inquiry::default()));
+        inquiry
     }
 
     /// Asks each host its inquiry. `connected` is a peer to which there is a connection already.
@@ -53,7 +44,7 @@ impl Inquiries {
         connected: Option<&RemoteHost<'_>>,
     ) -> InquiryAnswers {
         let mut answers = BTreeMap::new();
-        for (host, InquiryForHost { peer, inquiry }) in self.0 {
+        for (host, (peer, inquiry)) in self.0 {
             if inquiry.is_empty() {
                 continue;
             }

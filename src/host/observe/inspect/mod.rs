@@ -186,11 +186,12 @@ impl HostState {
     pub(crate) fn prefetch_for_many_domus(self, system: &dyn System) -> HostState {
         // This call is only made to fill the cell.
         self.all_configs(system);
-        self.drbd_options.get_or_init(|| {
-            let options = self.drbd.is_84_or_9().then(|| options_in_force(system));
-            // 8.3 cannot show all resources in one call.
-            options.unwrap_or_default()
-        });
+        // 8.3 cannot show all resources in one call.
+        if self.drbd.is_84_or_9() {
+            self.drbd_options.get_or_init(|| options_in_force(system));
+        } else {
+            self.drbd_options.get_or_init(drbd::ShowOutput::default);
+        }
         HostState {
             is_for_many_domus: true,
             ..self

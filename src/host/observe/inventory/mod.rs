@@ -81,11 +81,10 @@ pub(crate) fn take_inventory(
         }
     }
     let known = host_state.left_behind(system);
+    // The advice for a split brain must spare the guests that run here on a shared resource.
     let is_shared = |name: &_| configs.iter().any(|it| it.shared_resources.contains(name));
-    let (own_list, lists) = (
-        host_state.own_list(system),
-        host_state.received_lists(system),
-    );
+    let own_list = host_state.own_list(system);
+    let lists = host_state.received_lists(system);
     let (busy_domus, receiving) = locked_domus(system, &host_state.state_file, &configs);
     let without_options = |entry: &TableEntry| InventoryTableEntry {
         domu: entry.domu.clone(),
@@ -152,7 +151,7 @@ pub(crate) fn take_inventory(
         capacity: None,
     };
     filter.apply_to(&mut inventory);
-    // Xen's service domains are left out. Telling them may run a program.
+    // Domain 0 is this host itself. Xen's service domains are left out too.
     inventory.domains.retain(|domain| {
         let is_in_scope = domu_of(&domain.name).is_none_or(|domu| scope.includes(&domu));
         domain.id != 0 && (!is_in_scope || host_state.is_guest(system, domain))

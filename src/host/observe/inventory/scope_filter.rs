@@ -42,24 +42,25 @@ impl<'a> ScopeFilter<'a> {
     }
 
     /// Takes out what belongs to other domUs.
-    pub(super) fn apply_to(&self, it: &mut Inventory) {
+    pub(super) fn apply_to(&self, all: &mut Inventory) {
         // A domain is called `(null)` while it is created or destroyed, so it may be of any domU.
-        it.domains.retain(|domain| {
+        all.domains.retain(|domain| {
             domain.name == "(null)" || domu_of(&domain.name).is_some_and(|it| self.has_domu(&it))
         });
-        it.state_entries.retain(|entry| self.has_domu(&entry.domu));
-        it.table_entries.retain(|entry| self.has_domu(&entry.domu));
-        it.marks.retain(|domu, _| self.has_domu(domu));
-        it.taken_over.retain(|domu, _| self.has_domu(domu));
-        it.last_seen_elsewhere.retain(|domu| self.has_domu(domu));
-        for list in it.received_lists.values_mut() {
+        all.state_entries.retain(|entry| self.has_domu(&entry.domu));
+        all.table_entries.retain(|entry| self.has_domu(&entry.domu));
+        all.marks.retain(|domu, _| self.has_domu(domu));
+        all.taken_over.retain(|domu, _| self.has_domu(domu));
+        all.last_seen_elsewhere.retain(|domu| self.has_domu(domu));
+        for list in all.received_lists.values_mut() {
             list.domus.retain(|domu, _| self.has_domu(domu));
         }
-        it.replicas.retain(|it| self.has_resource(&it.resource));
-        it.configured.retain(|it| self.has_resource(&it.resource));
-        it.last_primaries.retain(|name, _| self.has_resource(name));
-        it.last_replicated.retain(|name, _| self.has_resource(name));
-        it.peers_not_shown_by_kernel
+        all.replicas.retain(|it| self.has_resource(&it.resource));
+        all.configured.retain(|it| self.has_resource(&it.resource));
+        all.last_primaries.retain(|name, _| self.has_resource(name));
+        all.last_replicated
+            .retain(|name, _| self.has_resource(name));
+        all.peers_not_shown_by_kernel
             .retain(|(name, _)| self.has_resource(name));
     }
 

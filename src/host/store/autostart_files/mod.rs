@@ -16,9 +16,9 @@ pub(crate) use planned_start::{PlannedStart, copy_config, plan_start, plan_start
 
 use crate::core::autostart::boot_state::BootState;
 use crate::core::domu_config;
-use crate::core::inventory::damage::OwnFile;
 use crate::host::store::audit::FileAudit;
 use crate::host::store::json_file::JsonFile;
+use crate::msg;
 
 /// The folder with the configs that start at boot.
 pub(crate) const FOLDER: &str = domu_config::BOOT_FOLDER;
@@ -33,6 +33,6 @@ pub(crate) const ROUND_LOCK: &str = "xen-drbd-auto";
 pub(crate) use crate::system::lock::DAEMON_LOCK as DAEMON;
 
 pub(super) fn audit(audit: &mut FileAudit<'_>) {
-    let file = JsonFile::<BootState>::new(BOOT_STATE_FILE);
-    audit.check_json(OwnFile::BootState, file);
+    let loss = msg!("the decisions of xen-drbd-auto since the boot are lost");
+    audit.check_json(loss, JsonFile::<BootState>::new(BOOT_STATE_FILE));
 }
