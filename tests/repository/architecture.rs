@@ -256,7 +256,7 @@ fn core_touches_nothing() {
 }
 
 /// The calls that change a file, take a lock, or start a daemon.
-const CHANGING_CALLS: [&str; 12] = [
+const CHANGING_CALLS: [&str; 13] = [
     "system.replace(",
     "system.overwrite(",
     "system.remove(",
@@ -264,6 +264,7 @@ const CHANGING_CALLS: [&str; 12] = [
     "spawn_daemon",
     "write(system",
     "delete(system",
+    "delete_or_log(system",
     ".save(system",
     ".save_if_changed(system",
     ".save_or_log(system",
