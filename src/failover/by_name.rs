@@ -16,7 +16,7 @@ use crate::core::inventory::InventoryScope;
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::{CommandResult, Exit};
-use crate::core::report::names::{DomuName, HostName, has_host, join, unique};
+use crate::core::report::names::{DomuName, HostName, join, unique};
 use crate::core::stored::failover_result::FailoverResult;
 use crate::fleet::own_inventory;
 use crate::host::context::Context;
@@ -99,7 +99,7 @@ fn extend_declaration(context: Context<'_>, fleet: &Fleet, started: &DomuName, d
     let mut domus = other_running_domus(context, fleet, started);
     domus.retain(|domu| {
         let absent = domu.here().absent_hosts_not_declared_dead();
-        absent.iter().any(|host| has_host(&hosts, host))
+        absent.iter().any(|host| hosts.contains(host))
     });
     if !domus.is_empty() && survey::may_still_be_dead(context, &hosts) {
         let addition = Declaration {

@@ -11,7 +11,7 @@ use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::{CommandResult, Exit, Failure};
 use crate::core::report::message::Message;
-use crate::core::report::names::{DomuName, HostName, ResourceName, has_host};
+use crate::core::report::names::{DomuName, HostName, ResourceName};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::{DiskDoubt, StartCause};
 use crate::failover::job::Job;
@@ -73,7 +73,7 @@ pub(super) fn heard_by_cluster(system: &dyn System, dead: &[HostName]) -> Option
     match cluster_daemons::heard_hosts(system, &config) {
         Some(heard) => dead
             .iter()
-            .find(|host| has_host(&heard, host))
+            .find(|host| heard.contains(host))
             .map(still_heard),
         None => Some(Note::new(
             msg!("neither Pacemaker nor Corosync tells which hosts it hears"),

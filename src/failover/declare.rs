@@ -126,7 +126,7 @@ pub(super) fn save_for_primaries(context: Context<'_>, job: &Job) -> CommandResu
     let entries = state_file::read(system, &us).map_err(failed)?.state_entries;
     if entries
         .iter()
-        .any(|it| it.state.is_in_flight() && it.host.same_host(job.host()))
+        .any(|it| it.state.is_in_flight() && it.host == *job.host())
     {
         return Ok(());
     }
@@ -165,7 +165,7 @@ fn disks_that_must_stay_uncovered<'a>(
     // The host may be the tiebreaker of a shared resource. It could come back and run a domU on
     // that resource. As it has no disk, no UUID here would show that.
     for (tiebreaker, resource) in &declaration.shared_tiebreakers {
-        if tiebreaker.same_host(host) {
+        if tiebreaker == host {
             names.push(resource);
         }
     }
@@ -219,7 +219,7 @@ fn not_covered_earlier<'a>(
     let mut names: Vec<&ResourceName> = names.iter().collect();
     names.retain(|name| has_absent_replica(drbd, name, host));
     for dead in drbd.dead_peers(system, &dead_hosts::read(system), &names) {
-        if dead.host.same_host(host) && dead.check_still_counts().is_ok() {
+        if dead.host == *host && dead.check_still_counts().is_ok() {
             names.retain(|name| **name != dead.resource);
         }
     }

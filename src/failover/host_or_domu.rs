@@ -3,7 +3,7 @@
 use crate::cli::migrate::DomuArgument;
 use crate::cli::xen_migrate::FailoverArgs;
 use crate::core::report::exit::{CommandResult, Exit, Failure};
-use crate::core::report::names::{DomuName, HostName, has_host, unique};
+use crate::core::report::names::{DomuName, HostName, unique};
 use crate::core::report::similar::most_similar;
 use crate::host::context::Context;
 use crate::host::observe::{cluster_status, hostname, inspect};
@@ -29,7 +29,7 @@ pub(super) fn named_host(
     let mut hosts = hosts_in_files(system, &us);
     let host_among = |hosts: &[HostName]| {
         let host = name.as_str().parse::<HostName>().ok();
-        host.filter(|host| has_host(hosts, host))
+        host.filter(|host| hosts.contains(host))
     };
     if !is_listed_domu && host_among(&hosts).is_none() {
         hosts.extend(drbd_peers(system, &us));

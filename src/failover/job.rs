@@ -11,7 +11,7 @@ use crate::core::report::advice::Advice;
 use crate::core::report::command::REASON_PLACEHOLDER;
 use crate::core::report::exit::{CommandResult, Exit, Failure};
 use crate::core::report::message::Message;
-use crate::core::report::names::{DomuName, HostName, has_host, unique};
+use crate::core::report::names::{DomuName, HostName, unique};
 use crate::core::start::StartCause;
 use crate::fleet::check_host_name;
 use crate::host::context::Context;
@@ -290,7 +290,7 @@ impl Job {
 
     pub(super) fn hosts_to_probe(&self) -> Vec<HostName> {
         let mut hosts = self.dead.clone();
-        hosts.retain(|host| !has_host(&self.silent, host));
+        hosts.retain(|host| !self.silent.contains(host));
         hosts
     }
 

@@ -23,7 +23,7 @@ use crate::core::drbd::{Replica, Role};
 use crate::core::failover::is_recent_probe;
 use crate::core::fleet::Fleet;
 use crate::core::report::message::Message;
-use crate::core::report::names::{HostName, ResourceName, has_host};
+use crate::core::report::names::{HostName, ResourceName};
 use crate::host::observe::inspect::DrbdState;
 use crate::host::peers::{Peers, signs_of_life};
 use crate::host::store::last_probes;
@@ -124,7 +124,7 @@ impl SilenceCheck {
     pub(super) fn check_probes(&mut self, system: &dyn System) -> Result<(), Message> {
         self.check_no_response(system)?;
         if self.dead_hosts.iter().all(|host| {
-            has_host(&self.fenced_and_silent, host) || self.has_recent_probe(system, host)
+            self.fenced_and_silent.contains(host) || self.has_recent_probe(system, host)
         }) {
             return Ok(());
         }

@@ -9,7 +9,7 @@ use crate::core::fleet::Fleet;
 use crate::core::inventory::Inventory;
 use crate::core::report::advice::Advice;
 use crate::core::report::exit::{CommandResult, Exit, Failure, failed};
-use crate::core::report::names::{HostName, add_host, has_host, join};
+use crate::core::report::names::{HostName, add_missing, join};
 use crate::failover::cluster_checks;
 use crate::failover::job::{FencedBy, Job, Work};
 use crate::fleet::{self, FleetRequest, WithoutKey, inventory_for_failover};
@@ -64,7 +64,7 @@ pub(super) fn look_again(
 ) -> CommandResult<Fleet> {
     let host_state = inspect_host(context).map_err(|it| failed(it.message_after_changes()))?;
     let here = own_inventory(context, job, &host_state)?;
-    let failures = before.others.iter().filter(|it| has_host(absent, &it.host));
+    let failures = before.others.iter().filter(|it| absent.contains(&it.host));
     let request = FleetRequest {
         earlier_failures: failures.cloned().chain(job.earlier_failures()).collect(),
         ..FleetRequest::about(&here, &[], WithoutKey::ConnectAnyway)
@@ -127,7 +127,7 @@ fn survey_after_fence(
         .iter()
         .filter(|node| node.state == NodeState::Offline)
     {
-        add_host(&mut offline, &node.name);
+        add_missing(&mut offline, [node.name.clone()]);
     }
     let fleet = fleet::ask_about_dead(system, here, &offline);
     if let Some(no_answer) = fleet
@@ -140,7 +140,7 @@ fn survey_after_fence(
     offline.retain(|host| fleet.may_be_dead(host));
     let attributes = cluster_status::attributes(system).map_err(failed)?;
     for host in offline.iter().filter(|host| status.is_down(host)) {
-        add_host(&mut job.dead, host);
+        add_missing(&mut job.dead, [host.clone()]);
         job.except.extend(attributes.excepted_domus(host));
     }
     job.silent = offline;
@@ -151,7 +151,7 @@ fn check_are_down(context: Context<'_>, fleet: &Fleet, dead: &[HostName]) -> Com
     // An unknown name is an error only for the first host, which in `failover ALL` is that of
     // `--host`. The plan warns of the others.
     if let Some(host) = dead.first()
-        && !has_host(&cluster_status::members(context.system), host)
+        && !cluster_status::members(context.system).contains(host)
     {
         fleet::check_host_name(fleet, host)?;
     }

@@ -54,11 +54,7 @@ fn take_back_elsewhere(context: Context<'_>, host: &HostName) -> Exit {
         resources.any(|resource| resource.has_host(host) && resource.has_host(other))
     };
     let mut exit = Exit::Done;
-    for other in fleet
-        .others
-        .iter()
-        .filter(|other| !other.host.same_host(host))
-    {
+    for other in fleet.others.iter().filter(|other| other.host != *host) {
         let why_not_ended = match &other.answer {
             Ok(there) if there.has_declared_dead(host) => {
                 let peer = RemoteHost::new(context.system, &fleet.here.host, &other.host);

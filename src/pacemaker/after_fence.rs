@@ -56,7 +56,7 @@ pub(super) fn run(context: Context<'_>) -> Result<(), Message> {
     let mut records = current_records(system, &us, &status)?;
     // A failover that keeps failing, perhaps slowly, must not hold up that of a later death.
     records.sort_by_key(|record| record.failed_attempts);
-    let is_coordinator = status.coordinator().is_some_and(|host| host.same_host(&us));
+    let is_coordinator = status.coordinator() == Some(&us);
     for index in 0..records.len() {
         if is_our_turn(system, &status, &records[index], is_coordinator) {
             fail_over(context, &us, &mut records[index], is_coordinator);
@@ -83,7 +83,7 @@ fn current_records(
     for node in status
         .nodes
         .iter()
-        .filter(|node| node.was_fenced && !node.name.same_host(us))
+        .filter(|node| node.was_fenced && node.name != *us)
     {
         let known = earlier
             .iter()

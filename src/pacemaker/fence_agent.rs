@@ -76,7 +76,7 @@ fn list(context: Context<'_>) -> CommandResult<()> {
     );
     let config = cluster_status::our_config(context.system);
     for host in config.map(|config| config.names()).unwrap_or_default() {
-        if !host.same_host(&us) && !table.ways_of(&host).is_empty() {
+        if host != us && !table.ways_of(&host).is_empty() {
             context.console.say(To::Machine, host.as_str());
         }
     }
@@ -117,7 +117,7 @@ fn fence(context: Context<'_>, host: &HostName) -> CommandResult<()> {
 fn switch_off(context: Context<'_>, host: &HostName) -> CommandResult<()> {
     let system = context.system;
     let (table, us) = (power::read_table(system)?, hostname::host(system)?);
-    if us.same_host(host) {
+    if us == *host {
         return Err(failed(msg!(
             "A host cannot switch itself off. Type this on another one."
         )));
@@ -166,7 +166,7 @@ fn switch_off(context: Context<'_>, host: &HostName) -> CommandResult<()> {
     if let Some(first_host) = survivor {
         let data = guard::own_data(system)?;
         data.check_may_win_against(host)?;
-        attempt.turn = data.turn(first_host.same_host(&us));
+        attempt.turn = data.turn(*first_host == us);
     }
     wait_while_lost(system, host, answered_at + attempt.wait())?;
 

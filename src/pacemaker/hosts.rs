@@ -87,7 +87,7 @@ fn monitor(context: Context<'_>) -> Result<(), Message> {
     let others_fenced = status
         .nodes
         .iter()
-        .any(|node| node.was_fenced && !node.name.same_host(&us));
+        .any(|node| node.was_fenced && node.name != us);
     let drbd = cluster_drbd::read(system, &us);
     kept = kept.and(stalled_writes::keep_conf(system, &drbd));
     roles::note_without_domains(system, &drbd);

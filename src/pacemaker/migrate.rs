@@ -62,7 +62,7 @@ pub(super) fn migrate_to(context: Context<'_>, parameters: &AgentParameters) -> 
         return Ok(());
     }
     // Something has gone wrong, but Pacemaker only has to know whether the domU has left.
-    let entry = read_state_entry(context, domu)?.filter(|entry| entry.host.same_host(target));
+    let entry = read_state_entry(context, domu)?.filter(|entry| entry.host == *target);
     let state = entry.map(|entry| entry.state);
     // The domU is running on the target. `migrate_from` does the rest of the cleanup.
     if state == Some(MigrationState::Away) {

@@ -4,7 +4,7 @@ use crate::core::cluster::status::{ClusterStatus, NodeState};
 use crate::core::cluster::switch_check::LevelCheck;
 use crate::core::power::{FencingLevel, LevelReading, PowerTable};
 use crate::core::report::message::{Message, ToMessage};
-use crate::core::report::names::{HostName, has_host};
+use crate::core::report::names::HostName;
 use crate::core::stored::state_file::Moment;
 use crate::host::observe::{cluster_status, hostname};
 use crate::host::store::switch_checks::SwitchChecks;
@@ -18,7 +18,7 @@ const LOCK: &str = "ask-switches";
 pub(crate) fn ask_all(system: &dyn System, members: &[HostName]) -> Result<(), Message> {
     let table = power_tab::read(system).map_err(|why| json_file::refusal(system, why))?;
     let mut ways = Vec::from_iter(&table.ways);
-    ways.retain(|way| has_host(members, &way.host));
+    ways.retain(|way| members.contains(&way.host));
     save(system, &table, &super::read(system, &ways))
 }
 
@@ -47,7 +47,7 @@ fn due_ways<'a>(
     table: &'a PowerTable,
 ) -> Vec<&'a FencingLevel> {
     let nodes = &status.nodes;
-    let Some(position) = nodes.iter().position(|node| node.name.same_host(us)) else {
+    let Some(position) = nodes.iter().position(|node| node.name == *us) else {
         return Vec::new();
     };
     let (checks, now) = (SwitchChecks::read(system), Moment::from(system.now()));
@@ -67,7 +67,7 @@ pub(crate) fn record(
 ) -> Result<(), Message> {
     // The switch of a host that has just died is rightly off, and must be believed at its fence.
     let is_still_up =
-        |host: &HostName| host.same_host(us) || RemoteHost::new(system, us, host).ping().is_ok();
+        |host: &HostName| host == us || RemoteHost::new(system, us, host).ping().is_ok();
     readings.retain(|reading| !reading.is_off() || is_still_up(&reading.way.host));
     save(system, table, &readings)
 }

@@ -84,7 +84,7 @@ fn switch_off(
     ways: &[&FencingLevel],
 ) -> CommandResult {
     let host = &args.host;
-    if hostname::host(context.system)?.same_host(host) {
+    if hostname::host(context.system)? == *host {
         let text = msg!("A host cannot switch itself off. Type this on another one.");
         return Err(Failure::new(Exit::Refused, text));
     }

@@ -11,7 +11,7 @@ use crate::core::inventory::InventoryScope;
 use crate::core::power::{FencingLevel, LevelReading, POWER_TAB, Power, PowerTable, has_power};
 use crate::core::report::advice::Note;
 use crate::core::report::exit::{CommandResult, Exit, Failure, failed};
-use crate::core::report::names::{HostName, has_host};
+use crate::core::report::names::HostName;
 use crate::fleet::{self, FleetRequest, WithoutKey, own_inventory};
 use crate::host::context::Context;
 use crate::host::observe::{cluster_drbd, cluster_status, hostname};
@@ -119,12 +119,12 @@ impl<'a> Guard<'a> {
     }
 
     pub(crate) fn has_seen_up(&self, host: &HostName) -> bool {
-        has_host(&self.living, host)
+        self.living.contains(host)
     }
 
     /// Leaves the switches of this host out of the search for a swap.
     pub(crate) fn skip_switches_of(&mut self, host: &HostName) {
-        self.living.retain(|it| !it.same_host(host));
+        self.living.retain(|it| it != host);
     }
 
     fn reading_of(&self, way: &FencingLevel) -> Option<&LevelReading<'a>> {
@@ -147,7 +147,7 @@ impl<'a> Guard<'a> {
         let heeds_silence = is_bmc_on && matches!(self.ground, Ground::Lost);
         let checks = SwitchChecks::read(self.context.system);
         let mut of_living = Vec::from_iter(&table.ways);
-        of_living.retain(|way| has_host(&self.living, &way.host) && !way.host.same_host(host));
+        of_living.retain(|way| self.living.contains(&way.host) && way.host != *host);
         for reading in self.read(&of_living) {
             let mut fault = reading.fault_if_host_is_up();
             let used_to_answer = checks.of(reading.way).is_some_and(|it| it.has_answered);
@@ -229,7 +229,7 @@ fn is_in_corosync(system: &dyn System, host: &HostName) -> bool {
     let members =
         cluster_status::run_tool(system, "crm_node", &["--partition"]).unwrap_or_default();
     let mut names = members.split_whitespace();
-    names.any(|name| name.parse().is_ok_and(|name| host.same_host(&name)))
+    names.any(|name| name.parse().as_ref() == Ok(host))
 }
 
 pub(crate) fn own_data(system: &dyn System) -> CommandResult<OwnData> {

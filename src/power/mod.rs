@@ -16,7 +16,7 @@ use crate::core::report::advice::Advice;
 use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::{CommandResult, Exit, Failure};
 use crate::core::report::message::Message;
-use crate::core::report::names::{HostName, has_host, join};
+use crate::core::report::names::{HostName, join};
 use crate::core::report::similar::did_you_mean;
 use crate::host::context::Context;
 use crate::host::store::power_tab;
@@ -149,7 +149,7 @@ pub(crate) fn check_wiring(
     for witness in before.witnesses() {
         let is_gone = !after.has_answered(witness)
             && after.no_answer(witness).is_none_or(NoAnswer::is_silence);
-        if is_gone && !has_host(switched, witness) {
+        if is_gone && !switched.contains(witness) {
             let text = msg!(
                 "{} has fallen silent with the switching. {} may name its switch for {}. No domU was started.",
                 witness,

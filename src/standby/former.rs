@@ -7,8 +7,7 @@ use crate::core::report::message::Message;
 use crate::core::stored::former_replica::{FormerReplica, MoveNews};
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::drbd_state;
-use crate::host::store::disk_jobs;
-use crate::host::store::record;
+use crate::host::store::{disk_jobs, record};
 use crate::peer::{PeerError, RemoteHost, ssh};
 use crate::system::System;
 
@@ -29,7 +28,7 @@ pub(super) fn tell_former_hosts(system: &dyn System) -> Result<(), Message> {
         let configured = drbd.configured_resource(&before.resource);
         let replica = drbd.kernel_replica(&before.resource);
         let mut after = before.clone();
-        if before.host.same_host(&us) {
+        if before.host == us {
             // The copy may have been removed or made anew by hand.
             after.has_old_copy = !drbd.read_errors.is_empty()
                 || configured.is_some_and(|it| before.bars(&us, it, replica));

@@ -82,7 +82,7 @@ fn has_come_to_blank_home(
     let lists = host_state.received_lists(system).values();
     let mut homes = lists.filter_map(|list| list.domus.get(domu)?.home.as_ref());
     let is_unclaimed = listed.entry.is_none() && listed.config.is_none() && listed.home.is_none();
-    is_unclaimed && homes.any(|home| home.same_host(&host_state.host))
+    is_unclaimed && homes.any(|home| *home == host_state.host)
 }
 
 /// Every domU that was listed before, has a config, or has a domain.

@@ -14,7 +14,7 @@ use crate::core::protocol::hex;
 use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::{CommandResult, Exit, failed};
 use crate::core::report::message::Message;
-use crate::core::report::names::{DomuName, HostName, ResourceName, add_host, has_host};
+use crate::core::report::names::{DomuName, HostName, ResourceName, add_missing};
 use crate::core::report::xen::Toolstack;
 use crate::core::standby::delivery::{Delivery, DeliveryResult, OwnList, SyncCause, is_due};
 use crate::core::stored::domu_list::{
@@ -33,12 +33,11 @@ use crate::host::cut_links;
 use crate::host::merged_volumes;
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::HostState;
-use crate::host::peers::{self};
+use crate::host::peers;
 use crate::host::placement::end_starts_as_standby;
 use crate::host::remember::inspect_host;
 use crate::host::stale_generations::{self, Disks, own_notes};
-use crate::host::store::domu_lists;
-use crate::host::store::record;
+use crate::host::store::{domu_lists, record};
 use crate::msg;
 use crate::peer::{PeerError, RemoteHost, ssh};
 use crate::standby::former;
@@ -196,7 +195,10 @@ fn send_own_list(
     let mut own = domu_lists::read_own(system);
     let mut standbys = connected_standbys(system, host_state);
     for host in answered {
-        add_host(&mut standbys, host_name_in_table(host_state, host));
+        add_missing(
+            &mut standbys,
+            [host_name_in_table(host_state, host).clone()],
+        );
     }
     // Forget what was sent to a host that is disconnected, so that it gets the list again when it
     // is back.
@@ -225,10 +227,7 @@ fn connected_standbys(system: &dyn System, host_state: &HostState) -> Vec<HostNa
     let mut is_any_connected = false;
     // The hosts with a disk to which DRBD is connected. A tiebreaker gets no domU, but if it sends
     // lists itself, it is a member of the fleet and needs to hear of the others.
-    let sends_lists = |host: &&HostName| {
-        let mut senders = host_state.received_lists(system).keys();
-        senders.any(|sender| sender.same_host(host))
-    };
+    let sends_lists = |host: &&HostName| host_state.received_lists(system).contains_key(*host);
     for replica in &drbd.replicas {
         for link in links(replica, drbd.configured_resource(&replica.resource)) {
             is_any_connected |= link.is_connected();
@@ -237,7 +236,7 @@ fn connected_standbys(system: &dyn System, host_state: &HostState) -> Vec<HostNa
                 .filter(|_| link.is_connected())
                 .filter(sends_lists);
             if let Some(host) = link.connected_host_with_disk().or(member) {
-                add_host(&mut hosts, host_name_in_table(host_state, host));
+                add_missing(&mut hosts, [host_name_in_table(host_state, host).clone()]);
             }
         }
     }
@@ -245,10 +244,10 @@ fn connected_standbys(system: &dyn System, host_state: &HostState) -> Vec<HostNa
     // lead to that host, so it counts as connected while any link is.
     for host in hosts_in_table(host_state) {
         if is_any_connected && !host_state.drbd.is_in_conf(host) {
-            add_host(&mut hosts, host);
+            add_missing(&mut hosts, [host.clone()]);
         }
     }
-    hosts.retain(|host| !host.same_host(&host_state.host));
+    hosts.retain(|host| *host != host_state.host);
     hosts
 }
 
@@ -261,7 +260,7 @@ fn hosts_in_table(host_state: &HostState) -> impl Iterator<Item = &HostName> {
 /// The name by which the table calls a host, for which ssh is set up.
 fn host_name_in_table<'a>(host_state: &'a HostState, host: &'a HostName) -> &'a HostName {
     hosts_in_table(host_state)
-        .find(|other| other.same_host(host))
+        .find(|other| *other == host)
         .unwrap_or(host)
 }
 
@@ -311,7 +310,7 @@ fn deliver(
         // right one. These are added after the digest: they belong to this one sync, not to the
         // list.
         if let SyncCause::Operator { domus, peer } = cause {
-            if peer.as_ref().is_some_and(|peer| !peer.same_host(host)) {
+            if peer.as_ref().is_some_and(|peer| peer != host) {
                 continue;
             }
             transfer.confirmed_domus.clone_from(domus);
@@ -397,7 +396,7 @@ fn transfer_for(
             has_all_disks(host_state, host, record)
         } else {
             let entry = record.entry.as_ref();
-            entry.is_some_and(|entry| has_host(&entry.hosts, host))
+            entry.is_some_and(|entry| entry.hosts.contains(host))
         };
         if is_standby && !record.is_removed {
             transfer.list.domus.insert(domu.clone(), record.clone());
@@ -429,7 +428,7 @@ fn is_half_moved(
     };
     let has_left = |name: &ResourceName| {
         let mut all = moves.iter();
-        all.any(|it| it.resource == *name && it.host.same_host(host))
+        all.any(|it| it.resource == *name && it.host == *host)
     };
     let mut resources = listed.resources.iter();
     !listed.is_removed

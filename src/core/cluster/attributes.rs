@@ -72,9 +72,7 @@ impl NodeAttributes {
     }
 
     pub(crate) fn find(&self, host: &HostName, name: &str) -> Option<&NodeAttribute> {
-        self.0
-            .iter()
-            .find(|it| it.name == name && it.host.same_host(host))
+        self.0.iter().find(|it| it.name == name && it.host == *host)
     }
 
     pub(crate) fn excepted_domus(&self, host: &HostName) -> Vec<DomuName> {

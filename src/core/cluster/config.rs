@@ -2,7 +2,7 @@
 
 use crate::core::cluster::qdevice::{HEURISTIC, Qdevice, SHORT_SYNC_SECONDS, SYNC_SECONDS};
 use crate::core::cluster::watchdog::{SHORT_WATCHDOG_SECONDS, WATCHDOG_SECONDS};
-use crate::core::report::names::{HostName, has_host};
+use crate::core::report::names::HostName;
 use std::net::IpAddr;
 
 pub(crate) const COROSYNC_CONF: &str = "/etc/corosync/corosync.conf";
@@ -120,7 +120,7 @@ impl ClusterConfig {
     }
 
     pub(crate) fn has_member(&self, host: &HostName) -> bool {
-        has_host(&self.names(), host)
+        self.names().contains(host)
     }
 
     /// The host of a pair that survives when both could switch each other off.

@@ -8,7 +8,7 @@ use crate::core::power::POWER_TAB;
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;
 use crate::core::report::message::Message;
-use crate::core::report::names::{HostName, ResourceName, has_host, join, unique};
+use crate::core::report::names::{HostName, ResourceName, join, unique};
 use crate::msg;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -248,7 +248,7 @@ impl ClusterFacts {
             let what = msg!("{} is still in the cluster, and could not be told.", host);
             // Of a host that has replied, the error and its remedy have been printed.
             let mut advice = Vec::new();
-            if has_host(silent, host) {
+            if silent.contains(host) {
                 advice.push(Advice::Do(msg!(
                     "If it has just died, try again when it is fenced. Otherwise stop Pacemaker on its console."
                 )));
@@ -359,7 +359,7 @@ impl ClusterFacts {
     /// The addresses at which the other hosts reach this one's DRBD.
     fn drbd_addresses_of(&self, host: &HostName) -> Vec<IpAddr> {
         let named = self.0.iter().flat_map(|(_, facts)| &facts.drbd_addresses);
-        let own = named.filter(|(name, _)| name.same_host(host));
+        let own = named.filter(|(name, _)| name == host);
         unique(own.map(|(_, address)| *address))
     }
 
@@ -367,7 +367,7 @@ impl ClusterFacts {
         let mut notes = Vec::new();
         for (host, facts) in self.0.iter().filter(|_| !has_watchdog) {
             let mut lacking = self.hosts_where(|_| true);
-            lacking.retain(|other| other != host && !has_host(&facts.switched_hosts, other));
+            lacking.retain(|other| other != host && !facts.switched_hosts.contains(other));
             if !lacking.is_empty() {
                 let what = msg!(
                     "{}: {} has no switch for {}",
@@ -402,7 +402,7 @@ impl ClusterFacts {
             .iter()
             .filter(|(_, facts)| facts.our_config().is_some());
         let mut others = unique(ours.flat_map(|(_, facts)| &facts.online_nodes));
-        others.retain(|host| !has_host(&fleet, host));
+        others.retain(|host| !fleet.contains(host));
         others
     }
 

@@ -42,8 +42,7 @@ pub(crate) struct MachineIdentity {
 
 impl MachineIdentity {
     pub(crate) fn is_called(&self, name: &str) -> bool {
-        name.parse()
-            .is_ok_and(|name| self.names.iter().any(|own| own.same_host(&name)))
+        name.parse().is_ok_and(|name| self.names.contains(&name))
     }
 
     pub(crate) fn is_guest(&self, guest: &Guest) -> bool {

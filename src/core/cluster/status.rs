@@ -117,7 +117,7 @@ impl ClusterStatus {
     }
 
     pub(crate) fn node(&self, host: &HostName) -> Option<&ClusterNode> {
-        self.nodes.iter().find(|node| node.name.same_host(host))
+        self.nodes.iter().find(|node| node.name == *host)
     }
 
     /// Whether Pacemaker runs our resource on that host.

@@ -21,7 +21,7 @@ use crate::core::fleet::{AskedFor, DiskOnHost, Fleet, NoAnswerKind};
 use crate::core::inventory::Reachability;
 use crate::core::replication::absent_host::{NewerData, RunsGuest};
 use crate::core::report::message::Message;
-use crate::core::report::names::{HostName, ResourceName, add_host, has_host, join};
+use crate::core::report::names::{HostName, ResourceName, add_missing, join};
 use crate::msg;
 
 /// The hosts that must be dead for the failover of one domU.
@@ -48,14 +48,14 @@ impl<'a> DeadHosts<'a> {
         for link in forced_disks.iter().flat_map(|disk| &disk.links) {
             for host in &link.hosts {
                 if !link.is_connected() && !fleet.has_answered(host) {
-                    add_host(&mut missing_hosts, host);
+                    add_missing(&mut missing_hosts, [host.clone()]);
                 }
             }
         }
         let mut declared_hosts = facts.named_dead.to_vec();
         match (facts.last_host(), &missing_hosts[..]) {
             (Some(last), _) if was_contacted_in_vain(fleet, last) => {
-                add_host(&mut declared_hosts, last)
+                add_missing(&mut declared_hosts, [last.clone()])
             }
             // With `--dead` the operator has said who is dead, so silence alone implies no host.
             (_, [only]) if declared_hosts.is_empty() && was_contacted_in_vain(fleet, only) => {
@@ -96,7 +96,7 @@ impl<'a> DeadHosts<'a> {
         if let Some(host) = self
             .missing_hosts
             .iter()
-            .find(|host| !has_host(&self.declared_hosts, host))
+            .find(|host| !self.declared_hosts.contains(host))
         {
             return Err(FailoverRefusal::NotNamedDead {
                 host: host.clone(),
@@ -200,7 +200,7 @@ impl<'a> DeadHosts<'a> {
         for host in &self.declared_hosts {
             check_no_witness_reaches(self.facts.fleet, host)?;
         }
-        let is_named = |host: &HostName| has_host(self.facts.named_dead, host);
+        let is_named = |host: &HostName| self.facts.named_dead.contains(host);
         let are_all_named = self.declared_hosts.iter().all(is_named);
         let mut warnings = Vec::new();
         for (witness, doubt) in witness_doubts(self.facts.fleet, &self.declared_hosts) {
@@ -246,7 +246,7 @@ fn is_existing_host(fleet: &Fleet, host: &HostName) -> bool {
         kind,
         Some(NoAnswerKind::NoReaction | NoAnswerKind::NoNetwork)
     );
-    has_address || has_host(&fleet.here.known_hosts(), host)
+    has_address || fleet.here.known_hosts().contains(host)
 }
 
 /// Whether `host` did not react, although there is an address for it and a network to it.
@@ -263,7 +263,7 @@ pub(crate) fn witness_doubts<'a>(
     let doubt = |why: String| msg!("{} may be up: {}", join(dead, ", "), why);
     let mut doubts = Vec::new();
     for (host, no_answer) in fleet.up_without_answer() {
-        if !has_host(dead, host) && !no_answer.is_unsupported_version() {
+        if !dead.contains(host) && !no_answer.is_unsupported_version() {
             doubts.push((host, doubt(format!("{host}: {}", no_answer.in_one_line()))));
         }
     }

@@ -16,7 +16,7 @@ use crate::core::drbd::links::DrbdLink;
 use crate::core::fleet::{DiskOnHost, Domu, DomuOnHost, Fleet, Orphans};
 use crate::core::lifecycle::events::{PlacementChange, PlacementEvent, changes};
 use crate::core::placement::is_home_dead;
-use crate::core::report::names::{DomuName, HostName, ResourceName, add_host, has_host};
+use crate::core::report::names::{DomuName, HostName, ResourceName, add_missing};
 use crate::core::stored::dead_host::DeadHost;
 
 /// What a failover records and reports when it declares hosts dead.
@@ -184,11 +184,11 @@ impl Declaration {
         // This list goes only by the declarations of this host. A start also accepts those of the
         // others.
         for host in &domu.here().absent_hosts_not_declared_dead() {
-            if !has_host(&self.hosts, host)
+            if !self.hosts.contains(host)
                 && fleet.may_be_dead(host)
                 && !is_declared_dead_anywhere(domu, host)
             {
-                add_host(&mut self.other_absent_hosts, host);
+                add_missing(&mut self.other_absent_hosts, [host.clone()]);
             }
         }
     }
@@ -203,7 +203,7 @@ impl Declaration {
                 .iter()
                 .any(|disk| domu.here().disk(disk.name()).is_none());
             if has_other_disk && needs_declaration(fleet, other, &domu.name, &self.hosts) {
-                add_host(&mut self.survivors_to_notify, other.host);
+                add_missing(&mut self.survivors_to_notify, [other.host.clone()]);
             }
         }
     }
@@ -241,7 +241,7 @@ fn has_interrupted_migration(runner: &DomuOnHost<'_>, dead: &[HostName]) -> bool
     if is_standalone_to_dead_host {
         return false;
     }
-    if has_host(dead, &entry.host) {
+    if dead.contains(&entry.host) {
         return true;
     }
     // An entry in flight names the other end of its migration, and that host is not dead.
@@ -275,7 +275,7 @@ fn needs_declaration(
     dead: &[HostName],
 ) -> bool {
     let mut waited_for = other.absent_hosts_not_declared_dead();
-    waited_for.retain(|host| has_host(dead, host));
+    waited_for.retain(|host| dead.contains(host));
     waited_for.iter().any(|dead_host| {
         match saved_declaration(fleet, other.host, dead_host) {
             None => true,
@@ -293,13 +293,13 @@ fn saved_declaration<'a>(
     dead_host: &HostName,
 ) -> Option<&'a DeadHost> {
     let mut declarations = fleet.inventory_of(host)?.dead_hosts.iter();
-    declarations.find(|declaration| declaration.host.same_host(dead_host))
+    declarations.find(|declaration| declaration.host == *dead_host)
 }
 
 /// Whether any host that has answered has declared `host` dead for a disk of the domU.
 fn is_declared_dead_anywhere(domu: &Domu<'_>, host: &HostName) -> bool {
     let mut dead = domu.disks().flat_map(|disk| &disk.dead_hosts);
-    dead.any(|dead| dead.same_host(host))
+    dead.any(|dead| *dead == host)
 }
 
 /// Whether this host could start the domU, and nothing hints at newer data elsewhere. Only then may
@@ -323,7 +323,7 @@ fn is_newest_here(domu: &Domu<'_>, dead: &[HostName]) -> bool {
     let are_only_dead_hosts_absent = here
         .links()
         .filter(|link| !link.is_connected() && !link.is_diskless)
-        .all(|link| link.host().is_some_and(|host| has_host(dead, host)));
+        .all(|link| link.host().is_some_and(|host| dead.contains(host)));
     here.can_start()
         && !here.may_lack_its_shutdown()
         && !may_have_moved

@@ -40,7 +40,7 @@ pub(crate) use refusal::FailoverRefusal;
 use crate::core::drbd::Replica;
 use crate::core::fleet::{DiskOnHost, Domu, DomuOnHost, Fleet};
 use crate::core::report::message::Message;
-use crate::core::report::names::{HostName, ResourceName, has_host};
+use crate::core::report::names::{HostName, ResourceName};
 use crate::core::start::claim::Proof;
 use crate::core::start::{Permit, StartCause};
 use crate::core::stored::state_file::MigrationState;
@@ -155,7 +155,7 @@ pub fn decide(facts: &FailoverFacts<'_>) -> Result<FailoverDecision, FailoverRef
     for (host, no_answer) in facts.fleet.unanswered_hosts() {
         if no_answer.is_unsupported_version() {
             warnings.push(no_answer.describe_with_host(host));
-        } else if !(no_answer.was_not_sent() && has_host(&dead_hosts, host)) {
+        } else if !(no_answer.was_not_sent() && dead_hosts.contains(host)) {
             warnings.push(msg!("{}: unreachable ({})", host, no_answer.detail));
         }
     }
@@ -263,7 +263,7 @@ pub(crate) fn check_confirmed(
     confirmed: &FailoverPlan,
 ) -> Result<(), FailoverRefusal> {
     let (mut dead, mut reasons) = (plan.dead_hosts.iter(), plan.needs_consent_for.iter());
-    if dead.all(|host| has_host(&confirmed.dead_hosts, host))
+    if dead.all(|host| confirmed.dead_hosts.contains(host))
         && reasons.all(|it| confirmed.needs_consent_for.contains(it))
     {
         Ok(())
@@ -298,7 +298,7 @@ impl FailoverFacts<'_> {
             .or(named_dead_with_disk)
             .or(self.named_dead.first())
             .or(first_in_table)
-            .filter(|host| !host.same_host(here.host))
+            .filter(|host| *host != here.host)
     }
 
     /// Whether this host is the domU's home, and nothing shows that the domU has left it.
@@ -316,9 +316,8 @@ impl FailoverFacts<'_> {
     fn may_have_domu(&self, host: &HostName) -> bool {
         let here = self.domu.here();
         here.disks.iter().any(|disk| disk.may_be_on(host))
-            || named_hosts(here)
-                .chain(self.named_dead)
-                .any(|named| named.same_host(host))
+            || self.named_dead.contains(host)
+            || named_hosts(here).any(|named| named == host)
     }
 }
 

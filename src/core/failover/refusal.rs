@@ -10,7 +10,7 @@ use crate::core::report::advice::{self, Advice, Note};
 use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::{Exit, Failure};
 use crate::core::report::message::Message;
-use crate::core::report::names::{DomuName, HostName, ResourceName, add_host, join};
+use crate::core::report::names::{DomuName, HostName, ResourceName, add_missing, join};
 use crate::core::report::xen::Domain;
 use crate::core::stored::state_file::StateEntry;
 use crate::msg;
@@ -298,9 +298,7 @@ fn failover_again(
     condition: Message,
 ) -> Advice {
     let mut dead = named_dead.to_vec();
-    for host in more {
-        add_host(&mut dead, host);
-    }
+    add_missing(&mut dead, more.iter().cloned());
     let command = OwnCommand::Failover {
         domu,
         dead: &dead,

@@ -1,7 +1,7 @@
 //! What stands in for the home of a domU if no file names one. A guess never permits a start.
 
 use crate::core::domu_config::CONFIG_COPIES_FOLDER;
-use crate::core::report::names::{HostName, has_host, sole};
+use crate::core::report::names::{HostName, sole};
 
 use super::HostRecords;
 
@@ -19,7 +19,7 @@ pub(crate) fn is_home_dead(
     dead: &[HostName],
 ) -> bool {
     match home {
-        Some(home) => has_host(dead, home),
+        Some(home) => dead.contains(home),
         None => config_path.is_some_and(|path| path.starts_with(CONFIG_COPIES_FOLDER)),
     }
 }

@@ -16,7 +16,7 @@
 //! the home and none of its files.
 
 use super::HostRecords;
-use crate::core::report::names::{HostName, has_host, unique};
+use crate::core::report::names::{HostName, unique};
 use crate::core::stored::state_file::{MigrationState, StateEntry};
 
 /// Which host is a domU's home.
@@ -34,7 +34,7 @@ pub enum Home {
 /// Whether an entry with these `targets` in the table of `host` is that host's own. A home lists
 /// only other hosts, so an entry that names `host` was copied from the home.
 pub(crate) fn is_own_entry(host: &HostName, targets: &[HostName]) -> bool {
-    !has_host(targets, host)
+    !targets.contains(host)
 }
 
 impl<'a> HostRecords<'a> {
@@ -53,7 +53,7 @@ impl<'a> HostRecords<'a> {
 
     /// Whether this host takes itself for the home, by [`Self::home`].
     pub(crate) fn is_home(&self) -> bool {
-        self.home().is_some_and(|home| home.same_host(self.host))
+        self.home() == Some(self.host)
     }
 
     /// Whether this host is the home, and its table confirms that with an own entry.
@@ -69,7 +69,7 @@ impl<'a> HostRecords<'a> {
 /// The home by the records of these hosts, of which `here` is the first.
 pub(super) fn home_of(here: &HostRecords<'_>, hosts: &[HostRecords<'_>]) -> Home {
     match claimed_homes(hosts)[..] {
-        [home] if home.same_host(here.host) => Home::Here,
+        [home] if home == here.host => Home::Here,
         [home] => Home::On(home.clone()),
         // Nobody claims it, but this host has a table entry or a config that is a copy.
         [] if here.table_hosts.is_some() || here.has_received_config() => Home::Unnamed,
@@ -119,7 +119,7 @@ pub(super) fn unseen_listed_homes<'a>(hosts: &[HostRecords<'a>]) -> Vec<&'a Host
 }
 
 fn has_answered(hosts: &[HostRecords<'_>], host: &HostName) -> bool {
-    hosts.iter().any(|records| records.host.same_host(host))
+    hosts.iter().any(|records| records.host == host)
 }
 
 /// The hosts whose tables have the domU as their own.

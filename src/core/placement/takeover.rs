@@ -14,7 +14,7 @@
 use super::HostRecords;
 use super::guess::sole_silent_host;
 use super::home::{homes_by_table, homes_named_by_takeovers};
-use crate::core::report::names::{HostName, has_host};
+use crate::core::report::names::HostName;
 use crate::core::stored::domu_record::Takeover;
 use crate::core::stored::state_file::MigrationState;
 
@@ -34,9 +34,9 @@ pub(crate) fn needed_takeover(
         return None;
     }
     // A state entry may name the runner, for example its own `Arriving`. The tables are asked then.
-    let other_home = home.filter(|home| !home.same_host(runner.host));
+    let other_home = home.filter(|home| *home != runner.host);
     match other_home.or_else(|| homes_by_table(hosts).next()) {
-        Some(home) => has_host(lost, home).then(|| Takeover {
+        Some(home) => lost.contains(home).then(|| Takeover {
             home: Some(home.clone()),
         }),
         // Nothing names the home, so any lost host may be it.
@@ -54,7 +54,7 @@ fn continued_takeover(hosts: &[HostRecords<'_>], runner: &HostRecords<'_>) -> Op
     }
     // The runner has not proved to be the home, so the record names another host or none.
     let mut homes = homes_by_table(hosts).chain(homes_named_by_takeovers(hosts));
-    let home = homes.find(|home| !home.same_host(runner.host)).cloned();
+    let home = homes.find(|home| *home != runner.host).cloned();
     Some(Takeover { home })
 }
 
@@ -76,7 +76,7 @@ fn proves_to_be_home(hosts: &[HostRecords<'_>], runner: &HostRecords<'_>) -> boo
     }
     // A home need not have a table entry. If a takeover names the runner as the home, a config in
     // its boot folder shows that it is not an empty replacement.
-    let is_named = homes_named_by_takeovers(hosts).any(|home| home.same_host(runner.host));
+    let is_named = homes_named_by_takeovers(hosts).any(|home| home == runner.host);
     is_named && runner.has_config_in_boot_folder()
 }
 

@@ -92,7 +92,7 @@ pub(crate) struct TrustedLevels<'a>(Vec<&'a FencingLevel>);
 impl PowerTable {
     pub(crate) fn ways_of(&self, host: &HostName) -> Vec<&FencingLevel> {
         let ways = self.ways.iter();
-        ways.filter(|way| way.host.same_host(host)).collect()
+        ways.filter(|way| way.host == *host).collect()
     }
 
     /// Whether all its ways would be silent after a power failure.
@@ -205,7 +205,7 @@ impl Switch {
 }
 
 fn is_name_of(host: &HostName, word: &str) -> bool {
-    word.parse().is_ok_and(|name| host.same_host(&name))
+    word.parse().as_ref() == Ok(host)
 }
 
 impl AgentOption {

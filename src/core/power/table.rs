@@ -60,7 +60,7 @@ impl UsedOutlets {
             let (line, owner) = outlets
                 .entry(plug.to_string())
                 .or_insert_with(|| (switch.line, host.clone()));
-            if !owner.same_host(host) {
+            if owner != host {
                 return Err(*line);
             }
         }

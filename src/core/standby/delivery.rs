@@ -131,7 +131,7 @@ impl OwnList {
         let records = self.list.current_records();
         let table_entries = records.filter_map(|(_, listed)| listed.entry.as_ref());
         let mut table_hosts = table_entries.flat_map(|entry| &entry.hosts);
-        self.past_recipients.contains(host) || table_hosts.any(|other| other.same_host(host))
+        self.past_recipients.contains(host) || table_hosts.any(|other| other == host)
     }
 }
 

@@ -10,9 +10,8 @@ use crate::core::domu_config::rivals::UsedDisks;
 use crate::core::inventory::Inventory;
 use crate::core::report::advice::Note;
 use crate::core::report::message::Message;
-use crate::core::report::names::{DomuName, HostName, ResourceName, has_host, join};
-use crate::core::stored::domu_list::other_owners_of;
-use crate::core::stored::domu_list::{DomuList, ListedDomu, ReceivedLists};
+use crate::core::report::names::{DomuName, HostName, ResourceName, join};
+use crate::core::stored::domu_list::{DomuList, ListedDomu, ReceivedLists, other_owners_of};
 use crate::msg;
 
 /// What the lists say about a domU that is down.
@@ -68,7 +67,7 @@ struct RecordInList<'a> {
 /// Decides from the lists of the unseen hosts whether `failover ALL` starts the domU.
 pub(crate) fn select(facts: SelectionFacts<'_>) -> Selection {
     let mut lists: Vec<(&HostName, &DomuList)> = facts.lists.iter().collect();
-    lists.retain(|(host, _)| has_host(facts.unseen_hosts, host));
+    lists.retain(|(host, _)| facts.unseen_hosts.contains(host));
     let records = ranked_records(&lists, facts.domu);
     let Some(deciding) = records.first() else {
         return select_without_record(facts, &lists);
@@ -143,7 +142,7 @@ fn select_without_record(facts: SelectionFacts<'_>, lists: &[(&HostName, &DomuLi
         }
     }
     // A host without a list may have run it.
-    let has_list = |unseen: &HostName| lists.iter().any(|(host, _)| host.same_host(unseen));
+    let has_list = |unseen: &HostName| facts.lists.contains_key(unseen);
     if !facts.unseen_hosts.iter().all(has_list) {
         return Selection::DecideByLocalConfig;
     }

@@ -13,7 +13,7 @@ use crate::core::migration::cleanup;
 use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::CommandResult;
 use crate::core::report::message::Message;
-use crate::core::report::names::{DomuName, HostName, ResourceName, has_host, join};
+use crate::core::report::names::{DomuName, HostName, ResourceName, join};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::stored::state_file::{MigrationState, Moment, StateEntry};
 use crate::failover::facts::CheckedFailover;
@@ -75,7 +75,7 @@ pub(super) fn finish_at_home(
 ) -> CommandResult<Option<Message>> {
     let clean_hosts = end_visits_on_other_hosts(session, fleet, &entry.domu);
     // The host that ran the domU last is usually dead, and then cannot be cleaned up yet.
-    if has_host(&clean_hosts, &entry.host) && unrestored.is_empty() {
+    if clean_hosts.contains(&entry.host) && unrestored.is_empty() {
         update_state_entry(session, entry, Action::RemoveStateEntry)?;
         return Ok(None);
     }
@@ -128,7 +128,7 @@ fn is_visit_from(us: &HostName, entry: &StateEntry, peer: &HostName) -> bool {
         entry.state,
         MigrationState::Visiting | MigrationState::Passed
     );
-    is_visit && (entry.host.same_host(us) || entry.home_for(peer).same_host(us))
+    is_visit && (entry.host == *us || entry.home_for(peer) == us)
 }
 
 /// On a host that is not the domU's home: updates the entry that an earlier migration has left, if
@@ -173,7 +173,7 @@ fn update_earlier_entry(
         // Only the cleanup of a migration is left. Its other host is dead, so this one does its own
         // part alone.
         MigrationState::Cleanup | MigrationState::Visiting
-            if entry.is_unfinished() && has_host(dead_hosts, &entry.host) =>
+            if entry.is_unfinished() && dead_hosts.contains(&entry.host) =>
         {
             let now = Moment::from(session.context.system.now());
             for step in cleanup::steps_without_peer(before, entry, now) {

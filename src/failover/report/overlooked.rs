@@ -9,14 +9,13 @@ use super::{report_left_off, report_not_tried, report_problem};
 use crate::core::drbd::{Replica, Role};
 use crate::core::failover::Plan;
 use crate::core::fleet::{Domu, DomuOnHost, Fleet};
-use crate::core::inventory::Inventory;
-use crate::core::inventory::Reachability;
+use crate::core::inventory::{Inventory, Reachability};
 use crate::core::placement::DesiredState;
 use crate::core::replication::connect;
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;
 use crate::core::report::message::Message;
-use crate::core::report::names::{DomuName, HostName, ResourceName, has_host, join};
+use crate::core::report::names::{DomuName, HostName, ResourceName, join};
 use crate::core::stored::domu_record::StopMark;
 use crate::core::stored::failover_result::FailoverResult;
 use crate::failover::job::Job;
@@ -64,7 +63,7 @@ pub(super) fn report_overlooked_domus(
 fn failovers_on_unasked_hosts(job: &Job, fleet: &Fleet) -> Vec<Advice> {
     let mut hosts = fleet.here.remembered.other_hosts(&fleet.here.host);
     hosts.retain(|host| {
-        !fleet.has_answered(host) && !has_host(job.failed_hosts(), host) && !fleet.may_be_dead(host)
+        !fleet.has_answered(host) && !job.failed_hosts().contains(host) && !fleet.may_be_dead(host)
     });
     let if_standby = |host| {
         failover_all_for(job, fleet, host).when(msg!("{} has disks of {}", host, job.host()))
@@ -99,7 +98,7 @@ fn report_unfinished_disks<'a>(
         let needs_dead_host = disk
             .sites
             .iter()
-            .any(|site| has_host(job.failed_hosts(), &site.host));
+            .any(|site| job.failed_hosts().contains(&site.host));
         for domu in &disk.domus {
             if needs_dead_host && !handled.contains(&domu) && !reported.contains(&domu) {
                 reported.push(domu);
@@ -204,7 +203,7 @@ fn report_incomplete_answers(
         }
     }
     for (host, no_answer) in fleet.up_without_answer() {
-        if !has_host(dead, host) {
+        if !dead.contains(host) {
             let text = cannot_check(no_answer.describe_with_host(host));
             // Without a migration key this host never hears from the others. Then a missing answer
             // is normal, and does not make the result incomplete.
@@ -232,8 +231,8 @@ pub(super) fn report_cut_off_survivors(
 ) {
     let (mut hosts, mut errors) = (Vec::new(), Vec::new());
     for (host, no_answer) in fleet.missing_hosts() {
-        let is_dealt_with = has_host(&job.dead, host)
-            || has_host(&job.silent, host)
+        let is_dealt_with = job.dead.contains(host)
+            || job.silent.contains(host)
             || fleet.here.resource_connected_to(host).is_some();
         if no_answer.is_silence() && !is_dealt_with {
             hosts.push(host.clone());
@@ -253,7 +252,12 @@ pub(super) fn report_cut_off_survivors(
         {
             let mut there = failover_all_for(job, fleet, host);
             // Only the cluster names it.
-            if !has_host(&fleet.here.remembered.other_hosts(&fleet.here.host), host) {
+            if !fleet
+                .here
+                .remembered
+                .other_hosts(&fleet.here.host)
+                .contains(host)
+            {
                 there = there.when(msg!("{} has disks of {}", host, job.host()));
             }
             report_problem(context, Note::new(cannot_check(error), [there]), result);

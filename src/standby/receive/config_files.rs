@@ -64,7 +64,7 @@ impl Standby<'_> {
         let is_needed = self.needs_config_of(domu);
         let is_from_peer = domu_records::read(self.system, domu)
             .config
-            .is_some_and(|received| received.from.same_host(self.peer));
+            .is_some_and(|received| received.from == *self.peer);
         if is_from_peer && !is_needed {
             config_copies::hide(self.system, domu)?;
         }

@@ -25,8 +25,7 @@ use crate::fleet::memory;
 use crate::host::context::Context;
 use crate::host::observe::inspect::{self, HostState};
 use crate::host::peers::roles;
-use crate::host::store::domu_lists;
-use crate::host::store::record;
+use crate::host::store::{domu_lists, record};
 use crate::msg;
 use crate::system::System;
 use std::collections::BTreeMap;
@@ -77,9 +76,7 @@ pub(crate) fn receive_list(
     let disks = host_state.drbd.disks(system, &host_state.host);
     disks.learn([(peer, transfer.left_behind.clone())]);
     let _ = record::note(system, |record| {
-        record
-            .filled_peers
-            .retain(|(_, host)| !host.same_host(peer));
+        record.filled_peers.retain(|(_, host)| host != peer);
     });
     let receipt = standby.take_list(&transfer)?;
     memory::remember_this_host(system, &host_state, &transfer.fleet);

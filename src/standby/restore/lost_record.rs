@@ -67,7 +67,7 @@ fn add_missing(record: &mut HostRecord, here: &Inventory, there: &Inventory) {
     for former in &there.former_replicas {
         let name = &former.resource;
         let is_shared = here.configured.iter().any(|it| it.resource == *name);
-        let is_known = |it: &FormerReplica| it.resource == *name && it.host.same_host(&former.host);
+        let is_known = |it: &FormerReplica| it.resource == *name && it.host == former.host;
         // The moves of the others would outweigh the one that has left an old copy here.
         let mut moves = there.former_replicas.iter();
         let has_left = moves.any(|it| it.is_old_copy(name, &here.host));

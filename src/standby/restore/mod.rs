@@ -31,8 +31,7 @@ use crate::core::stored::state_file::{MigrationState, StateEntry};
 use crate::host::context::Context;
 use crate::host::observe::inspect::HostState;
 use crate::host::placement;
-use crate::host::store::record;
-use crate::host::store::{domu_lists, state_file};
+use crate::host::store::{domu_lists, record, state_file};
 use crate::msg;
 use crate::peer::RemoteHost;
 use crate::system::System;
@@ -209,7 +208,7 @@ impl RestorationPlanner<'_> {
         for there in in_fleet.on_other_answering_hosts() {
             if let Some(visit) = there.state_entry
                 && visit.state == MigrationState::Visiting
-                && visit.home_for(there.host).same_host(us)
+                && visit.home_for(there.host) == us
             {
                 let away = StateEntry::new(domu, MigrationState::Away, there.host, visit.since);
                 self.plan.state_entries.push(away);

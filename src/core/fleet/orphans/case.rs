@@ -8,7 +8,7 @@ use crate::core::fleet::location::Location;
 use crate::core::fleet::on_host::DomuOnHost;
 use crate::core::placement::{DesiredState, Keeper};
 use crate::core::report::message::Message;
-use crate::core::report::names::{HostName, has_host};
+use crate::core::report::names::HostName;
 use crate::core::standby::selection::{Selection, SkipReason};
 use crate::core::stored::domu_record::StopMark;
 use crate::core::stored::state_file::MigrationState;
@@ -49,15 +49,12 @@ impl Domu<'_> {
         }
         // A state file has it on a host that has not answered, and DRBD does not contradict that.
         if let Location::ByStateFile(host) = self.location
-            && !has_host(dead, host)
+            && !dead.contains(host)
         {
             return OrphanCase::MaybeRunningOn(vec![host.clone()]);
         }
         // It has migrated to or from a dead host, or was doing so.
-        if self
-            .state_entries()
-            .any(|entry| has_host(dead, &entry.host))
-        {
+        if self.state_entries().any(|entry| dead.contains(&entry.host)) {
             return self.wanted_unless_disks_differ(start_on);
         }
         let has_home_answered = self.hosts.iter().any(DomuOnHost::is_home);
@@ -74,7 +71,7 @@ impl Domu<'_> {
     /// host. Only the home knows whether the domU was shut down there.
     fn unread_living_home(&self, dead: &[HostName]) -> Option<&HostName> {
         let (fleet, home) = (self.fleet?, self.home()?);
-        let is_dead = |host: &HostName| has_host(dead, host);
+        let is_dead = |host: &HostName| dead.contains(host);
         let was_on_dead_host = self.should_run_by_list_of(is_dead)
             || self
                 .last_primaries_on_unseen_hosts()
@@ -108,7 +105,7 @@ impl Domu<'_> {
         // Another host may have taken it over without the home's knowledge. That can be a host with
         // its disks that has not answered, and is not dead.
         let mut possible_hosts = self.possible_unseen_hosts();
-        possible_hosts.retain(|host| !has_host(dead, host));
+        possible_hosts.retain(|host| !dead.contains(host));
         if !possible_hosts.is_empty() {
             return OrphanCase::MaybeRunningOn(possible_hosts);
         }

@@ -11,7 +11,7 @@ use crate::core::replication::connect;
 use crate::core::replication::mismatch::HostReplica;
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;
-use crate::core::report::names::{HostName, ResourceName, has_host};
+use crate::core::report::names::{HostName, ResourceName};
 use crate::msg;
 
 /// A host that answers, and is not connected to one disk of the host that would start the domU.
@@ -108,9 +108,7 @@ impl<'a> Domu<'a> {
         let record = &fleet.here.left_behind;
         let mut left = record.entries_of(name).iter().map(|it| &it.data);
         left.any(|it| {
-            it.host.same_host(failed)
-                && it.uuids.is_bitmap_in(own)
-                && record.has_outlived(us, it, false)
+            it.host == *failed && it.uuids.is_bitmap_in(own) && record.has_outlived(us, it, false)
         })
     }
 
@@ -165,11 +163,8 @@ impl<'a> Domu<'a> {
             .exclusive_disk_links()
             .filter(|link| !link.is_connected());
         let mut hosts = lost.flat_map(|link| &link.hosts);
-        let found = hosts.find(|it| {
-            fleet.may_be_dead(it)
-                && !has_host(dead, it)
-                && !last.is_some_and(|last| last.same_host(it))
-        });
+        let found =
+            hosts.find(|it| fleet.may_be_dead(it) && !dead.contains(it) && last != Some(it));
         found.cloned()
     }
 

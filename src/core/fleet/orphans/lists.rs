@@ -9,7 +9,7 @@ use crate::core::fleet::domu::Domu;
 use crate::core::fleet::hosts::{AnswerStatus, Fleet};
 use crate::core::fleet::on_host::DomuOnHost;
 use crate::core::inventory::Inventory;
-use crate::core::report::names::{DomuName, HostName, add_host, has_host};
+use crate::core::report::names::{DomuName, HostName, add_missing};
 use crate::core::standby::selection::{Selection, SelectionFacts, SkipReason, select};
 use std::collections::BTreeSet;
 
@@ -21,7 +21,7 @@ impl Fleet {
         let mut wanted = Vec::new();
         for (host, list) in &self.here.received_lists {
             for (domu, listed) in list.current_records() {
-                if has_host(dead, host) && listed.should_run {
+                if dead.contains(host) && listed.should_run {
                     wanted.push((domu, host, listed));
                 }
             }
@@ -138,7 +138,7 @@ impl Domu<'_> {
             }
             for host in candidates {
                 if self.answer_status(host) != AnswerStatus::Answered {
-                    add_host(&mut unseen, host);
+                    add_missing(&mut unseen, [host.clone()]);
                 }
             }
         }

@@ -38,7 +38,7 @@ use crate::core::placement::Keeper;
 use crate::core::report::advice::Note;
 use crate::core::report::command::OwnCommand;
 use crate::core::report::message::Message;
-use crate::core::report::names::{DomuName, HostName, has_host, unique};
+use crate::core::report::names::{DomuName, HostName, unique};
 use crate::core::standby::selection::SkipReason;
 use crate::core::stored::domu_record::StopMark;
 
@@ -239,8 +239,8 @@ impl Domu<'_> {
             return false;
         };
         self.on(keeper).is_some_and(|there| !there.awaits_autostart)
-            && !self.state_entries().any(|entry| entry.host.same_host(dead))
-            && !self.should_run_by_list_of(|host| host.same_host(dead))
+            && !self.state_entries().any(|entry| entry.host == *dead)
+            && !self.should_run_by_list_of(|host| host == dead)
     }
 
     pub(crate) fn is_orphan(&self, dead: &[HostName]) -> bool {
@@ -254,7 +254,7 @@ impl Domu<'_> {
     /// Whether the domU may have been on that host: a state entry names the host, or a disk has a
     /// replica there and is not connected to it.
     fn depends_on(&self, dead: &HostName) -> bool {
-        self.state_entries().any(|entry| entry.host.same_host(dead))
+        self.state_entries().any(|entry| entry.host == *dead)
             || self
                 .hosts
                 .iter()
@@ -271,7 +271,7 @@ impl Domu<'_> {
         }
         match &self.location {
             // No host that has answered has a domain, but DRBD shows another host as Primary.
-            Location::PrimaryOn(Some(host)) => !has_host(dead, host),
+            Location::PrimaryOn(Some(host)) => !dead.contains(host),
             // The same, but that host's name is unknown, so it need not be one of the dead.
             Location::PrimaryOn(None) => true,
             _ => self
@@ -289,7 +289,7 @@ impl Domu<'_> {
     fn has_domain_that_can_go_on(&self, on_host: &DomuOnHost<'_>, dead: &[HostName]) -> bool {
         let entry_with_dead_host = on_host
             .state_entry
-            .filter(|entry| has_host(dead, &entry.host));
+            .filter(|entry| dead.contains(&entry.host));
         let mut domains = on_host.domains.iter().map(|found| found.domain);
         domains.any(|domain| {
             let was_handed_to_dead_host =

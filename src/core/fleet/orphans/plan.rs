@@ -278,7 +278,7 @@ impl<'a> Domu<'a> {
             .flat_map(|entry| &entry.hosts)
             .collect();
         hosts.sort_by_key(|host| {
-            let position = entry_hosts.iter().position(|named| named.same_host(host));
+            let position = entry_hosts.iter().position(|named| *named == host);
             let there = self.inventory_for_failover(host);
             let may_go_down = there.is_some_and(|it| it.maintenance.is_some() || it.may_go_down);
             let needs_operator = commanded_from.is_some_and(|us| us != host)

@@ -11,7 +11,7 @@ use crate::core::host_facts::network::{LostUplink, Uplink, lost_uplinks};
 use crate::core::inventory::ConfigSummary;
 use crate::core::inventory::capacity::DomuStartNeeds;
 use crate::core::report::message::Message;
-use crate::core::report::names::{HostName, ResourceName, has_host};
+use crate::core::report::names::{HostName, ResourceName};
 use crate::core::report::xen::{DEFAULT_BRIDGE, Toolstack};
 use crate::core::standby::selection::missing_disks;
 use crate::core::storage::volumes::{SharedVolume, first_not_in};
@@ -239,5 +239,5 @@ impl RehearsedGuest<'_, '_> {
 
 /// Whether the domU's table entry on that host names the standby.
 fn entry_names_standby(with_entry: &DomuOnHost<'_>, standby: &HostName) -> bool {
-    has_host(with_entry.table_hosts.unwrap_or_default(), standby)
+    with_entry.table_hosts.unwrap_or_default().contains(standby)
 }

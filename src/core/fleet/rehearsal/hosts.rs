@@ -58,7 +58,7 @@ impl<'a> RehearsedHosts<'a> {
                 domu.on(host)
                     .is_some_and(DomuOnHost::has_more_than_table_entry)
             };
-            if !host.same_host(dead) && guests.iter().any(has_part) {
+            if host != dead && guests.iter().any(has_part) {
                 survivors.push(cut_off_from(inventory, dead));
             }
         }

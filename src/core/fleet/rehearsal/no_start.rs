@@ -62,7 +62,7 @@ impl RehearsedGuest<'_, '_> {
     /// if there is any. `None`: no standby has answered.
     fn obstacle_on_best_standby(&self) -> Option<FailoverObstacle> {
         let is_standby = |on_host: &&DomuOnHost<'_>| {
-            !on_host.host.same_host(self.dead)
+            on_host.host != self.dead
                 && !on_host.disks.is_empty()
                 && !on_host.disks.iter().any(DiskOnHost::is_diskless)
         };
