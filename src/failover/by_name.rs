@@ -3,13 +3,10 @@
 //! Those hosts are then declared dead for the other domUs that run, which would otherwise wait for
 //! them at their next start. The domUs that are still down are only named.
 
-use super::declaration::declare_and_repair;
 use super::declare::save_declaration;
 use super::job::{Job, Work};
 use super::one::{self, End, Start};
-use super::report::commands::failover_all_command;
-use super::report::report_problem;
-use super::{cluster_checks, note_end_of_cleanup, survey, warn_of_maintenance};
+use super::{FailoverRun, cluster_checks, note_end_of_cleanup, survey, warn_of_maintenance};
 use crate::core::failover::Declaration;
 use crate::core::fleet::{DiskOnHost, Domu, Fleet, Orphans};
 use crate::core::inventory::InventoryScope;
@@ -102,10 +99,8 @@ fn extend_declaration(context: Context<'_>, fleet: &Fleet, started: &DomuName, d
         absent.iter().any(|host| hosts.contains(host))
     });
     if !domus.is_empty() && survey::may_still_be_dead(context, &hosts) {
-        let addition = Declaration {
-            is_addition: true,
-            ..declaration_for(fleet, hosts, &domus)
-        };
+        let mut addition = declaration_for(fleet, &hosts, &domus);
+        addition.is_addition = true;
         save_declaration(context, &fleet.here.host, &addition);
     }
 }
@@ -121,11 +116,8 @@ fn name_domus_still_down(
     domus.retain(|domu| domu.name != *started);
     let orphans = Orphans::of(&domus, &lost);
     let on_failed_disks = domus.iter().filter(|it| it.is_down_for_disks_of(&lost[0]));
-    let down = unique(
-        orphans
-            .down_domus()
-            .chain(on_failed_disks.map(|it| &it.name)),
-    );
+    let on_failed_disks = on_failed_disks.map(|it| &it.name);
+    let down = unique(orphans.down_domus().chain(on_failed_disks));
     if down.is_empty() {
         return;
     }
@@ -134,13 +126,13 @@ fn name_domus_still_down(
     let advice = if down.iter().all(|domu| except.contains(domu)) {
         OwnCommand::StatusOfFleet.as_see()
     } else {
-        let command = failover_all_command(&Job {
+        let of_host = Job {
             work: Work::AllInFleet,
             dead: lost,
             except,
             ..job.clone()
-        });
-        Advice::If(msg!("they should run"), command)
+        };
+        Advice::If(msg!("they should run"), of_host.failover_all_command())
     };
     context.print_with_advice(To::Warning, &text, &[advice]);
 }
@@ -176,15 +168,16 @@ fn declare_absent_hosts(context: Context<'_>, job: &Job, domu: &DomuName) -> Com
         }
         let mut domus = other_running_domus(context, &fleet, domu);
         domus.insert(0, fleet.domu(domu));
-        let declaration = declaration_for(&fleet, hosts.to_vec(), &domus);
-        declare_and_repair(context, job, &fleet, &declaration, &mut result);
+        let declaration = declaration_for(&fleet, hosts, &domus);
+        FailoverRun::new(context, job, &fleet, &mut result).declare_and_repair(&declaration);
     }
     let now = Fleet::local(look_here()?);
+    let mut run = FailoverRun::new(context, job, &now, &mut result);
     for found in now.domu(domu).problems() {
-        if found.problem.is_frozen_domu() && result.is_complete() && !job.is_dry_run {
+        if found.problem.is_frozen_domu() && run.result.is_complete() && !job.is_dry_run {
             let note = found.note(&now.here.host);
             let text = msg!("Warning: {}: {}", domu, note.what);
-            report_problem(context, Note::new(text, note.advice), &mut result);
+            run.report_problem(Note::new(text, note.advice));
         }
     }
     Ok(result.exit())
@@ -192,7 +185,7 @@ fn declare_absent_hosts(context: Context<'_>, job: &Job, domu: &DomuName) -> Com
 
 /// The declaration that the failover of the hosts would make for these domUs. They run, so none is
 /// an orphan.
-fn declaration_for(fleet: &Fleet, hosts: Vec<HostName>, domus: &[Domu<'_>]) -> Declaration {
+fn declaration_for(fleet: &Fleet, hosts: &[HostName], domus: &[Domu<'_>]) -> Declaration {
     Declaration::for_failover_all(fleet, hosts, &Vec::from_iter(domus), &Orphans::default())
 }
 

@@ -5,7 +5,7 @@
 
 use crate::core::cluster::status::{ClusterStatus, NodeState};
 use crate::core::cluster::unattended::DisksWithoutPeers;
-use crate::core::failover::FailoverPlan;
+use crate::core::failover::{FailoverPlan, FailoverRefusal};
 use crate::core::fleet::Fleet;
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;
@@ -36,10 +36,8 @@ pub(super) fn wait_until_lost(
     let system = context.system;
     let refused = |note: Note| {
         let text = msg!("{}.\nNo domU was started.", note.what);
-        Err(Failure::of_note(
-            Exit::Refused,
-            Note::new(text, note.advice),
-        ))
+        let note = Note::new(text, note.advice);
+        Err(Failure::of_note(Exit::Refused, note))
     };
     let Some(status) = own_cluster(system).filter(|status| status.has_quorum) else {
         // Without a quorum this host knows too little, so the answers of all count.
@@ -71,10 +69,7 @@ pub(super) fn heard_by_cluster(system: &dyn System, dead: &[HostName]) -> Option
     }
     // Corosync runs on without Pacemaker, as in a maintenance.
     match cluster_daemons::heard_hosts(system, &config) {
-        Some(heard) => dead
-            .iter()
-            .find(|host| heard.contains(host))
-            .map(still_heard),
+        Some(heard) => dead.iter().find(|it| heard.contains(it)).map(still_heard),
         None => Some(Note::new(
             msg!("neither Pacemaker nor Corosync tells which hosts it hears"),
             [Advice::Do(msg!("Try again, or stop both on this host."))],
@@ -83,10 +78,8 @@ pub(super) fn heard_by_cluster(system: &dyn System, dead: &[HostName]) -> Option
 }
 
 fn heard_in(status: &ClusterStatus, dead: &[HostName]) -> Option<Note> {
-    let node = dead
-        .iter()
-        .filter_map(|host| status.node(host))
-        .find(|node| node.state == NodeState::Online)?;
+    let mut nodes = dead.iter().filter_map(|host| status.node(host));
+    let node = nodes.find(|node| node.state == NodeState::Online)?;
     Some(still_heard(&node.name))
 }
 
@@ -104,9 +97,8 @@ pub(super) fn disks_without<'a>(
     let mut dead_hosts = Vec::new();
     for host in dead {
         let has_disk = |name: &&ResourceName| {
-            drbd.absent_links(name)
-                .iter()
-                .any(|link| link.may_lead_to(host))
+            let links = drbd.absent_links(name);
+            links.iter().any(|link| link.may_lead_to(host))
         };
         dead_hosts.push((host, resources.iter().filter(has_disk).collect()));
     }
@@ -151,22 +143,15 @@ pub(super) fn ask(
             }
         },
     };
-    if let Some(why) = disks
-        .resources
-        .iter()
-        .find_map(|name| attributes.why_old(us, name))
-    {
+    if let Some(why) = attributes.why_any_is_old(us, disks.resources) {
         return ClusterVerdict::OldData(why);
     }
     if !is_unattended {
         return why_not_asked.map_or(ClusterVerdict::NoObjection, ClusterVerdict::NotAsked);
     }
     // The operator may have typed that since the cluster's failover has begun.
-    if disks
-        .dead_hosts
-        .iter()
-        .any(|(host, _)| attributes.excepted_domus(host).contains(domu))
-    {
+    let mut dead_hosts = disks.dead_hosts.iter();
+    if dead_hosts.any(|(host, _)| attributes.excepted_domus(host).contains(domu)) {
         return ClusterVerdict::NeedsPerson(msg!("--except has left it out"));
     }
     let status = cluster_status::status(system).unwrap_or_default();
@@ -181,16 +166,14 @@ pub(super) fn check_start(
     drbd: &DrbdState,
     snapshot: &DomuSnapshot,
     plan: &mut FailoverPlan,
-) -> Result<Option<Message>, Note> {
+) -> Result<Option<Message>, FailoverRefusal> {
     // This host may have been fenced itself, and a third replica could start the domU too.
     let standbys = before_joining::connected_hosts(drbd, &Vec::from_iter(snapshot.resources()));
     if !standbys.is_empty()
         && let Some(host) = before_joining::end_own_fence(system, &snapshot.host, &standbys)
     {
-        return Err(Note::new(
-            DiskDoubt::FenceMayStand(host.clone()).describe(),
-            [OwnCommand::Ping(host.as_str()).as_see()],
-        ));
+        let see = OwnCommand::Ping(host.as_str()).as_see();
+        return Err(Note::new(DiskDoubt::FenceMayStand(host).describe(), [see]).into());
     }
 
     let resources = &plan.dead_peer_resources;
@@ -199,20 +182,15 @@ pub(super) fn check_start(
         && !resources.is_empty()
         && let Some(note) = heard_by_cluster(system, &plan.dead_hosts)
     {
-        return Err(note);
+        return Err(note.into());
     }
     let mut shared = snapshot.shared_replicas.iter();
     let disks = DisksWithoutPeers {
         has_shared_resource: shared.any(|it| resources.contains(&it.replica.resource)),
         ..disks_without(drbd, resources, &plan.dead_hosts)
     };
-    match ask(
-        system,
-        &snapshot.host,
-        &snapshot.domu,
-        &disks,
-        job.is_unattended(),
-    ) {
+    let (us, domu) = (&snapshot.host, &snapshot.domu);
+    match ask(system, us, domu, &disks, job.is_unattended()) {
         ClusterVerdict::NoObjection => Ok(None),
         ClusterVerdict::NotAsked(why) => Ok(Some(msg!(
             "Warning: cannot ask the cluster whether the data here is old: {}",
@@ -222,19 +200,7 @@ pub(super) fn check_start(
             plan.needs_consent_for.push(why.clone());
             Ok(Some(msg!("WARNING: {}.", why)))
         }
-        ClusterVerdict::NeedsPerson(why) => {
-            let by_name = OwnCommand::Failover {
-                domu: &snapshot.domu,
-                dead: &job.dead,
-                reason: None,
-            };
-            Err(Note::new(
-                why,
-                [by_name
-                    .as_fix_if(msg!("its last writes may be lost"))
-                    .accepting_old_data()],
-            ))
-        }
+        ClusterVerdict::NeedsPerson(why) => Err(FailoverRefusal::NeedsConsent(why)),
     }
 }
 

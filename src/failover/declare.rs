@@ -8,8 +8,9 @@
 
 use super::cluster_checks::{self, ClusterVerdict};
 use super::job::Job;
+use super::{FailoverRun, note_end_of_cleanup, tell_cluster};
 use crate::core::domu_config::BOOT_FOLDER;
-use crate::core::drbd::{DrbdVersion, Role};
+use crate::core::drbd::{DrbdVersion, Replica, Role};
 use crate::core::failover::Declaration;
 use crate::core::report::advice::Advice;
 use crate::core::report::exit::{CommandResult, Exit, failed};
@@ -28,6 +29,7 @@ use crate::host::stale_generations::own_notes;
 use crate::host::start_facts::WantedStart;
 use crate::host::store::{dead_hosts, history, remembered_fleet, state_file};
 use crate::migration::session::Session;
+use crate::migration::{recover, replicas};
 use crate::msg;
 use crate::start::inquiry::PeerQuery;
 use crate::start::procedure::Starter;
@@ -36,11 +38,74 @@ use crate::start::single;
 use crate::system::{System, To};
 use std::collections::BTreeMap;
 
-/// The disks of which a dead host has a replica, by whether they are ahead of it.
-struct DiskProofs<'a> {
-    /// Each with the bitmap UUIDs that prove it.
-    ahead: BTreeMap<ResourceName, BitmapUuids>,
-    not_ahead: Vec<&'a ResourceName>,
+impl FailoverRun<'_> {
+    /// What a typed `failover ALL` does as soon as it is accepted, before any start. `dead` are the
+    /// hosts that show no sign of life. After a fence, each host ends its stalls by itself.
+    pub(super) fn prepare(&mut self, dead: &[HostName]) {
+        let (context, job) = (self.context, self.job);
+        if job.is_dry_run || job.is_unattended() {
+            return;
+        }
+        if self.fleet.here.has_stall_by(dead) {
+            // What stays stalled is tried again with the declaration, which then counts it.
+            let earlier_count = self.result.problems.len();
+            self.end_stalls(dead);
+            self.result.problems.truncate(earlier_count);
+        }
+        // The other domUs must start all the same. This is tried again with the declaration.
+        if let Err(failure) = tell_cluster::keep_excepted_off(context.system, job, self.fleet) {
+            context.err(failure.text());
+        }
+    }
+
+    /// Ends the stalls, saves the declaration, and tells the cluster.
+    pub(super) fn declare_and_repair(&mut self, declaration: &Declaration) {
+        let (context, job) = (self.context, self.job);
+        let (us, dead) = (self.us(), &declaration.hosts[..]);
+        if job.is_dry_run {
+            return;
+        }
+        self.result.has_changed |= !dead.is_empty();
+        // After a signal or the deadline nothing more is changed, so the declaration is left undone.
+        if context.should_stop() {
+            return note_end_of_cleanup(self.result, us, Exit::PartlyFailed);
+        }
+        // A stalled disk has not got ahead of the dead host, so the declaration would leave it out.
+        if self.fleet.here.has_stall_by(dead) {
+            self.end_stalls(dead);
+        }
+        let exit = self.save_and_repair(declaration);
+        note_end_of_cleanup(self.result, us, exit);
+        // After the failover of one domU, the cluster must not start all others.
+        if job.is_unattended() || job.domu().is_some() {
+            return;
+        }
+        match tell_cluster::keep_excepted_off(context.system, job, self.fleet) {
+            Ok(()) => self.confirm_deaths(dead),
+            Err(failure) => {
+                context.err(failure.text());
+                self.result.problems.push(failure);
+            }
+        }
+    }
+
+    /// Saves the declaration with the text of `--reason`, and repairs what the death of the hosts has
+    /// left in disorder: their migrations, and the replicas of the survivors.
+    fn save_and_repair(&self, declaration: &Declaration) -> Exit {
+        let (context, us) = (self.context, self.us());
+        let mut exit =
+            save_declaration(context.with_reason(Some(&self.job.reason)), us, declaration);
+        // These migrations could not be ended, because they were waiting for a dead host.
+        for (domu, host) in &declaration.interrupted_migrations {
+            let recovered = context.exit_of(recover::on_host(context, us, domu, host));
+            if recovered != Exit::Done {
+                exit = Exit::Failed;
+            }
+        }
+        // Survivors whose replicas are in different data generations are resynced.
+        let disks = [&declaration.disks[..], &declaration.possibly_stale_disks].concat();
+        exit.combined_with(replicas::repair_generations(context, us, &disks))
+    }
 }
 
 /// Saves the declaration and its takeovers. The disks of stopped domUs first begin a new data
@@ -65,14 +130,17 @@ pub(super) fn save_declaration(
     let drbd = cluster_drbd::read(system, us);
     let mut exit = Exit::Done;
     for host in &declaration.hosts {
-        let proofs = bring_disks_ahead(system, &drbd, &declaration.disks, host);
-        let (covered, mut uncovered) = (proofs.ahead, proofs.not_ahead);
-        uncovered.extend(disks_that_must_stay_uncovered(
-            system,
-            &drbd,
-            declaration,
-            host,
-        ));
+        let (covered, mut uncovered) = bring_disks_ahead(system, &drbd, &declaration.disks, host);
+        // The daemon would start the domUs of these disks, although their data here may be old.
+        let stale = &declaration.possibly_stale_disks;
+        uncovered.extend(not_covered_earlier(system, &drbd, stale, host));
+        // The host may be the tiebreaker of a shared resource. It could come back and run a domU on
+        // that resource. As it has no disk, no UUID here would show that.
+        for (tiebreaker, resource) in &declaration.shared_tiebreakers {
+            if tiebreaker == host {
+                uncovered.push(resource);
+            }
+        }
         // Two domUs may read the same disk, so it can be in both sets. Then its proof counts.
         uncovered.retain(|name| !covered.contains_key(name));
         let mut dead = DeadHost {
@@ -94,8 +162,7 @@ pub(super) fn save_declaration(
             continue;
         }
         system.log(&format!("{host} was called dead"));
-        let text = describe_declaration(declaration, host, uncovered);
-        context.warn(text);
+        context.warn(describe_declaration(declaration, host, uncovered));
     }
     exit
 }
@@ -124,10 +191,8 @@ pub(super) fn save_for_primaries(context: Context<'_>, job: &Job) -> CommandResu
     let us = hostname::host(system)?;
     let drbd = cluster_drbd::read(system, &us);
     let entries = state_file::read(system, &us).map_err(failed)?.state_entries;
-    if entries
-        .iter()
-        .any(|it| it.state.is_in_flight() && it.host == *job.host())
-    {
+    let mut in_flight = entries.iter().filter(|it| it.state.is_in_flight());
+    if in_flight.any(|it| it.host == *job.host()) {
         return Ok(());
     }
     let mut primaries = Vec::new();
@@ -142,34 +207,13 @@ pub(super) fn save_for_primaries(context: Context<'_>, job: &Job) -> CommandResu
     let disks = not_covered_earlier(system, &drbd, &primaries, job.host());
     if !disks.is_empty() {
         let declaration = Declaration {
-            hosts: job.dead.clone(),
             disks: disks.into_iter().cloned().collect(),
             is_unattended: true,
-            ..Declaration::default()
+            ..Declaration::of_hosts(&job.dead)
         };
         save_declaration(context.with_reason(Some(&job.reason)), &us, &declaration);
     }
     Ok(())
-}
-
-/// The disks for which no proof is sought, because this declaration must not cover them for `host`.
-fn disks_that_must_stay_uncovered<'a>(
-    system: &dyn System,
-    drbd: &DrbdState,
-    declaration: &'a Declaration,
-    host: &HostName,
-) -> Vec<&'a ResourceName> {
-    // The daemon would start the domUs of these disks, although their data here may be old.
-    let stale = &declaration.possibly_stale_disks;
-    let mut names = not_covered_earlier(system, drbd, stale, host);
-    // The host may be the tiebreaker of a shared resource. It could come back and run a domU on
-    // that resource. As it has no disk, no UUID here would show that.
-    for (tiebreaker, resource) in &declaration.shared_tiebreakers {
-        if tiebreaker == host {
-            names.push(resource);
-        }
-    }
-    names
 }
 
 /// Warns of the running domUs that no host would start at boot.
@@ -233,14 +277,14 @@ fn has_absent_replica(drbd: &DrbdState, name: &ResourceName, host: &HostName) ->
         .any(|link| link.leads_to(host))
 }
 
-/// Reads which of these disks are ahead of the absent host. This also changes DRBD: on DRBD 9, a
-/// Primary that is not ahead yet is made to begin a new data generation.
+/// Returns the disks that are ahead of the absent host, each with the bitmap UUIDs that prove it, and
+/// those that are not. On DRBD 9, a Primary that is not ahead yet is made to begin a new generation.
 fn bring_disks_ahead<'a>(
     system: &dyn System,
     drbd: &DrbdState,
     names: &'a [ResourceName],
     host: &HostName,
-) -> DiskProofs<'a> {
+) -> (BTreeMap<ResourceName, BitmapUuids>, Vec<&'a ResourceName>) {
     let mut ahead = drbd.bitmap_uuids_of_each(system, &Vec::from_iter(names), host);
     let mut not_ahead = Vec::new();
     for name in names {
@@ -255,24 +299,7 @@ fn bring_disks_ahead<'a>(
             not_ahead.push(name);
         }
     }
-    DiskProofs { ahead, not_ahead }
-}
-
-/// Tries [`bring_disks_ahead`] for each host, and returns whether the disks are now ahead of all of
-/// them. It stops at the first host of which a disk is not.
-fn bring_ahead_of_all(
-    system: &dyn System,
-    drbd: &DrbdState,
-    names: &[ResourceName],
-    hosts: &[HostName],
-) -> bool {
-    for host in hosts {
-        let proofs = bring_disks_ahead(system, drbd, names, host);
-        if !proofs.not_ahead.is_empty() {
-            return false;
-        }
-    }
-    true
+    (ahead, not_ahead)
 }
 
 /// Makes the disks of a stopped domU Primary for a moment, so that they begin a new data
@@ -299,16 +326,24 @@ fn begin_data_generations(
         return Ok(());
     }
     // No promotion is needed if the disks are ahead already, or are Primary and get ahead now.
-    if bring_ahead_of_all(system, drbd, disks, hosts) {
+    let gets_ahead_of = |host| {
+        let (_, not_ahead) = bring_disks_ahead(system, drbd, disks, host);
+        not_ahead.is_empty()
+    };
+    if hosts.iter().all(gets_ahead_of) {
         return Ok(());
     }
     // The declaration was planned before the domU was locked. The disks must still be good, and no
     // other host may be missing, or they would go on without that one too.
-    if !disks
-        .iter()
-        .all(|name| is_up_to_date_with_only_dead_absent(drbd, name, hosts))
-    {
-        return Err(failed(msg!("DRBD has changed meanwhile")));
+    for name in disks {
+        let mut absent = drbd.absent_links(name).into_iter();
+        let is_as_planned = drbd
+            .kernel_replica(name)
+            .is_some_and(Replica::is_up_to_date)
+            && absent.all(|link| hosts.iter().any(|host| link.leads_only_to(host)));
+        if !is_as_planned {
+            return Err(failed(msg!("DRBD has changed meanwhile")));
+        }
     }
     // A later start would take the disks for the newest, without a word.
     let without_peers = cluster_checks::disks_without(drbd, disks, hosts);
@@ -326,16 +361,4 @@ fn begin_data_generations(
     }
     // This demotes the disks again, or returns why the claim has failed.
     starter.give_up(claim).map_err(failed)
-}
-
-/// Whether the disk is UpToDate, and only the dead hosts are absent.
-fn is_up_to_date_with_only_dead_absent(
-    drbd: &DrbdState,
-    name: &ResourceName,
-    dead: &[HostName],
-) -> bool {
-    let mut absent = drbd.absent_links(name).into_iter();
-    drbd.kernel_replica(name)
-        .is_some_and(|replica| replica.is_up_to_date())
-        && absent.all(|link| dead.iter().any(|host| link.leads_only_to(host)))
 }

@@ -1,10 +1,10 @@
 //! Gathers the facts for the failover of one domU, from this host and the others, and has
 //! [`crate::core::failover`] decide on them. The result is a [`CheckedFailover`].
 
-use super::cluster_checks;
-use super::silence;
-use crate::core::failover::FailoverRefusal;
-use crate::core::failover::{self, FailoverDecision, FailoverFacts, FailoverPlan, LocalFacts};
+use super::{cluster_checks, silence};
+use crate::core::failover::{
+    self, FailoverDecision, FailoverFacts, FailoverPlan, FailoverRefusal, LocalFacts,
+};
 use crate::core::fleet::{DiskOnHost, Domu, Fleet};
 use crate::core::inventory::InventoryScope;
 use crate::core::login::key_lines::KeyRights;
@@ -17,8 +17,7 @@ use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::core::start::{DiskDoubt, StartCause};
 use crate::core::storage::all_resources_of;
 use crate::failover::job::{FencedBy, Job};
-use crate::fleet::own_inventory;
-use crate::fleet::{self, FleetRequest, WithoutKey};
+use crate::fleet::{self, FleetRequest, WithoutKey, own_inventory};
 use crate::host::context::Context;
 use crate::host::disk_doubts;
 use crate::host::observe::inspect::HostState;
@@ -131,32 +130,26 @@ pub(super) fn check_failover<'a>(
     let boot_state = autostart_files::boot_state(system, context.console);
     let mut gate = procedure::check(system, host_state, wanted, &boot_state, inquiry)?;
     let snapshot = gate.snapshot(system);
-    let fleet = ask_hosts(context, &gate, &snapshot, job)?;
+    let refused = |refusal: FailoverRefusal| refusal.failure(&planned.domu, &job.dead);
+    let mut fleet = ask_hosts(context, &gate, &snapshot, job)?;
     // The answers may have told of old data, which the gate has to judge.
     let known = gate.host_state.left_behind(system);
-    let resources = all_resources_of(&planned.disks).into_iter();
-    let mut differ = resources.map(|it| {
-        (
-            known.old_generations(it),
-            fleet.here.left_behind.old_generations(it),
-        )
-    });
-    if differ.any(|(before, now)| before != now) {
+    let differs =
+        |name| known.old_generations(name) != fleet.here.left_behind.old_generations(name);
+    if all_resources_of(&planned.disks).into_iter().any(differs) {
         let host_state = host_state.to_cache().inspect(system)?;
         gate = procedure::check(system, &host_state, wanted, &boot_state, inquiry)?;
     }
-    let (mut plan, fleet) = make_plan(context, &gate, fleet, job)?;
-    let warning =
-        cluster_checks::check_start(system, job, &gate.host_state.drbd, &snapshot, &mut plan)
-            .map_err(|note| {
-                FailoverRefusal::NotPermitted(note).failure(&snapshot.domu, &job.dead)
-            })?;
+    let mut plan = make_plan(system, &gate, &mut fleet, job).map_err(refused)?;
+    let drbd = &gate.host_state.drbd;
+    let cluster_warning =
+        cluster_checks::check_start(system, job, drbd, &snapshot, &mut plan).map_err(refused)?;
     let mut checked = CheckedFailover {
         gate,
         snapshot,
         fleet,
         plan,
-        cluster_warning: warning,
+        cluster_warning,
         further_doubts: Vec::new(),
     };
     checked.further_doubts = checked.find_further_doubts(system);
@@ -185,41 +178,36 @@ pub(super) fn local_facts(system: &dyn System, gate: &StartCheck<'_>, job: &Job)
     }
 }
 
-/// Decides on the failover. Returns the plan, and the answers on which it is based.
+/// Decides on the failover. The answers of the witnesses are added to `fleet`.
 fn make_plan(
-    context: Context<'_>,
+    system: &dyn System,
     gate: &StartCheck<'_>,
-    mut fleet: Fleet,
+    fleet: &mut Fleet,
     job: &Job,
-) -> CommandResult<(FailoverPlan, Fleet)> {
-    let local = local_facts(context.system, gate, job);
-    let name = &gate.wanted.planned.domu;
+) -> Result<FailoverPlan, FailoverRefusal> {
+    let local = local_facts(system, gate, job);
     fleet.take_for_probed(&job.silent);
-    add_blank_hosts_left_behind(context.system, gate, &mut fleet);
+    add_blank_hosts_left_behind(system, gate, fleet);
     // The decision may first ask for witnesses, and is then made again with their answers. The loop
     // ends then, because even a witness that fails to answer counts as asked.
     loop {
         // The other threads of a share must learn if a host that is named as dead has
         // responded, to this host or to a witness. This comes first, because a refusal returns.
-        silence::share_responses(context.system, &fleet, &job.dead);
+        silence::share_responses(system, fleet, &job.dead);
         let decision = failover::decide(&FailoverFacts {
-            fleet: &fleet,
-            domu: &fleet.domu(name),
+            fleet,
+            domu: &fleet.domu(&gate.wanted.planned.domu),
             local: &local,
             named_dead: &job.dead,
         });
-        match decision.map_err(|refusal| refusal.failure(name, &job.dead))? {
+        match decision? {
             FailoverDecision::Start(plan) => {
                 if !plan.dead_peer_resources.is_empty() && !job.is_unattended() {
-                    check_is_not_retired(context.system, &fleet).map_err(|why| {
-                        FailoverRefusal::NotPermitted(why).failure(name, &job.dead)
-                    })?;
+                    check_is_not_retired(system, fleet)?;
                 }
-                return Ok((plan, fleet));
+                return Ok(plan);
             }
-            FailoverDecision::AskWitnesses(dead) => {
-                fleet::ask_witnesses(context.system, &mut fleet, &dead);
-            }
+            FailoverDecision::AskWitnesses(dead) => fleet::ask_witnesses(system, fleet, &dead),
         }
     }
 }
@@ -252,10 +240,8 @@ fn check_is_not_retired(system: &dyn System, fleet: &Fleet) -> Result<(), Note> 
                 host
             );
             let setup = OwnCommand::Setup(host.as_str());
-            return Err(Note::new(
-                what,
-                [setup.as_fix_if(msg!("this host is still in the fleet"))],
-            ));
+            let advice = setup.as_fix_if(msg!("this host is still in the fleet"));
+            return Err(Note::new(what, [advice]));
         }
     }
     Ok(())
@@ -300,10 +286,8 @@ fn ask_hosts(
     // promotion and so lacks that protection. So all of its hosts, including the tiebreakers, are
     // asked too, and can then be witnesses of whether beta is up. Being in this list does not
     // oblige a host to answer, as being in `to_ask` does.
-    let links = snapshot
-        .shared_replicas
-        .iter()
-        .flat_map(ResourceSnapshot::links);
+    let shared = snapshot.shared_replicas.iter();
+    let links = shared.flat_map(ResourceSnapshot::links);
     let possible_witnesses: Vec<_> = links.flat_map(|link| link.hosts).collect();
     Ok(fleet::ask_with_optional_hosts(
         context.system,

@@ -1,7 +1,6 @@
 //! A failover as a value. The command line is read once, here, and the processes that a failover
 //! starts get theirs from [`Job::words_for`].
 
-use super::report::commands::failover_all_command;
 use crate::cli::common::{self, BadValue, Verbosity};
 use crate::cli::migrate::DomuArgument;
 use crate::cli::xen_migrate::FailoverArgs;
@@ -115,6 +114,7 @@ impl Job {
                 "--json asks no question. Add: --yes, or --dry-run"
             )));
         }
+        let dead = named_host.iter().chain(&args.host).chain(&args.dead);
         Ok(Job {
             work,
             fenced_by: match (args.unattended, args.power_off) {
@@ -125,13 +125,7 @@ impl Job {
             },
             reason: reason.to_string(),
             is_by_host_name: named_host.is_some(),
-            dead: unique(
-                named_host
-                    .iter()
-                    .chain(&args.host)
-                    .chain(&args.dead)
-                    .cloned(),
-            ),
+            dead: unique(dead.cloned()),
             except: args.except.clone(),
             is_confirmed: args.yes,
             is_dry_run: args.dry_run,
@@ -189,13 +183,6 @@ impl Job {
         Ok(job)
     }
 
-    /// The job after a yes to a question that has called these domUs old.
-    pub(super) fn with_consent_for(&self, domus: &[DomuName]) -> Job {
-        let mut job = self.clone();
-        job.consent.add(domus);
-        job
-    }
-
     /// The domUs on old data that may be offered: all, if a person at a terminal is warned of each
     /// before the question. `--yes` alone is not enough.
     pub(super) fn possible_consent(&self, context: Context<'_>) -> &Consent {
@@ -206,39 +193,26 @@ impl Job {
         }
     }
 
-    /// Calls `plan` with what this job asks of the fleet.
-    pub(super) fn with_intent<T>(
-        &self,
-        context: Context<'_>,
-        fleet: &Fleet,
-        plan: impl FnOnce(&Intent<'_>) -> T,
-    ) -> T {
-        let mut to_declare = self.dead.clone();
-        to_declare.retain(|host| check_host_name(fleet, host).is_ok() && fleet.may_be_dead(host));
-        plan(&Intent {
+    /// What this job asks of the fleet.
+    pub(super) fn intent(&self, context: Context<'_>) -> Intent<'_> {
+        Intent {
             dead: &self.dead,
-            to_declare: &to_declare,
             except: &self.except,
             consent: self.possible_consent(context),
             is_unattended: self.is_unattended(),
             is_only_here: !self.is_for_fleet(),
-            command_with: &|host| self.command_with(host),
-        })
+        }
     }
 
     /// The plan after the death of the hosts.
     pub(super) fn plan<'a>(&self, context: Context<'_>, fleet: &'a Fleet) -> Plan<'a> {
         let clustered = ExternallyManagedDomus::of_running_pacemaker(context.system);
-        self.with_intent(context, fleet, |intent| {
-            Plan::after_death(fleet, intent, |domu| clustered.contains(domu))
-        })
-    }
-
-    /// This command with a further dead host.
-    pub(super) fn command_with(&self, host: &HostName) -> String {
-        let mut job = self.clone();
-        job.dead.push(host.clone());
-        failover_all_command(&job)
+        let mut to_declare = self.dead.clone();
+        to_declare.retain(|host| check_host_name(fleet, host).is_ok() && fleet.may_be_dead(host));
+        let is_clustered = |domu: &DomuName| clustered.contains(domu);
+        let if_dead = |host: &HostName| self.failover_if_also_dead(host);
+        let intent = self.intent(context);
+        Plan::after_death(fleet, &intent, &to_declare, is_clustered, if_dead)
     }
 
     /// The host of `--host`. A job for a single domU has none.
@@ -313,11 +287,9 @@ impl Job {
         words.extend(self.also_dead().iter().map(|host| format!("--dead={host}")));
         // Another host has a key of its own.
         if on.is_none() {
-            words.extend(
-                self.denied_by
-                    .iter()
-                    .map(|host| format!("--denied-by={host}")),
-            );
+            for host in &self.denied_by {
+                words.push(format!("--denied-by={host}"));
+            }
         }
         words.extend(self.silent.iter().map(|host| format!("--silent={host}")));
         let accepts_old_data = self.consent == Consent::All;

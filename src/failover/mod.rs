@@ -8,7 +8,6 @@
 
 mod by_name;
 mod cluster_checks;
-mod declaration;
 mod declare;
 mod driver;
 mod facts;
@@ -22,16 +21,15 @@ mod report;
 mod share;
 mod silence;
 mod stalls;
-mod start;
 mod survey;
 mod take_back;
 mod tell_cluster;
-mod unfinished;
 mod views;
 
 pub(crate) use views::log_result;
 
 use crate::cli::xen_migrate::FailoverArgs;
+use crate::core::fleet::Fleet;
 use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::{CommandResult, Exit, Failure};
 use crate::core::report::names::{DomuName, HostName};
@@ -45,6 +43,34 @@ use crate::msg;
 use crate::system::To;
 use crate::system::console::RedirectedConsole;
 use job::{FencedBy, Job, Reader, Work};
+
+/// What a process of a failover works with once it has asked the hosts.
+struct FailoverRun<'a> {
+    context: Context<'a>,
+    job: &'a Job,
+    fleet: &'a Fleet,
+    result: &'a mut FailoverResult,
+}
+
+impl<'a> FailoverRun<'a> {
+    fn new(
+        context: Context<'a>,
+        job: &'a Job,
+        fleet: &'a Fleet,
+        result: &'a mut FailoverResult,
+    ) -> Self {
+        FailoverRun {
+            context,
+            job,
+            fleet,
+            result,
+        }
+    }
+
+    fn us(&self) -> &'a HostName {
+        &self.fleet.here.host
+    }
+}
 
 pub(crate) fn run(context: Context<'_>, args: &FailoverArgs) -> CommandResult {
     verbosity::run_with(context, args.verbosity, &|context| {
@@ -98,9 +124,8 @@ fn run_command(context: Context<'_>, job: &Job) -> CommandResult {
 fn perform(context: Context<'_>, job: &Job, result: &mut FailoverResult) -> CommandResult<()> {
     // A fence or a switch is better evidence than a link.
     if job.fenced_by == FencedBy::Person && !job.is_dry_run {
-        context
-            .system
-            .log_error(resume_and_await_peers(context.system));
+        let system = context.system;
+        system.log_error(resume_and_await_peers(system));
     }
     if let Some(domu) = job.domu() {
         by_name::run(context, job, domu, result)
@@ -117,9 +142,8 @@ fn perform(context: Context<'_>, job: &Job, result: &mut FailoverResult) -> Comm
 fn note_end_of_cleanup(result: &mut FailoverResult, us: &HostName, exit: Exit) {
     if exit != Exit::Done {
         let text = msg!("{} could not finish what has to follow a failover.", us);
-        result
-            .problems
-            .push(Failure::new(exit, text).with_advice(OwnCommand::Check.as_see()));
+        let problem = Failure::new(exit, text).with_advice(OwnCommand::Check.as_see());
+        result.problems.push(problem);
     }
 }
 

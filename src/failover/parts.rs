@@ -6,17 +6,13 @@
 
 use crate::core::failover::Plan;
 use crate::core::fleet::{Fleet, RoomPlan};
-use crate::core::report::advice::Advice;
-use crate::core::report::advice::Note;
-use crate::core::report::exit::Failure;
-use crate::core::report::exit::{CommandResult, Exit};
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::exit::{CommandResult, Exit, Failure};
 use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, HostName, join, unique};
-use crate::core::stored::failover_result::DomuOutcome;
-use crate::core::stored::failover_result::FailoverResult;
+use crate::core::stored::failover_result::{DomuOutcome, FailoverResult};
 use crate::failover::job::{Job, Part};
-use crate::failover::views;
-use crate::failover::{declaration, report, share, survey};
+use crate::failover::{FailoverRun, share, survey, views};
 use crate::fleet;
 use crate::host::context::Context;
 use crate::host::observe::cluster_status::own_cluster;
@@ -58,12 +54,13 @@ pub(super) fn run_part(
     let (job, fleet) = &survey::ask_for_job(context, job, &host_state)?;
     survey::check_are_lost(context, job, fleet)?;
     let plan = job.plan(context, fleet);
+    let mut run = FailoverRun::new(context, job, fleet, result);
     if *part == Part::Prepare {
-        declaration::prepare(context, job, fleet, &plan.declaration.hosts, result);
-        return Ok(());
+        run.prepare(&plan.declaration.hosts);
+    } else {
+        run.declare_and_repair(&plan.declaration);
+        run.report_on_this_host(&host_state);
     }
-    declaration::declare_and_repair(context, job, fleet, &plan.declaration, result);
-    report::report_on_this_host(context, job, &host_state, result);
     Ok(())
 }
 
@@ -76,22 +73,29 @@ fn count_as_partly_failed(result: &mut FailoverResult) {
     }
 }
 
-/// What has come from a part that has begun.
-struct PartOutput<'a> {
+/// A part, and what has come from it.
+struct PartOnHost<'a> {
     host: &'a HostName,
+    part: Part,
     result: FailoverResult,
     lines: Vec<String>,
-    has_succeeded: bool,
+    /// Whether it has succeeded. `None` until it has ended.
+    success: Option<bool>,
 }
 
-impl<'a> PartOutput<'a> {
-    fn new(host: &'a HostName) -> PartOutput<'a> {
-        PartOutput {
+impl<'a> PartOnHost<'a> {
+    fn new(host: &'a HostName, part: Part) -> PartOnHost<'a> {
+        PartOnHost {
             host,
+            part,
             result: FailoverResult::default(),
             lines: Vec::new(),
-            has_succeeded: false,
+            success: None,
         }
+    }
+
+    fn has_succeeded(&self) -> bool {
+        self.success == Some(true)
     }
 
     /// Takes the line if it is a result.
@@ -116,7 +120,7 @@ impl<'a> PartOutput<'a> {
             if self.result.domus.contains_key(domu) {
                 continue;
             }
-            if self.has_succeeded {
+            if self.has_succeeded() {
                 self.result.started(domu, self.host);
             } else {
                 let last_lines = &self.lines[self.lines.len().saturating_sub(MAX_QUOTED_LINES)..];
@@ -124,33 +128,18 @@ impl<'a> PartOutput<'a> {
                     .iter()
                     .map(|line| Advice::Do(Message::plain(line.trim())));
                 let why = Note::new(msg!("Not seen running: {}", domu), quoted);
-                self.result.tried_in_vain(
-                    domu,
-                    self.host,
-                    Failure::of_note(Exit::PartlyFailed, why),
-                );
+                let why = Failure::of_note(Exit::PartlyFailed, why);
+                self.result.tried_in_vain(domu, self.host, why);
             }
         }
         self.result
     }
 }
 
-/// Runs the parts of one failover on the survivors.
-#[derive(Clone, Copy)]
-pub(super) struct PartRunner<'a> {
-    pub context: Context<'a>,
-    pub job: &'a Job,
-    pub fleet: &'a Fleet,
-}
-
-impl PartRunner<'_> {
+impl FailoverRun<'_> {
     /// Whether the host can be made to do its parts.
     pub(super) fn can_command(&self, host: &HostName) -> bool {
-        self.is_here(host) || (self.job.is_for_fleet() && self.fleet.accepts_commands(host))
-    }
-
-    fn is_here(&self, host: &HostName) -> bool {
-        *host == self.fleet.here.host
+        host == self.us() || (self.job.is_for_fleet() && self.fleet.accepts_commands(host))
     }
 
     /// The shares that the operator is asked about.
@@ -159,14 +148,14 @@ impl PartRunner<'_> {
         plan: &'p RoomPlan,
     ) -> BTreeMap<&'p HostName, Vec<DomuName>> {
         let mut shares = plan.shares();
-        shares.retain(|host, _| self.job.is_for_fleet() || self.is_here(host));
+        shares.retain(|host, _| self.job.is_for_fleet() || *host == self.us());
         shares
     }
 
-    fn argv(&self, host: &HostName, part: Part) -> Vec<String> {
-        let on = (!self.is_here(host)).then(|| self.fleet.contact_name_of(host));
+    fn argv(&self, host: &HostName, part: &Part) -> Vec<String> {
+        let on = (host != self.us()).then(|| self.fleet.contact_name_of(host));
         let mut argv = vec!["xen-migrate".to_string()];
-        argv.extend(self.job.words_for(&part, on));
+        argv.extend(self.job.words_for(part, on));
         argv.extend(history::worker_options(self.context));
         argv
     }
@@ -189,57 +178,24 @@ impl PartRunner<'_> {
             }
         }
         // What fails here is tried again with the declaration.
-        self.run_on(&hosts, &Part::Prepare, &mut FailoverResult::default());
+        self.run_on(&hosts, &Part::Prepare);
     }
 
     /// Has all hosts start their shares side by side.
     pub(super) fn start_shares(&self, plan: &RoomPlan) -> FailoverResult {
-        let context = self.context;
         let mut shares = Vec::from_iter(plan.shares());
         shares.retain(|(host, _)| self.can_command(host));
         if let [(host, share)] = &shares[..]
-            && self.is_here(host)
+            && *host == self.us()
         {
             return self.start_own_share(share);
         }
-        let mut outputs: Vec<_> = shares
-            .iter()
-            .map(|(host, _)| PartOutput::new(host))
-            .collect();
-        let mut waiting = shares.iter();
-        let mut last_speaker = None;
-        context.system.run_workers(&mut |event| {
-            match event {
-                WorkerEvent::SlotFree if !context.should_stop() => {
-                    let (host, share) = waiting.next()?;
-                    return Some(self.argv(host, Part::Share(share.clone())));
-                }
-                WorkerEvent::SlotFree => {}
-                // A success names its host. An error does not.
-                WorkerEvent::Line {
-                    worker,
-                    to: To::Out,
-                    line,
-                } => {
-                    if !outputs[worker].take_result(line) {
-                        context.console.say(To::Out, line);
-                    }
-                }
-                WorkerEvent::Line { worker, line, .. } => {
-                    if last_speaker.replace(worker) != Some(worker) {
-                        context.err(msg!("On {}:", shares[worker].0));
-                    }
-                    context.console.say(To::Err, line);
-                    outputs[worker].lines.push(line.to_string());
-                }
-                WorkerEvent::Ended { worker, code } => {
-                    outputs[worker].has_succeeded = code == Some(0)
-                }
-            }
-            None
-        });
+        let mut parts = Vec::new();
+        for (host, share) in &shares {
+            parts.push(PartOnHost::new(host, Part::Share(share.clone())));
+        }
         let mut result = FailoverResult::default();
-        for (output, (_, share)) in outputs.into_iter().zip(&shares) {
+        for (output, (_, share)) in self.run_in_workers(parts).into_iter().zip(&shares) {
             result.merge(output.result_of_share(share));
         }
         result
@@ -264,77 +220,93 @@ impl PartRunner<'_> {
     }
 
     /// Has the survivors save that the others are dead. Returns whether all have succeeded.
-    pub(super) fn declare(
-        &self,
-        plan: &Plan<'_>,
-        now: &Fleet,
-        may_be_back: bool,
-        result: &mut FailoverResult,
-    ) -> bool {
+    pub(super) fn declare(&mut self, plan: &Plan<'_>, now: &Fleet, may_be_back: bool) -> bool {
         let (context, job) = (self.context, self.job);
         if job.is_for_fleet() {
-            return self.run_on(&plan.to_tell, &Part::Declare, result);
+            let mut parts = self.run_on(&plan.to_tell, &Part::Declare);
+            for part in &mut parts {
+                self.result.problems.append(&mut part.result.problems);
+            }
+            return parts.iter().all(PartOnHost::has_succeeded);
         }
-        let is_told = plan.to_tell.iter().any(|host| self.is_here(host));
-        if is_told && (!may_be_back || survey::may_still_be_dead(context, &plan.declaration.hosts))
+        if plan.to_tell.contains(&self.us())
+            && (!may_be_back || survey::may_still_be_dead(context, &plan.declaration.hosts))
         {
             // Like a part, it covers the domUs that run by now.
             let declaration = job.plan(context, now).declaration;
-            declaration::declare_and_repair(context, job, now, &declaration, result);
+            FailoverRun::new(context, job, now, self.result).declare_and_repair(&declaration);
         }
         true
     }
 
     /// Runs a part that starts nothing, on those of the hosts that take commands.
-    fn run_on(&self, hosts: &[&HostName], part: &Part, result: &mut FailoverResult) -> bool {
+    fn run_on<'h>(&self, hosts: &[&'h HostName], part: &Part) -> Vec<PartOnHost<'h>> {
+        let commanded = hosts.iter().filter(|host| self.can_command(host));
+        let parts = commanded.map(|host| PartOnHost::new(host, part.clone()));
+        let parts = self.run_in_workers(parts.collect());
+        print_outputs(self.context, &parts);
+        parts
+    }
+
+    /// Returns the parts in the order in which they have begun, and then those that have not. Only the
+    /// lines of a share are printed at once.
+    fn run_in_workers<'h>(&self, mut waiting: Vec<PartOnHost<'h>>) -> Vec<PartOnHost<'h>> {
         let context = self.context;
-        let mut waiting = hosts.to_vec();
-        waiting.retain(|host| self.can_command(host));
-        let mut begun: Vec<PartOutput<'_>> = Vec::new();
-        let mut running: Vec<&HostName> = Vec::new();
+        let mut begun: Vec<PartOnHost<'_>> = Vec::new();
+        let mut last_speaker = None;
         context.system.run_workers(&mut |event| {
             match event {
+                WorkerEvent::SlotFree if context.should_stop() => {}
                 WorkerEvent::SlotFree => {
-                    if running.len() == MAX_PARALLEL_DECLARATIONS || context.should_stop() {
+                    let position = waiting.iter().position(|it| self.may_begin(it, &begun))?;
+                    let next = begun.push_mut(waiting.remove(position));
+                    return Some(self.argv(next.host, &next.part));
+                }
+                WorkerEvent::Line { worker, to, line } => {
+                    let speaker = &mut begun[worker];
+                    let is_share = matches!(speaker.part, Part::Share(_));
+                    if (to == To::Out || !is_share) && speaker.take_result(line) {
                         return None;
                     }
-                    let is_free = |host: &&HostName| {
-                        *part != Part::Declare
-                            || !running.iter().any(|other| self.would_collide(host, other))
-                    };
-                    let host = waiting.remove(waiting.iter().position(is_free)?);
-                    running.push(host);
-                    begun.push(PartOutput::new(host));
-                    return Some(self.argv(host, part.clone()));
-                }
-                WorkerEvent::Line { worker, line, .. } => {
-                    if !begun[worker].take_result(line) {
-                        begun[worker].lines.push(line.to_string());
+                    // A success names its host. An error does not.
+                    if is_share && to == To::Out {
+                        context.console.say(To::Out, line);
+                        return None;
                     }
+                    if is_share {
+                        if last_speaker.replace(worker) != Some(worker) {
+                            context.err(msg!("On {}:", speaker.host));
+                        }
+                        context.console.say(To::Err, line);
+                    }
+                    speaker.lines.push(line.to_string());
                 }
                 WorkerEvent::Ended { worker, code } => {
-                    running.retain(|host| *host != begun[worker].host);
-                    begun[worker].has_succeeded = code == Some(0);
+                    begun[worker].success = Some(code == Some(0))
                 }
             }
             None
         });
-        print_outputs(context, &begun);
-        for output in &mut begun {
-            result.problems.append(&mut output.result.problems);
+        begun.append(&mut waiting);
+        begun
+    }
+
+    fn may_begin(&self, next: &PartOnHost<'_>, begun: &[PartOnHost<'_>]) -> bool {
+        let mut running = begun.iter().filter(|it| it.success.is_none());
+        let has_room = running.clone().count() < MAX_PARALLEL_DECLARATIONS;
+        match next.part {
+            Part::Share(_) => true,
+            Part::Prepare => has_room,
+            Part::Declare => has_room && !running.any(|it| self.would_collide(next.host, it.host)),
         }
-        waiting.is_empty() && begun.iter().all(|output| output.has_succeeded)
     }
 
     /// Whether two survivors have a resource in common with a dead host. A declaration may promote
     /// and resync such a resource, so they take turns.
     fn would_collide(&self, host: &HostName, other: &HostName) -> bool {
         let all_dead = &self.job.dead;
-        let mut resources = self
-            .fleet
-            .inventory_of(host)
-            .into_iter()
-            .flat_map(|it| &it.configured);
+        let there = self.fleet.inventory_of(host);
+        let mut resources = there.into_iter().flat_map(|it| &it.configured);
         resources.any(|resource| {
             resource.has_host(other) && all_dead.iter().any(|dead| resource.has_host(dead))
         })
@@ -342,15 +314,13 @@ impl PartRunner<'_> {
 }
 
 /// Prints the output of each host. What several have said alike is printed once.
-fn print_outputs(context: Context<'_>, outputs: &[PartOutput<'_>]) {
+fn print_outputs(context: Context<'_>, outputs: &[PartOnHost<'_>]) {
     for lines in unique(outputs.iter().map(|output| &output.lines)) {
         if lines.is_empty() {
             continue;
         }
-        let hosts = outputs
-            .iter()
-            .filter(|output| output.lines == *lines)
-            .map(|output| output.host);
+        let alike = outputs.iter().filter(|output| output.lines == *lines);
+        let hosts = alike.map(|output| output.host);
         context.err(msg!("On {}:", join(hosts, ", ")));
         for line in lines {
             context.console.say(To::Err, line);

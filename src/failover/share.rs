@@ -5,8 +5,7 @@
 
 use super::job::{FencedBy, Job};
 use super::queue::Queue;
-use super::silence::SharedProbes;
-use super::{cluster_checks, one};
+use super::{cluster_checks, one, silence};
 use crate::autostart::pause::StartPause;
 use crate::cli::common::Verbosity;
 use crate::core::report::exit::{CommandResult, Exit, Failure, failed};
@@ -47,19 +46,17 @@ pub(super) fn start(
     {
         return Err(Failure::of_note(Exit::Refused, note));
     }
-    let mut probes = None;
+    let mut probes_lock = None;
     if !job.is_dry_run {
         let drbd = inspect::drbd_state(system, &us);
         // The coordinator may have heard of the fence before this host has.
         stalls::end_after_fences(system, &us, &drbd);
-        probes = SharedProbes::begin(system, &drbd.replicas, &job.dead);
+        probes_lock = silence::share_probes(system, &drbd.replicas, &job.dead);
     }
 
     let mut result = FailoverResult::default();
-    for (domu, outcome) in domus
-        .iter()
-        .zip(start_side_by_side(context, &job, &us, domus))
-    {
+    let outcomes = start_side_by_side(context, &job, &us, domus);
+    for (domu, outcome) in domus.iter().zip(outcomes) {
         match outcome {
             Ok(()) => result.started(domu, &us),
             Err(failure) => result.tried_in_vain(domu, &us, failure),
@@ -70,8 +67,8 @@ pub(super) fn start(
             result.responders.push(host.clone());
         }
     }
-    if let Some(probes) = probes {
-        probes.end();
+    if probes_lock.is_some() {
+        last_probes::forget(system, &job.dead);
     }
     Ok(result)
 }
@@ -97,14 +94,8 @@ fn start_side_by_side(
 
     // A context cannot be sent to a thread, but these parts of it can.
     let (language, requester) = (context.console.language(), history::requester(context));
-    let Context {
-        toolstack,
-        root,
-        path,
-        environment,
-        deadline,
-        ..
-    } = context;
+    let (toolstack, root, path) = (context.toolstack, context.root, context.path);
+    let (environment, deadline) = (context.environment, context.deadline);
     let task = |position: usize, system: &dyn System, say: &dyn Fn(To, &str)| {
         let console = ThreadConsole { say, language };
         let context = Context {

@@ -22,8 +22,8 @@ use crate::core::drbd::links::resource_connected_to;
 use crate::core::drbd::{Replica, Role};
 use crate::core::failover::is_recent_probe;
 use crate::core::fleet::Fleet;
-use crate::core::report::message::Message;
-use crate::core::report::names::{HostName, ResourceName};
+use crate::core::report::message::{Message, ToMessage};
+use crate::core::report::names::HostName;
 use crate::host::observe::inspect::DrbdState;
 use crate::host::peers::{Peers, signs_of_life};
 use crate::host::store::last_probes;
@@ -31,44 +31,21 @@ use crate::msg;
 use crate::system::{LockGuard, System};
 use std::time::SystemTime;
 
-/// Held by `failover ALL` while its workers share their probes.
-pub(super) struct SharedProbes<'a> {
-    system: &'a dyn System,
-    hosts: &'a [HostName],
-    _lock: Box<dyn LockGuard>,
-}
-
-impl<'a> SharedProbes<'a> {
-    /// Begins to share the probes of the dead `hosts`. Returns `None` if it cannot take the lock:
-    /// another `failover ALL` then shares its probes already, and their results must be kept.
-    pub(super) fn begin(
-        system: &'a dyn System,
-        replicas: &[Replica],
-        hosts: &'a [HostName],
-    ) -> Option<SharedProbes<'a>> {
-        let lock = system
-            .lock(last_probes::LOCK, "xen-migrate failover ALL")
-            .ok()?;
-        // The file also tells the workers which disks were Primary before any of them promoted one.
-        // `has_failed_handshake` needs that.
-        let primaries = replicas
-            .iter()
-            .filter(|replica| replica.role == Role::Primary);
-        let already_primary: Vec<ResourceName> =
-            primaries.map(|replica| replica.resource.clone()).collect();
-        last_probes::begin(system, hosts, &already_primary);
-        Some(SharedProbes {
-            system,
-            hosts,
-            _lock: lock,
-        })
-    }
-
-    /// Removes the records of the hosts. Without this call they stay until the next `begin` for the
-    /// same hosts replaces them.
-    pub(super) fn end(self) {
-        last_probes::forget(self.system, self.hosts);
-    }
+/// Begins to share the probes of the dead `hosts`, for as long as the lock is held. `None` if it is
+/// taken: another `failover ALL` then shares its probes already, and their results must be kept.
+pub(super) fn share_probes(
+    system: &dyn System,
+    replicas: &[Replica],
+    hosts: &[HostName],
+) -> Option<Box<dyn LockGuard>> {
+    let purpose = "xen-migrate failover ALL";
+    let lock = system.lock(last_probes::LOCK, purpose).ok()?;
+    // The file also tells the workers which disks were Primary before any of them promoted one.
+    // `has_failed_handshake` needs that.
+    let primaries = replicas.iter().filter(|it| it.role == Role::Primary);
+    let already_primary = Vec::from_iter(primaries.map(|it| it.resource.clone()));
+    last_probes::begin(system, hosts, &already_primary);
+    Some(lock)
 }
 
 /// Tells the other workers which of the `dead` hosts have responded to this one.
@@ -112,13 +89,6 @@ impl SilenceCheck {
         }
     }
 
-    /// Notes that this worker has just found the hosts silent.
-    fn note_probe(&mut self, system: &dyn System) {
-        let now = system.now();
-        self.last_silent_at = now;
-        last_probes::note_silence(system, &self.dead_hosts, now);
-    }
-
     /// Fails if a dead host has responded to any worker. Probes the dead hosts again if the last
     /// probe is old.
     pub(super) fn check_probes(&mut self, system: &dyn System) -> Result<(), Message> {
@@ -130,14 +100,11 @@ impl SilenceCheck {
         }
         let mut peers = Peers::new(system, &self.us);
         peers.probe(system, &self.dead_hosts, &self.witnesses);
-        if let Some(host) = self
-            .dead_hosts
-            .iter()
-            .find(|host| peers.has_responded(host))
-        {
+        if let Some(host) = self.dead_hosts.iter().find(|it| peers.has_responded(it)) {
             return Err(responded_message(host));
         }
-        self.note_probe(system);
+        self.last_silent_at = system.now();
+        last_probes::note_silence(system, &self.dead_hosts, self.last_silent_at);
         // The probe has taken time, in which a host may have responded to another worker.
         self.check_no_response(system)
     }
@@ -201,13 +168,11 @@ impl SilenceCheck {
     /// Whether this worker or another one has found the host silent in the last few seconds.
     fn has_recent_probe(&self, system: &dyn System, host: &HostName) -> bool {
         let shared = last_probes::find(system, host).and_then(|probe| probe.last_silent_at);
-        let last = shared.map_or(self.last_silent_at, |shared| {
-            shared.max(self.last_silent_at)
-        });
-        is_recent_probe(last, system.now())
+        let own = self.last_silent_at;
+        is_recent_probe(shared.map_or(own, |shared| shared.max(own)), system.now())
     }
 }
 
-fn responded_message(host: &HostName) -> Message {
+pub(super) fn responded_message(host: impl ToMessage) -> Message {
     msg!("{} has responded, so it does not count as dead.", host)
 }

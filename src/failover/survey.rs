@@ -12,6 +12,7 @@ use crate::core::report::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::report::names::{HostName, add_missing, join};
 use crate::failover::cluster_checks;
 use crate::failover::job::{FencedBy, Job, Work};
+use crate::failover::silence::responded_message;
 use crate::fleet::{self, FleetRequest, WithoutKey, inventory_for_failover};
 use crate::host::context::Context;
 use crate::host::observe::cluster_status;
@@ -122,17 +123,12 @@ fn survey_after_fence(
     let status =
         cluster_status::status(system).ok_or_else(|| failed(msg!("Pacemaker does not answer")))?;
     let mut offline = job.dead.clone();
-    for node in status
-        .nodes
-        .iter()
-        .filter(|node| node.state == NodeState::Offline)
-    {
-        add_missing(&mut offline, [node.name.clone()]);
-    }
+    let nodes = status.nodes.iter();
+    let lost = nodes.filter(|node| node.state == NodeState::Offline);
+    add_missing(&mut offline, lost.map(|node| node.name.clone()));
     let fleet = fleet::ask_about_dead(system, here, &offline);
-    if let Some(no_answer) = fleet
-        .no_answer(job.host())
-        .filter(|it| it.may_have_responded())
+    if let Some(no_answer) = fleet.no_answer(job.host())
+        && no_answer.may_have_responded()
     {
         let text = msg!("{} may be up: {}", job.host(), no_answer.in_one_line());
         return Err(Failure::new(Exit::Refused, text));
@@ -170,10 +166,7 @@ fn check_are_down(context: Context<'_>, fleet: &Fleet, dead: &[HostName]) -> Com
 pub(super) fn may_still_be_dead(context: Context<'_>, hosts: &[HostName]) -> bool {
     let why_not = match inspect_host(context) {
         Ok(host_state) if fleet_if_dead(context, &host_state, hosts).is_some() => return true,
-        Ok(_) => msg!(
-            "{} has responded, so it does not count as dead.",
-            join(hosts, ", ")
-        ),
+        Ok(_) => responded_message(join(hosts, ", ")),
         Err(error) => error.message_after_changes(),
     };
     context.err(why_not);

@@ -4,15 +4,12 @@
 //! it is told that the hosts are off. It then tries the domUs that are still open, as after any fence.
 
 use super::job::{Job, Work};
-use super::report::report_problem;
-use crate::core::fleet::Fleet;
-use crate::core::fleet::{Domu, DomuOnHost};
+use crate::core::fleet::{Domu, DomuOnHost, Fleet};
 use crate::core::report::exit::{CommandResult, failed};
 use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, HostName, unique};
-use crate::core::stored::failover_result::FailoverResult;
+use crate::failover::FailoverRun;
 use crate::host::act::cluster_notes;
-use crate::host::context::Context;
 use crate::host::observe::cluster_status::{self, own_cluster};
 use crate::host::store::fences;
 use crate::msg;
@@ -82,22 +79,21 @@ pub(super) fn end_exception(system: &dyn System, domu: &DomuName) -> Result<(), 
     Ok(())
 }
 
-/// Completes the fence of each of these hosts that the cluster has lost.
-pub(super) fn confirm_deaths(
-    context: Context<'_>,
-    hosts: &[HostName],
-    result: &mut FailoverResult,
-) {
-    let status = own_cluster(context.system).unwrap_or_default();
-    for node in hosts.iter().filter_map(|host| status.node(host)) {
-        if node.has_vote() || status.is_down(&node.name) {
-            continue;
-        }
-        match cluster_notes::confirm_fence(context.system, &node.name) {
-            Ok(()) => context.warn(msg!("The cluster now takes {} for fenced.", node.name)),
-            Err(why) => {
-                let text = msg!("Cannot tell the cluster that {} is off: {}", node.name, why);
-                report_problem(context, text, result);
+impl FailoverRun<'_> {
+    /// Completes the fence of each of these hosts that the cluster has lost.
+    pub(super) fn confirm_deaths(&mut self, hosts: &[HostName]) {
+        let context = self.context;
+        let status = own_cluster(context.system).unwrap_or_default();
+        for node in hosts.iter().filter_map(|host| status.node(host)) {
+            if node.has_vote() || status.is_down(&node.name) {
+                continue;
+            }
+            match cluster_notes::confirm_fence(context.system, &node.name) {
+                Ok(()) => context.warn(msg!("The cluster now takes {} for fenced.", node.name)),
+                Err(why) => {
+                    let text = msg!("Cannot tell the cluster that {} is off: {}", node.name, why);
+                    self.report_problem(text);
+                }
             }
         }
     }

@@ -23,12 +23,7 @@ pub(crate) fn log_result(system: &dyn System, dead: &HostName, result: &Failover
             None => sentence,
         });
     }
-    sentences.extend(
-        result
-            .problems
-            .iter()
-            .map(|problem| problem.text().english()),
-    );
+    sentences.extend(result.problems.iter().map(|it| it.text().english()));
     for sentence in unique(sentences) {
         let sentence = sentence.replace(":\n", ": ").replace(".\n", ". ");
         let line = join(one_line(&sentence).split_whitespace(), " ");
@@ -112,10 +107,7 @@ pub(super) fn json(job: &Job, result: &FailoverResult) -> String {
             why_down: outcome.why_down().map(ReasonJson::from),
         });
     }
-    let problems = result
-        .problems
-        .iter()
-        .map(|problem| problem.to_note().into());
+    let problems = result.problems.iter().map(|it| it.to_note().into());
     let json = ResultJson {
         version: 1,
         exit: result.exit().code(),

@@ -114,6 +114,15 @@ impl NodeAttributes {
         ))
     }
 
+    pub(crate) fn why_any_is_old<'r>(
+        &self,
+        host: &HostName,
+        resources: impl IntoIterator<Item = &'r ResourceName>,
+    ) -> Option<Message> {
+        let mut resources = resources.into_iter();
+        resources.find_map(|name| self.why_old(host, name))
+    }
+
     /// Whether the host has said that it stops writing to this resource when it is cut off.
     pub(crate) fn was_protected(&self, host: &HostName, resource: &ResourceName) -> bool {
         let unprotected = self.find(host, UNPROTECTED);

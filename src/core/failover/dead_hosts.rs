@@ -20,6 +20,7 @@ use crate::core::drbd::links::DrbdLink;
 use crate::core::fleet::{AskedFor, DiskOnHost, Fleet, NoAnswerKind};
 use crate::core::inventory::Reachability;
 use crate::core::replication::absent_host::{NewerData, RunsGuest};
+use crate::core::report::advice::{Advice, Note};
 use crate::core::report::message::Message;
 use crate::core::report::names::{HostName, ResourceName, add_missing, join};
 use crate::msg;
@@ -93,11 +94,8 @@ impl<'a> DeadHosts<'a> {
             check_no_answer_or_connection(fleet, host)?;
         }
         // Every missing host may be running the domU, so each must be declared dead.
-        if let Some(host) = self
-            .missing_hosts
-            .iter()
-            .find(|host| !self.declared_hosts.contains(host))
-        {
+        let mut missing = self.missing_hosts.iter();
+        if let Some(host) = missing.find(|host| !self.declared_hosts.contains(host)) {
             return Err(FailoverRefusal::NotNamedDead {
                 host: host.clone(),
                 silent: self.missing_hosts.clone(),
@@ -128,10 +126,8 @@ impl<'a> DeadHosts<'a> {
             if !self.forced_disks.iter().any(|it| it.name() == name) {
                 continue;
             } else if !verdict.allows_start() || (needs_bid && !may_bid) {
-                let is_up = cut_off
-                    .there
-                    .disk(name)
-                    .is_some_and(|it| it.replica.is_up());
+                let disk_there = cut_off.there.disk(name);
+                let is_up = disk_there.is_some_and(|it| it.replica.is_up());
                 return Err(FailoverRefusal::CutOff {
                     why: domu.objection_to(&cut_off),
                     down_on: (!is_up).then(|| host.clone()),
@@ -148,10 +144,9 @@ impl<'a> DeadHosts<'a> {
     fn check_none_responds(&self) -> Result<(), FailoverRefusal> {
         for (host, no_answer) in self.facts.fleet.unanswered_hosts() {
             // A host that is connected for all forced disks need not be dead: DRBD shows its role.
-            let is_connected = self
-                .forced_disks
-                .iter()
-                .all(|disk| disk.link_to(host).is_some_and(DrbdLink::is_connected));
+            let mut disks = self.forced_disks.iter();
+            let is_connected =
+                disks.all(|disk| disk.link_to(host).is_some_and(DrbdLink::is_connected));
             // Nor need a host that has nothing to do with the domU: it has none of its disks, and
             // is not in its table entry, its state entry or `--dead`.
             let must_be_dead = !is_connected && self.facts.may_have_domu(host);
@@ -172,7 +167,12 @@ impl<'a> DeadHosts<'a> {
         let is_floating = disk.configured.is_some_and(ResourceConfig::is_floating);
         let exists = |host: &HostName| is_existing_host(self.facts.fleet, host);
         if is_floating && !self.declared_hosts.iter().any(exists) {
-            return Err(FailoverRefusal::FloatingPeerNotAsked(disk.name().clone()));
+            let what = msg!(
+                "drbd.conf does not name the other host of {}, so it was not asked",
+                disk.name()
+            );
+            let advice = msg!("Name it with --dead HOST, by a name that ssh can resolve.");
+            return Err(Note::new(what, [Advice::Do(advice)]).into());
         }
         Ok(())
     }
@@ -181,12 +181,8 @@ impl<'a> DeadHosts<'a> {
     /// forced start needs them, and there are none if no other host has answered.
     pub(crate) fn must_ask_witnesses(&self) -> bool {
         let fleet = self.facts.fleet;
-        !self.forced_disks.is_empty()
-            && !fleet.witnesses().is_empty()
-            && self
-                .declared_hosts
-                .iter()
-                .any(|host| fleet.probe_results_for(host).next().is_none())
+        let mut hosts = self.declared_hosts.iter();
+        !self.forced_disks.is_empty() && hosts.any(|host| is_unprobed(fleet, host))
     }
 
     /// Refuses if a witness can reach one of the declared hosts.
@@ -211,9 +207,7 @@ impl<'a> DeadHosts<'a> {
                     dead: self.declared_hosts.clone(),
                 });
             }
-            if !warnings.contains(&doubt) {
-                warnings.push(doubt);
-            }
+            add_missing(&mut warnings, [doubt]);
         }
         Ok(warnings)
     }
@@ -224,18 +218,24 @@ impl<'a> DeadHosts<'a> {
 /// no name: there is only one peer that the failover can be about.
 fn check_lost_peers_have_names(disk: &DiskOnHost<'_>) -> Result<(), FailoverRefusal> {
     // A link without `peer` is only in drbd.conf, and not a connection of the kernel.
-    let lost: Vec<_> = disk
-        .links
-        .iter()
-        .filter(|link| link.peer.is_some() && !link.is_connected())
-        .collect();
+    let mut lost = Vec::from_iter(&disk.links);
+    lost.retain(|link| link.peer.is_some() && !link.is_connected());
     if let Some(link) = lost.iter().find(|link| link.hosts.is_empty())
         && lost.len() > 1
     {
-        let name = disk.name().clone();
-        return Err(FailoverRefusal::NamelessPeer(name, link.display_name()));
+        let what = msg!(
+            "{} is not connected to {}, which is no host's name, so it cannot be asked",
+            disk.name(),
+            link.display_name()
+        );
+        return Err(Note::from(what).into());
     }
     Ok(())
+}
+
+/// Whether there are witnesses, and they have yet to probe the host.
+pub(super) fn is_unprobed(fleet: &Fleet, host: &HostName) -> bool {
+    !fleet.witnesses().is_empty() && fleet.probe_results_for(host).next().is_none()
 }
 
 /// Whether there is a host of this name: ssh has found an address for it, or this host knows it.
@@ -283,11 +283,8 @@ pub(crate) fn check_host_is_down(fleet: &Fleet, dead: &HostName) -> Result<(), F
     check_no_witness_reaches(fleet, dead)?;
     // A host may have answered just before its DRBD noticed the death, and have probed just after.
     // The domUs in that answer would not seem to be down.
-    match fleet
-        .inventories()
-        .iter()
-        .find_map(|it| it.resource_connected_to(dead))
-    {
+    let mut inventories = fleet.inventories().into_iter();
+    match inventories.find_map(|it| it.resource_connected_to(dead)) {
         Some(name) => Err(FailoverRefusal::StillConnected(dead.clone(), name.clone())),
         None => Ok(()),
     }

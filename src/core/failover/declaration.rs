@@ -17,7 +17,6 @@ use crate::core::fleet::{DiskOnHost, Domu, DomuOnHost, Fleet, Orphans};
 use crate::core::lifecycle::events::{PlacementChange, PlacementEvent, changes};
 use crate::core::placement::is_home_dead;
 use crate::core::report::names::{DomuName, HostName, ResourceName, add_missing};
-use crate::core::stored::dead_host::DeadHost;
 
 /// What a failover records and reports when it declares hosts dead.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -71,18 +70,23 @@ pub(crate) struct Declaration {
 }
 
 impl Declaration {
+    /// A declaration that covers nothing yet.
+    pub(crate) fn of_hosts(hosts: &[HostName]) -> Declaration {
+        Declaration {
+            hosts: hosts.to_vec(),
+            ..Declaration::default()
+        }
+    }
+
     /// The declaration for `failover ALL`. `domus` are all domUs, including the `orphans`, but
     /// without those of `--except` and those of a cluster.
     pub(crate) fn for_failover_all(
         fleet: &Fleet,
-        hosts: Vec<HostName>,
+        hosts: &[HostName],
         domus: &[&Domu<'_>],
         orphans: &Orphans,
     ) -> Declaration {
-        let mut declaration = Declaration {
-            hosts,
-            ..Declaration::default()
-        };
+        let mut declaration = Declaration::of_hosts(hosts);
         for domu in domus {
             declaration.add_domu(fleet, domu, orphans);
         }
@@ -92,16 +96,16 @@ impl Declaration {
     /// Adds everything that follows for one domU from the death of the hosts.
     fn add_domu(&mut self, fleet: &Fleet, domu: &Domu<'_>, orphans: &Orphans) {
         let is_left_down = orphans.counts_as_stopped_on_purpose(&domu.name);
+        let disks = domu.here().disks.iter().map(DiskOnHost::name);
         if is_left_down && is_newest_here(domu, &self.hosts) {
-            self.cover_disks_of(domu);
-            self.take_over_domu_left_down(domu);
+            self.cover(&domu.name, disks);
             self.add_domu_left_down(fleet, domu);
         } else if is_left_down || orphans.names_except_off().any(|name| *name == domu.name) {
             // It is any other orphan. Only its own failover judges whether the data here will do.
-            self.leave_out_disks_of(domu);
+            self.possibly_stale_disks.extend(disks.cloned());
         } else {
             // It runs on a host that has answered, or does not depend on a dead host.
-            self.cover_disks_of(domu);
+            self.cover(&domu.name, disks);
         }
         if let Some(runner) = domu.current_host() {
             if has_interrupted_migration(runner, &self.hosts) {
@@ -118,19 +122,16 @@ impl Declaration {
         self.add_shared_tiebreakers(domu.here());
     }
 
-    /// Lets the declaration cover the disks that the domU has on this host.
-    fn cover_disks_of(&mut self, domu: &Domu<'_>) {
-        for disk in &domu.here().disks {
-            self.disk_owners
-                .push((disk.name().clone(), domu.name.clone()));
-            self.disks.push(disk.name().clone());
+    pub(crate) fn cover<'r>(
+        &mut self,
+        domu: &DomuName,
+        disks: impl IntoIterator<Item = &'r ResourceName>,
+    ) {
+        for disk in disks {
+            self.disk_owners.push((disk.clone(), domu.clone()));
+            self.disks.push(disk.clone());
         }
-        self.domus.push(domu.name.clone());
-    }
-
-    fn leave_out_disks_of(&mut self, domu: &Domu<'_>) {
-        let disks = domu.here().disks.iter().map(DiskOnHost::name).cloned();
-        self.possibly_stale_disks.extend(disks);
+        self.domus.push(domu.clone());
     }
 
     /// Lets the runner take the domU over if its home is dead, so that the runner starts it at
@@ -140,9 +141,7 @@ impl Declaration {
         let config = there.and_then(|it| it.config(&domu.name));
         let path = config.map(|config| config.path.as_str());
         if is_home_dead(domu.home(), path, &self.hosts) {
-            self.takeovers
-                .push(takeover_if_needed(domu, runner.host, &self.hosts));
-            return;
+            return self.add_takeover(domu, runner.host);
         }
 
         // If nothing names the home, any host with a replica could be it, also a dead one.
@@ -156,27 +155,29 @@ impl Declaration {
         }
     }
 
-    /// Lets this host keep a domU that is left down, in place of a dead home.
-    fn take_over_domu_left_down(&mut self, domu: &Domu<'_>) {
+    /// Lets `keeper` keep the domU in place of its home. No takeover begins unless the home is, or may
+    /// be, one of the dead hosts.
+    fn add_takeover(&mut self, domu: &Domu<'_>, keeper: &HostName) {
+        let event = PlacementEvent::RunsOn {
+            host: keeper,
+            lost_hosts: &self.hosts,
+        };
+        self.takeovers.push(changes(domu, event));
+    }
+
+    /// Lets this host keep a domU that is left down in place of a dead home, and plans that its disks
+    /// get ahead of the dead hosts.
+    fn add_domu_left_down(&mut self, fleet: &Fleet, domu: &Domu<'_>) {
+        let here = domu.here();
         // Only a runner takes over a domU that runs. And a domU that some host has taken over
         // already stays with that host: a new takeover here would end the one there.
         if domu.current_host().is_none() && !domu.is_taken_over() {
-            self.takeovers
-                .push(takeover_if_needed(domu, domu.here().host, &self.hosts));
+            self.add_takeover(domu, here.host);
         }
-    }
-
-    /// Plans that the disks of a domU that is left down get ahead of the dead hosts. If its home is
-    /// another host that has answered, the domU is that host's business instead.
-    fn add_domu_left_down(&mut self, fleet: &Fleet, domu: &Domu<'_>) {
-        let here = domu.here();
-        let has_other_home = domu
-            .home()
-            .is_some_and(|home| !here.is_home() && fleet.has_answered(home));
-        if has_other_home {
-            return;
+        // If its home is another host that has answered, the disks are that host's business.
+        if here.is_home() || !domu.home().is_some_and(|home| fleet.has_answered(home)) {
+            self.domus_left_down.push(domu.name.clone());
         }
-        self.domus_left_down.push(domu.name.clone());
     }
 
     /// Adds the hosts that a start of the domU would still wait for after this declaration.
@@ -184,10 +185,8 @@ impl Declaration {
         // This list goes only by the declarations of this host. A start also accepts those of the
         // others.
         for host in &domu.here().absent_hosts_not_declared_dead() {
-            if !self.hosts.contains(host)
-                && fleet.may_be_dead(host)
-                && !is_declared_dead_anywhere(domu, host)
-            {
+            let is_declared_anywhere = domu.disks().any(|disk| disk.dead_hosts.contains(&host));
+            if !self.hosts.contains(host) && fleet.may_be_dead(host) && !is_declared_anywhere {
                 add_missing(&mut self.other_absent_hosts, [host.clone()]);
             }
         }
@@ -198,10 +197,8 @@ impl Declaration {
     fn add_survivors_to_notify(&mut self, fleet: &Fleet, domu: &Domu<'_>) {
         // The first of the hosts is this one.
         for other in &domu.hosts[1..] {
-            let has_other_disk = other
-                .disks
-                .iter()
-                .any(|disk| domu.here().disk(disk.name()).is_none());
+            let is_lacking_here = |disk: &DiskOnHost<'_>| domu.here().disk(disk.name()).is_none();
+            let has_other_disk = other.disks.iter().any(is_lacking_here);
             if has_other_disk && needs_declaration(fleet, other, &domu.name, &self.hosts) {
                 add_missing(&mut self.survivors_to_notify, [other.host.clone()]);
             }
@@ -235,10 +232,8 @@ fn has_interrupted_migration(runner: &DomuOnHost<'_>, dead: &[HostName]) -> bool
     };
     // A declaration never counts for a disk that is StandAlone towards the dead host, so it would
     // not help `recover`.
-    let is_standalone_to_dead_host = runner
-        .links()
-        .any(|link| link.is_standalone() && leads_to_any(link, dead));
-    if is_standalone_to_dead_host {
+    let mut standalone = runner.links().filter(|link| link.is_standalone());
+    if standalone.any(|link| leads_to_any(link, dead)) {
         return false;
     }
     if dead.contains(&entry.host) {
@@ -254,18 +249,6 @@ fn has_interrupted_migration(runner: &DomuOnHost<'_>, dead: &[HostName]) -> bool
     has_replica_on_dead_host(runner, dead)
 }
 
-/// The records that let `keeper` keep the domU in place of its home. No takeover begins unless the
-/// home is, or may be, one of the `dead` hosts.
-fn takeover_if_needed(domu: &Domu<'_>, keeper: &HostName, dead: &[HostName]) -> PlacementChange {
-    changes(
-        domu,
-        PlacementEvent::RunsOn {
-            host: keeper,
-            lost_hosts: dead,
-        },
-    )
-}
-
 /// Whether a start of the domU on the `other` host would wait for one of the `dead` hosts, and a
 /// declaration there would change that.
 fn needs_declaration(
@@ -276,30 +259,16 @@ fn needs_declaration(
 ) -> bool {
     let mut waited_for = other.absent_hosts_not_declared_dead();
     waited_for.retain(|host| dead.contains(host));
+    let there = fleet.inventory_of(other.host);
+    let saved = there.map_or(&[][..], |it| &it.dead_hosts);
     waited_for.iter().any(|dead_host| {
-        match saved_declaration(fleet, other.host, dead_host) {
+        match saved.iter().find(|it| it.host == *dead_host) {
             None => true,
             // Repeating it would add a domU that runs there. One that is down may be left out
             // again, because its data may be old.
             Some(saved) => other.running_domain().is_some() && !saved.domus.contains(domu),
         }
     })
-}
-
-/// The declaration about `dead_host` that `host` has saved.
-fn saved_declaration<'a>(
-    fleet: &'a Fleet,
-    host: &HostName,
-    dead_host: &HostName,
-) -> Option<&'a DeadHost> {
-    let mut declarations = fleet.inventory_of(host)?.dead_hosts.iter();
-    declarations.find(|declaration| declaration.host == *dead_host)
-}
-
-/// Whether any host that has answered has declared `host` dead for a disk of the domU.
-fn is_declared_dead_anywhere(domu: &Domu<'_>, host: &HostName) -> bool {
-    let mut dead = domu.disks().flat_map(|disk| &disk.dead_hosts);
-    dead.any(|dead| *dead == host)
 }
 
 /// Whether this host could start the domU, and nothing hints at newer data elsewhere. Only then may

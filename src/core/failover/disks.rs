@@ -1,7 +1,7 @@
 //! What DRBD on this host says about a failover: whether it is possible, and what may be lost.
 //!
-//! [`permit`] and [`check_missed_writes`] can refuse the failover of a domU. The other functions
-//! word the warnings that the operator reads before confirming it.
+//! [`permit`] can refuse the failover of a domU. The other functions word the warnings that
+//! the operator reads before confirming it.
 //!
 //! The data of a disk here is the newest ([`is_newest`]), may be the newest (it is UpToDate or
 //! Consistent), or is older.
@@ -9,7 +9,7 @@
 use super::FailoverRefusal;
 use crate::core::drbd::Protocol;
 use crate::core::drbd::links::DrbdLink;
-use crate::core::fleet::{DiskOnHost, Domu, DomuOnHost, Fleet};
+use crate::core::fleet::{DiskOnHost, DomuOnHost, Fleet};
 use crate::core::report::message::{Message, ToMessage};
 use crate::core::report::names::ResourceName;
 use crate::core::start::{Decision, DiskDoubt, Permit};
@@ -70,14 +70,6 @@ fn refusal_for(decision: &Decision, here: &DomuOnHost<'_>) -> FailoverRefusal {
         }
         // In all other cases, the refusal only repeats the gate's reason.
         decision => FailoverRefusal::NotPermitted(decision.evidence()),
-    }
-}
-
-/// Refuses if another survivor may have writes that this host lacks. No consent gives them up.
-pub(super) fn check_missed_writes(domu: &Domu<'_>) -> Result<(), FailoverRefusal> {
-    match domu.objection_by_missed_writes(domu.here().host) {
-        Some(why) => Err(FailoverRefusal::NotPermitted(why)),
-        None => Ok(()),
     }
 }
 
@@ -185,18 +177,9 @@ fn data_loss_warning(disk: &DiskOnHost<'_>, local: &LocalFacts) -> Option<Messag
             name
         )
     };
-    Some(Message::join(
-        [warning].into_iter().chain(data_age(disk)),
-        "\n",
-    ))
-}
-
-/// How old the data of a disk is that has lost its peer, if that is known.
-fn data_age(disk: &DiskOnHost<'_>) -> Option<Message> {
-    let since = disk.last_replicated?;
-    Some(msg!(
-        "DRBD {} was last replicated at {}.",
-        disk.name(),
-        since
-    ))
+    let Some(since) = disk.last_replicated else {
+        return Some(warning);
+    };
+    let age = msg!("DRBD {} was last replicated at {}.", name, since);
+    Some(Message::join([warning, age], "\n"))
 }

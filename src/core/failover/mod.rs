@@ -46,6 +46,7 @@ use crate::core::start::{Permit, StartCause};
 use crate::core::stored::state_file::MigrationState;
 use crate::msg;
 use dead_hosts::DeadHosts;
+use std::iter;
 
 /// The facts on which the decision about a failover is based.
 pub struct FailoverFacts<'a> {
@@ -123,7 +124,10 @@ pub fn decide(facts: &FailoverFacts<'_>) -> Result<FailoverDecision, FailoverRef
         dead_hosts::check_is_supported(facts.fleet, host)?;
     }
 
-    disks::check_missed_writes(facts.domu)?;
+    // Another survivor may have writes that this host lacks. No consent gives them up.
+    if let Some(why) = facts.domu.objection_by_missed_writes(here.host) {
+        return Err(why.into());
+    }
 
     // The warnings, in the order in which they are printed.
     let mut warnings = doubts_of_witnesses;
@@ -131,14 +135,12 @@ pub fn decide(facts: &FailoverFacts<'_>) -> Result<FailoverDecision, FailoverRef
     // hosts must be dead too.
     let fleet = facts.fleet;
     let namesake = facts.domu.silent_host_with_its_name(here);
-    let mut holders = here
-        .disks
-        .iter()
-        .filter_map(|it| fleet.here.holder_of_old_copy(it.name()));
+    let names = here.disks.iter().map(DiskOnHost::name);
+    let mut holders = names.filter_map(|name| fleet.here.holder_of_old_copy(name));
     let holder = holders.find(|host| !fleet.has_answered(host));
     for host in namesake.into_iter().chain(holder) {
         dead_hosts::check_is_supported(fleet, host)?;
-        if !fleet.witnesses().is_empty() && fleet.probe_results_for(host).next().is_none() {
+        if dead_hosts::is_unprobed(fleet, host) {
             return Ok(FailoverDecision::AskWitnesses(vec![host.clone()]));
         }
         dead_hosts::check_no_witness_reaches(fleet, host)?;
@@ -324,8 +326,7 @@ impl FailoverFacts<'_> {
 /// The hosts that the table and the state file name for the domU.
 fn named_hosts<'a>(on: &DomuOnHost<'a>) -> impl Iterator<Item = &'a HostName> {
     let in_entry = on.state_entry.into_iter().flat_map(|entry| {
-        [&entry.host]
-            .into_iter()
+        iter::once(&entry.host)
             .chain(&entry.home)
             .chain(&entry.previous_host)
     });

@@ -3,8 +3,7 @@
 //!
 //! `here` is the domU on this host, which is to take it over, and `there` is the domU on another.
 
-use super::LocalFacts;
-use super::{FailoverFacts, FailoverRefusal};
+use super::{FailoverFacts, FailoverRefusal, LocalFacts};
 use crate::core::drbd::links::DrbdLink;
 use crate::core::fleet::{Activity, DiskOnHost, DomuOnHost};
 use crate::core::report::advice::Note;
@@ -41,10 +40,7 @@ pub(super) fn check(facts: &FailoverFacts<'_>) -> Result<(), FailoverRefusal> {
             && !facts.fleet.has_answered(host)
         {
             let see = OwnCommand::Ping(host.as_str()).as_see();
-            return Err(FailoverRefusal::NotPermitted(Note::new(
-                doubt.describe(),
-                [see],
-            )));
+            return Err(Note::new(doubt.describe(), [see]).into());
         }
     }
     Ok(())
@@ -63,11 +59,8 @@ fn check_host(facts: &FailoverFacts<'_>, there: &DomuOnHost<'_>) -> Result<(), F
         && entry.state.is_in_flight()
         && !cannot_finish_migration(facts, there, entry)
     {
-        let host = there.host.clone();
-        return Err(FailoverRefusal::UnfinishedMigrationElsewhere(
-            host,
-            Box::new(entry.clone()),
-        ));
+        let (host, entry) = (there.host.clone(), Box::new(entry.clone()));
+        return Err(FailoverRefusal::UnfinishedMigrationElsewhere(host, entry));
     }
     // Each failover locks the domU before it asks, so of two at once, at least one sees the other.
     // DRBD would choose between them only while their hosts are connected.
@@ -76,11 +69,8 @@ fn check_host(facts: &FailoverFacts<'_>, there: &DomuOnHost<'_>) -> Result<(), F
     }
     // What the host could not read may hide the domU, unless the host has nothing to do with it.
     if !there.read_errors.is_empty() && facts.may_have_domu(there.host) {
-        let host = there.host.clone();
-        return Err(FailoverRefusal::ReadErrorsElsewhere(
-            host,
-            there.read_errors.join("; "),
-        ));
+        let (host, errors) = (there.host.clone(), there.read_errors.join("; "));
+        return Err(FailoverRefusal::ReadErrorsElsewhere(host, errors));
     }
     Ok(())
 }
@@ -105,11 +95,7 @@ fn cannot_finish_migration(
 /// Without a permit, no disk counts as read-only.
 fn is_read_only(local: &LocalFacts, name: &ResourceName) -> bool {
     let is_claimed = |permit: &Permit| permit.proofs().iter().any(|(claimed, _)| claimed == name);
-    local.disks.contains(name)
-        && local
-            .permit
-            .as_ref()
-            .is_ok_and(|permit| !is_claimed(permit))
+    local.disks.contains(name) && local.permit.as_ref().is_ok_and(|it| !is_claimed(it))
 }
 
 /// Refuses if the replica here was replaced by this one, while its host was dead.
@@ -119,19 +105,14 @@ fn check_is_not_replaced(
     disk_there: &DiskOnHost<'_>,
 ) -> Result<(), FailoverRefusal> {
     let (fleet, name) = (facts.fleet, disk_there.name());
-    if fleet
-        .inventory_of(there.host)
-        .is_some_and(|it| it.has_replaced(&fleet.here, name))
-    {
+    let inventory = fleet.inventory_of(there.host);
+    if inventory.is_some_and(|it| it.has_replaced(&fleet.here, name)) {
         let what = msg!(
             "DRBD {} has moved away from this host, and {} has its data",
             name,
             there.host
         );
-        return Err(FailoverRefusal::NotPermitted(Note::new(
-            what,
-            [OwnCommand::Disks.as_see()],
-        )));
+        return Err(Note::new(what, [OwnCommand::Disks.as_see()]).into());
     }
     Ok(())
 }

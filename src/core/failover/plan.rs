@@ -4,27 +4,23 @@
 //! is decided again on its own host.
 
 use super::Declaration;
+use super::refusal::may_run_on_silent_host;
 use crate::core::fleet::{Consent, Domu, Fleet, Orphans, PlanLimits, RoomPlan};
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::names::{DomuName, HostName};
 use crate::core::standby::selection::SkipReason;
-use crate::msg;
 
 /// What the operator or the cluster asks for.
 #[derive(Clone, Copy)]
 pub(crate) struct Intent<'a> {
     /// The first is the host that was named. The others are those of `--dead`.
     pub dead: &'a [HostName],
-    /// Those of `dead` that are known, and show no sign of life.
-    pub to_declare: &'a [HostName],
     pub except: &'a [DomuName],
     pub consent: &'a Consent,
     /// The cluster asks. It has a failover for each death, so only the first of `dead` has failed.
     pub is_unattended: bool,
     /// This host starts what it can, and no other is told to.
     pub is_only_here: bool,
-    /// The same command with a further dead host, for advice.
-    pub command_with: &'a dyn Fn(&HostName) -> String,
 }
 
 #[derive(Default)]
@@ -90,11 +86,14 @@ impl Intent<'_> {
 }
 
 impl<'a> Plan<'a> {
-    /// `is_clustered` tells the domUs that Pacemaker starts itself.
+    /// `to_declare` are the dead hosts that are known, and show no sign of life. `is_clustered` tells
+    /// the domUs that Pacemaker starts itself. `if_dead` advises the command with a further dead host.
     pub(crate) fn after_death(
         fleet: &'a Fleet,
         intent: &Intent<'_>,
+        to_declare: &[HostName],
         is_clustered: impl Fn(&DomuName) -> bool,
+        if_dead: impl Fn(&HostName) -> Advice,
     ) -> Plan<'a> {
         let (dead, failed) = (intent.dead, intent.failed());
         let mut plan = Plan::default();
@@ -107,15 +106,12 @@ impl<'a> Plan<'a> {
             domus.iter().partition(|it| is_clustered(&it.name));
         plan.pacemaker_orphans = Orphans::of(clustered, dead);
         plan.orphans = Orphans::of(others.iter().copied(), dead);
-        let hosts = intent.to_declare.to_vec();
-        plan.declaration = Declaration {
-            is_unattended: intent.is_unattended,
-            ..Declaration::for_failover_all(fleet, hosts, &others, &plan.orphans)
-        };
+        plan.declaration = Declaration::for_failover_all(fleet, to_declare, &others, &plan.orphans);
+        plan.declaration.is_unattended = intent.is_unattended;
         if intent.is_unattended {
             plan.leave_out_earlier_deaths(others, intent);
         } else {
-            plan.skip_beside_silent_hosts(fleet, intent);
+            plan.skip_beside_silent_hosts(fleet, dead, if_dead);
         }
 
         let mut wanted = Vec::from_iter(plan.orphans.names_except_off().cloned());
@@ -133,17 +129,16 @@ impl<'a> Plan<'a> {
             }
         }
 
-        plan.excepted = intent.except.to_vec();
-        plan.excepted
-            .retain(|name| may_be_orphan(&fleet.domu(name), failed));
+        let excepted = intent.except.iter().cloned();
+        let is_concerned = |name: &DomuName| may_be_orphan(&fleet.domu(name), failed);
+        plan.excepted = excepted.filter(is_concerned).collect();
         plan.without_config = fleet.wanted_domus_without_config(failed);
-        plan.without_config
-            .retain(|name| !intent.except.contains(name));
+        plan.without_config.retain(|it| !intent.except.contains(it));
         for there in fleet.inventories() {
             let is_asked_to = intent.is_only_here && there.host == fleet.here.host;
-            let shares_a_disk = !there.resources_mirrored_with(intent.to_declare).is_empty();
+            let shares_a_disk = !there.resources_mirrored_with(to_declare).is_empty();
             let is_concerned = needs_declaration && (is_asked_to || shares_a_disk);
-            if !intent.to_declare.is_empty() && (is_concerned || there.has_stall_by(dead)) {
+            if !to_declare.is_empty() && (is_concerned || there.has_stall_by(dead)) {
                 plan.to_tell.push(&there.host);
             }
         }
@@ -204,20 +199,20 @@ impl<'a> Plan<'a> {
     }
 
     /// Leaves out the domUs whose start would be refused, because a further host is silent.
-    fn skip_beside_silent_hosts(&mut self, fleet: &Fleet, intent: &Intent<'_>) {
+    fn skip_beside_silent_hosts(
+        &mut self,
+        fleet: &Fleet,
+        dead: &[HostName],
+        if_dead: impl Fn(&HostName) -> Advice,
+    ) {
         for orphan in std::mem::take(&mut self.orphans.to_start) {
             let (domu, host) = (fleet.domu(&orphan.domu), orphan.start_on.as_ref());
-            let Some(silent) = host.and_then(|it| domu.unnamed_silent_host(it, intent.dead)) else {
+            let Some(silent) = host.and_then(|it| domu.unnamed_silent_host(it, dead)) else {
                 self.orphans.to_start.push(orphan);
                 continue;
             };
-            let what = msg!(
-                "{} may be running on {}, which has its disks and is unreachable",
-                orphan.domu,
-                silent
-            );
-            let advice = Advice::If(msg!("{} is dead", silent), (intent.command_with)(&silent));
-            let reason = SkipReason::Refused(Note::new(what, [advice]));
+            let what = may_run_on_silent_host(&orphan.domu, &silent);
+            let reason = SkipReason::Refused(Note::new(what, [if_dead(&silent)]));
             self.orphans.skipped.push((orphan, reason));
         }
     }

@@ -6,7 +6,7 @@
 //! another host that was asked what it sees of the dead one.
 
 use crate::core::fleet::NoAnswer;
-use crate::core::report::advice::{self, Advice, Note};
+use crate::core::report::advice::{Advice, Note, retry_if_just_died};
 use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::{Exit, Failure};
 use crate::core::report::message::Message;
@@ -31,7 +31,7 @@ pub enum FailoverRefusal {
     NeedsConsent(Message),
     /// DRBD has changed while the other hosts were asked.
     DrbdChanged,
-    /// Something that refuses every start.
+    /// Any reason that has its own advice, such as one that refuses every start.
     NotPermitted(Note),
 
     // Reasons on another host that answers.
@@ -82,11 +82,6 @@ pub enum FailoverRefusal {
         host: HostName,
         silent: Vec<HostName>,
     },
-    /// The resource is not connected to a peer whose name in DRBD is no host name, so that peer
-    /// cannot be asked. With that name.
-    NamelessPeer(ResourceName, String),
-    /// The resource is `floating`, and nothing else here names its other host.
-    FloatingPeerNotAsked(ResourceName),
     /// A witness can reach the host.
     ReachedByWitness {
         host: HostName,
@@ -101,14 +96,20 @@ pub enum FailoverRefusal {
     },
 }
 
+impl From<Note> for FailoverRefusal {
+    fn from(note: Note) -> FailoverRefusal {
+        FailoverRefusal::NotPermitted(note)
+    }
+}
+
 impl FailoverRefusal {
     /// The failure to print. The advice repeats `named_dead`, the hosts of `--dead`.
     pub fn failure(&self, domu: &DomuName, named_dead: &[HostName]) -> Failure {
+        let Note { what, advice } = self.note(domu, named_dead);
         // An option is missing, so this is reported as an error in the command line.
         if *self == FailoverRefusal::NoDeadHost {
-            return Failure::new(Exit::Usage, msg!("{}\nNo changes made.", self.why(domu)));
+            return Failure::new(Exit::Usage, msg!("{}\nNo changes made.", what));
         }
-        let Note { what, advice } = self.note(domu, named_dead);
         let text = msg!("{} was not started (no changes made):\n  {}", domu, what);
         Failure::of_note(Exit::Refused, Note::new(text, advice))
     }
@@ -122,15 +123,12 @@ impl FailoverRefusal {
                     host,
                     name
                 ),
-                vec![advice::retry_if_just_died(host.as_str())],
+                vec![retry_if_just_died(host.as_str())],
             ),
-            FailoverRefusal::ReachedByWitness { host, witness, how } => (
-                msg!(
-                    "{}.\nNo changes made.",
-                    describe_reached(host, witness, how)
-                ),
-                advice_if_reached(host, witness),
-            ),
+            FailoverRefusal::ReachedByWitness { host, witness, how } => {
+                let Note { what, advice } = note_if_reached(host, witness, how);
+                (msg!("{}.\nNo changes made.", what), advice)
+            }
             // The only other refusal of that check is `HostAnswers`.
             _ => (msg!("{} is up. No changes made.", dead), Vec::new()),
         };
@@ -139,155 +137,132 @@ impl FailoverRefusal {
 
     /// The reason and the advice. `named_dead` has the hosts of `--dead`.
     pub fn note(&self, domu: &DomuName, named_dead: &[HostName]) -> Note {
-        Note::new(self.why(domu), self.advice(domu, named_dead))
-    }
-
-    /// The reason for the refusal, as it is printed.
-    fn why(&self, domu: &DomuName) -> Message {
+        let recover = OwnCommand::Recover(domu).as_fix();
+        let again_if = |condition| failover_again(domu, named_dead, &[], condition);
+        let again_if_off = |host: &HostName| again_if(msg!("{} is switched off", host));
         match self {
-            Self::DomainHere(why)
-            | Self::NeedsConsent(why)
-            | Self::PeerIsPrimary { evidence: why, .. }
-            | Self::WitnessUnsure { doubt: why, .. } => why.clone(),
-            Self::NotPermitted(note) => note.what.clone(),
-            Self::DrbdChanged => {
-                msg!("DRBD has changed while the other hosts were asked; try again")
+            Self::NotPermitted(note) => note.clone(),
+            Self::DomainHere(why) => Note::new(why.clone(), [recover]),
+            Self::PeerIsPrimary { evidence, peer } => {
+                let otherwise = Advice::Do(msg!("Otherwise it is up, and running {}.", domu));
+                Note::new(evidence.clone(), [retry_if_just_died(peer), otherwise])
             }
-            Self::DomainElsewhere { host, domain, .. } => msg!(
-                "{} is up, and {} is {} there (id {})",
+            Self::NeedsConsent(why) => {
+                let again = again_if(msg!("its last writes may be lost"));
+                Note::new(why.clone(), [again.accepting_old_data()])
+            }
+            Self::DrbdChanged => {
+                msg!("DRBD has changed while the other hosts were asked; try again").into()
+            }
+            Self::DomainElsewhere {
                 host,
-                domain.name,
-                domain.state.to_message(),
-                domain.id
-            ),
+                domain,
+                is_left_over,
+                is_home_here,
+            } => {
+                let (name, state, id) = (&domain.name, domain.state.to_message(), domain.id);
+                let what = msg!(
+                    "{} is up, and {} is {} there (id {})",
+                    host,
+                    name,
+                    state,
+                    id
+                );
+                if *is_left_over {
+                    return Note::new(what, [recover.on(host)]);
+                }
+                let reverse = OwnCommand::Reverse(domu).as_fix_if(msg!("it should run here"));
+                Note::new(what, is_home_here.then_some(reverse))
+            }
             Self::PrimaryElsewhere(host, name) => {
-                msg!("{} is up, and {} is Primary there", host, name)
+                let what = msg!("{} is up, and {} is Primary there", host, name);
+                let advice = msg!("On {}, this shows what uses it: fuser -v /dev/drbd*", host);
+                Note::new(what, [Advice::Do(advice)])
             }
             Self::WitnessSeesPrimary {
                 witness,
                 resource,
                 primary,
-            } => msg!(
+            } => Note::from(msg!(
                 "{} sees {} Primary on {}: {} may be running there",
                 witness,
                 resource,
                 primary,
                 domu
-            ),
+            )),
             Self::UnfinishedMigrationElsewhere(host, entry) => {
-                msg!("the state file of {} says: {}", host, entry.describe())
+                let what = msg!("the state file of {} says: {}", host, entry.describe());
+                Note::new(what, [recover.on(host)])
             }
-            Self::BusyElsewhere(host) => msg!("another command is working on {} on {}", domu, host),
-            Self::ReadErrorsElsewhere(host, what) => {
-                msg!("{} is up, but cannot see everything there: {}", host, what)
+            Self::BusyElsewhere(host) => {
+                let what = msg!("another command is working on {} on {}", domu, host);
+                Note::new(what, [Advice::Do(msg!("Try again later."))])
             }
-            Self::HomeIsUp(home) => msg!("its home {} is up", home),
-            Self::CutOff { why, .. } => why.what.clone(),
-            Self::NoDeadHost => msg!("which host is dead? Add: --dead HOST"),
-            Self::HostAnswers(host) => msg!("{} is up: it answers", host),
-            Self::StillConnected(host, name) => {
-                msg!("{} is up: DRBD is connected to it ({})", host, name)
+            Self::ReadErrorsElsewhere(host, errors) => {
+                let what = msg!(
+                    "{} is up, but cannot see everything there: {}",
+                    host,
+                    errors
+                );
+                let mend = Advice::Do(msg!("Fix that on {}, or switch that host off.", host));
+                Note::new(what, [mend, again_if_off(host)])
             }
-            Self::HostMayBeUp(host, no_answer) => msg!(
-                "{} responds, {} may be running there:\n    {}",
-                host,
-                domu,
-                no_answer.in_one_line()
-            ),
-            Self::NotNamedDead { host, .. } => msg!(
-                "{} may be running on {}, which has its disks and is unreachable",
-                domu,
-                host
-            ),
-            Self::NamelessPeer(name, peer) => msg!(
-                "{} is not connected to {}, which is no host's name, so it cannot be asked",
-                name,
-                peer
-            ),
-            Self::FloatingPeerNotAsked(name) => msg!(
-                "drbd.conf does not name the other host of {}, so it was not asked",
-                name
-            ),
-            Self::ReachedByWitness { host, witness, how } => describe_reached(host, witness, how),
-        }
-    }
-
-    /// What the operator can do about the refusal.
-    fn advice(&self, domu: &DomuName, named_dead: &[HostName]) -> Vec<Advice> {
-        let recover = OwnCommand::Recover(domu).as_fix();
-        let same_failover_if =
-            |condition: Message| failover_again(domu, named_dead, &[], condition);
-        match self {
-            Self::DomainHere(_) => vec![recover],
-            Self::CutOff { why, down_on } => {
-                let if_off = |host: &HostName| same_failover_if(msg!("{} is switched off", host));
-                let advice = why.advice.iter().cloned();
-                advice.chain(down_on.as_ref().map(if_off)).collect()
-            }
-            Self::PeerIsPrimary { peer, .. } => vec![
-                advice::retry_if_just_died(peer),
-                Advice::Do(msg!("Otherwise it is up, and running {}.", domu)),
-            ],
-            Self::NeedsConsent(_) => {
-                let condition = msg!("its last writes may be lost");
-                vec![same_failover_if(condition).accepting_old_data()]
-            }
-            Self::NotPermitted(note) => note.advice.clone(),
-            Self::DomainElsewhere {
-                host,
-                is_left_over: true,
-                ..
-            }
-            | Self::UnfinishedMigrationElsewhere(host, _) => vec![recover.on(host)],
-            Self::DomainElsewhere {
-                is_home_here: true, ..
-            } => vec![OwnCommand::Reverse(domu).as_fix_if(msg!("it should run here"))],
-            Self::PrimaryElsewhere(host, _) => vec![Advice::Do(msg!(
-                "On {}, this shows what uses it: fuser -v /dev/drbd*",
-                host
-            ))],
             // The failover belongs on the home, because only the home can correct its state file.
             // "Its host" is the one on which the domU has last run.
             Self::HomeIsUp(home) => {
-                vec![same_failover_if(msg!("its host is dead")).on(home)]
+                let there = again_if(msg!("its host is dead")).on(home);
+                Note::new(msg!("its home {} is up", home), [there])
             }
-            Self::ReadErrorsElsewhere(host, _) => vec![
-                Advice::Do(msg!("Fix that on {}, or switch that host off.", host)),
-                same_failover_if(msg!("{} is switched off", host)),
-            ],
-            Self::BusyElsewhere(_) => vec![Advice::Do(msg!("Try again later."))],
-            Self::StillConnected(host, _) => vec![advice::retry_if_just_died(host.as_str())],
-            Self::HostMayBeUp(host, no_answer) => vec![
-                no_answer.advice.clone().unwrap_or_else(|| ping(host)),
-                same_failover_if(msg!("{} is switched off", host)),
-            ],
-            // The condition names every host that the command would take for dead.
-            Self::NotNamedDead { silent, .. } => {
+            Self::CutOff { why, down_on } => {
+                let mut note = why.clone();
+                note.advice.extend(down_on.as_ref().map(again_if_off));
+                note
+            }
+            Self::NoDeadHost => msg!("which host is dead? Add: --dead HOST").into(),
+            Self::HostAnswers(host) => msg!("{} is up: it answers", host).into(),
+            Self::StillConnected(host, name) => {
+                let what = msg!("{} is up: DRBD is connected to it ({})", host, name);
+                Note::new(what, [retry_if_just_died(host.as_str())])
+            }
+            Self::HostMayBeUp(host, no_answer) => {
+                let what = msg!(
+                    "{} responds, {} may be running there:\n    {}",
+                    host,
+                    domu,
+                    no_answer.in_one_line()
+                );
+                let look = no_answer.advice.clone().unwrap_or_else(|| ping(host));
+                Note::new(what, [look, again_if_off(host)])
+            }
+            Self::NotNamedDead { host, silent } => {
+                // The condition names every host that the command would take for dead.
                 let condition = match &silent[..] {
                     [only] => msg!("{} is dead", only),
                     several => msg!("{} are all dead", join(several, ", ")),
                 };
-                vec![failover_again(domu, named_dead, silent, condition)]
+                let again = failover_again(domu, named_dead, silent, condition);
+                Note::new(may_run_on_silent_host(domu, host), [again])
             }
-            Self::FloatingPeerNotAsked(_) => vec![Advice::Do(msg!(
-                "Name it with --dead HOST, by a name that ssh can resolve."
-            ))],
-            Self::ReachedByWitness { host, witness, .. } => advice_if_reached(host, witness),
-            Self::WitnessUnsure { witness, dead, .. } => {
+            Self::ReachedByWitness { host, witness, how } => note_if_reached(host, witness, how),
+            Self::WitnessUnsure {
+                witness,
+                doubt,
+                dead,
+            } => {
                 let condition = msg!("{} is switched off", join(dead, ", "));
-                vec![
-                    ping(witness),
-                    failover_again(domu, named_dead, dead, condition),
-                ]
+                let again = failover_again(domu, named_dead, dead, condition);
+                Note::new(doubt.clone(), [ping(witness), again])
             }
-            Self::DrbdChanged
-            | Self::DomainElsewhere { .. }
-            | Self::WitnessSeesPrimary { .. }
-            | Self::NoDeadHost
-            | Self::HostAnswers(_)
-            | Self::NamelessPeer(..) => Vec::new(),
         }
     }
+}
+
+pub(super) fn may_run_on_silent_host(domu: &DomuName, host: &HostName) -> Message {
+    msg!(
+        "{} may be running on {}, which has its disks and is unreachable",
+        domu,
+        host
+    )
 }
 
 /// Advises the failover command under a condition. Its `--dead` has `named_dead` and `more`.
@@ -311,16 +286,12 @@ fn ping(host: &HostName) -> Advice {
     OwnCommand::Ping(host.as_str()).as_see()
 }
 
-fn describe_reached(host: &HostName, witness: &HostName, how: &str) -> Message {
-    msg!("{} is up: {} can reach it ({})", host, witness, how)
-}
-
-fn advice_if_reached(host: &HostName, witness: &HostName) -> Vec<Advice> {
-    vec![
-        Advice::Do(msg!("Log in by way of {}, and run: xl list", witness)),
-        Advice::Do(msg!(
-            "If {} has just been switched off, try again in half a minute.",
-            host
-        )),
-    ]
+fn note_if_reached(host: &HostName, witness: &HostName, how: &str) -> Note {
+    let what = msg!("{} is up: {} can reach it ({})", host, witness, how);
+    let look = msg!("Log in by way of {}, and run: xl list", witness);
+    let retry = msg!(
+        "If {} has just been switched off, try again in half a minute.",
+        host
+    );
+    Note::new(what, [Advice::Do(look), Advice::Do(retry)])
 }

@@ -3,20 +3,20 @@
 //! It runs for `failover DOMU`, for each domU of a share, and for Pacemaker after fencing.
 //! The [`StartCause`] tells these apart: it is `Failover`, `FailoverAll` or `Fenced`.
 //!
-//! This file has the order of the steps. `facts.rs` makes the checks, and `start.rs` the start.
-//! Of the submodules, `output` prints, `records` saves where the domU runs and which hosts are
-//! dead, and `state_file` updates the domU's state entries.
+//! This file has the order of the steps. `facts.rs` makes the checks. Of the submodules, `start`
+//! starts the domU, `output` prints, `records` saves where the domU runs and which hosts are dead,
+//! and `state_file` updates the domU's state entries.
 
 mod output;
 mod records;
+mod start;
 mod state_file;
+mod unfinished;
 
-use super::cluster_checks;
 use super::facts::{self, CheckedFailover};
 use super::queue::{QueuePlace, QueuedStart};
 use super::silence::SilenceCheck;
-use super::start;
-use super::tell_cluster;
+use super::{cluster_checks, tell_cluster};
 use crate::core::autostart::boot_state::StartOutcome;
 use crate::core::failover::{
     FailoverPlan, FailoverRefusal, LocalDomains, check_confirmed, check_local_domains,
@@ -26,7 +26,7 @@ use crate::core::report::advice::Advice;
 use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::{CommandResult, Exit, Failure};
 use crate::core::report::message::{Message, ToMessage};
-use crate::core::report::names::{DomuName, HostName, ResourceName};
+use crate::core::report::names::{DomuName, HostName};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::StartCause;
 use crate::core::stored::history::Operation;
@@ -43,9 +43,7 @@ use crate::host::store::history::HistoryRecorder;
 use crate::migration::session::Session;
 use crate::msg;
 use crate::standby;
-use crate::start::better_replica;
-use crate::start::procedure::StartResult;
-use crate::start::single;
+use crate::start::{better_replica, single};
 
 pub(super) use output::success_text;
 
@@ -67,12 +65,15 @@ pub(super) struct Start {
     pub dead_hosts: Vec<HostName>,
 }
 
-/// What a successful start leaves to report and to clean up.
-struct StartedDomu {
-    /// The state entry that was written for the start. `None`: this host is not the domU's home.
-    entry_at_home: Option<StateEntry>,
-    /// The resources whose DRBD options still differ from drbd.conf, which is left to `recover`.
-    unrestored: Vec<ResourceName>,
+/// The start of a domU that has passed its checks, and has the operator's consent.
+struct FailoverStart<'a> {
+    /// It has the operator's reason, for what is recorded.
+    context: Context<'a>,
+    job: &'a Job,
+    session: Session<'a>,
+    checked: &'a CheckedFailover<'a>,
+    /// The domU on this host before the checks.
+    first_snapshot: &'a DomuSnapshot,
 }
 
 /// Makes all checks, starts the domU and records that. It ends after the checks if the operator has
@@ -85,18 +86,17 @@ pub(super) fn attempt(
     place: Option<&QueuePlace<'_>>,
 ) -> CommandResult<End> {
     let (system, cause) = (context.system, job.start_cause());
+    let refused = |refusal: FailoverRefusal| refusal.failure(domu, &job.dead);
     if !cause.is_for_cluster() {
         cluster_checks::refuse_if_clustered(system, domu)?;
     }
     let us = hostname::host(system)?;
-    let mut session = Session::start(context, &us, domu, &format!("xen-migrate failover {domu}"))?;
+    let session = Session::start(context, &us, domu, &format!("xen-migrate failover {domu}"))?;
 
     // Check the domains on this host. The domU's disks are not known until its config is found.
     let mut host_state = inspect_host(context)?;
     let first_snapshot = host_state.minimal_snapshot(system, domu, &[]);
-    let domains =
-        check_local_domains(&first_snapshot).map_err(|refusal| refusal.failure(domu, &job.dead))?;
-    if domains == LocalDomains::AlreadyRunning {
+    if check_local_domains(&first_snapshot).map_err(refused)? == LocalDomains::AlreadyRunning {
         if cause == StartCause::Failover && !job.is_dry_run {
             records::end_interrupted_stop(context, &first_snapshot);
         }
@@ -118,22 +118,18 @@ pub(super) fn attempt(
     }
     // The wait in the queue can be long, so the dead hosts are checked to stay silent meanwhile.
     let queued = place.map(|place| {
-        QueuedStart::new(
-            context,
-            place,
-            SilenceCheck::from_plan(system, job, &checked),
-        )
+        let silence_check = SilenceCheck::from_plan(system, job, &checked);
+        QueuedStart::new(context, place, silence_check)
     });
 
     if let Some(confirmed) = confirmed {
-        check_confirmed(&checked.plan, confirmed)
-            .map_err(|refusal| refusal.failure(domu, &job.dead))?;
+        check_confirmed(&checked.plan, confirmed).map_err(refused)?;
     } else {
         output::print_warnings(context, &us, &checked);
         if let Some(why) = checked.plan.needs_consent_for.first()
             && !job.possible_consent(context).covers(domu)
         {
-            return Err(FailoverRefusal::NeedsConsent(why.clone()).failure(domu, &job.dead));
+            return Err(refused(FailoverRefusal::NeedsConsent(why.clone())));
         }
         if job.is_dry_run {
             context.out(success_text(job, domu, &us));
@@ -145,18 +141,14 @@ pub(super) fn attempt(
         }
     }
 
-    // Start the domU. From here on, what is recorded has the operator's reason.
-    let reason = Some(job.reason.as_str());
-    let context = Context { reason, ..context };
-    let started = start_with_history(context, &session, job, &checked, &first_snapshot, queued)?;
-    session.may_have_changed.set(true);
-    // The survivors may have got different last writes of the dead host.
-    for disk in checked.snapshot.replicas.iter().map(|it| &it.replica) {
-        if disk.peers.len() > 1 && checked.plan.dead_peer_resources.contains(&disk.resource) {
-            routine_verify::owe(system, &disk.resource);
-        }
-    }
-    let reminder = record_and_clean_up(context, &mut session, &checked, &first_snapshot, &started)?;
+    let mut start = FailoverStart {
+        context: context.with_reason(Some(&job.reason)),
+        job,
+        session,
+        checked: &checked,
+        first_snapshot: &first_snapshot,
+    };
+    let reminder = start.carry_out(queued)?;
     if job.fenced_by != FencedBy::Cluster
         && let Err(why) = tell_cluster::end_exception(system, domu)
     {
@@ -166,6 +158,7 @@ pub(super) fn attempt(
     if let Some(reminder) = reminder {
         context.warn(reminder);
     }
+    drop(start);
     Ok(End::Started(Box::new(Start {
         dead_hosts: checked.hosts_relied_on().to_vec(),
         fleet: checked.fleet,
@@ -222,74 +215,50 @@ fn with_next_step(context: Context<'_>, name: &DomuName, failure: Failure) -> Fa
     Failure::new(Exit::Usage, text).with_advice(advice.on(there.host))
 }
 
-/// Starts the domU, and records the attempt in the history. If the start fails, the state entry is
-/// put back as `first_snapshot` has it.
-fn start_with_history(
-    context: Context<'_>,
-    session: &Session<'_>,
-    job: &Job,
-    checked: &CheckedFailover<'_>,
-    first_snapshot: &DomuSnapshot,
-    queued: Option<QueuedStart<'_>>,
-) -> CommandResult<StartedDomu> {
-    let (domu, plan) = (&session.domu, &checked.plan);
-    let mut recording =
-        HistoryRecorder::begin(context, Operation::Failover, domu).with_target(&session.us);
-    if let Some(dead) = plan.returns_from.as_ref().or(plan.dead_hosts.first()) {
-        recording = recording.with_source(dead);
-    }
-    let now = Moment::from(context.system.now());
-    // Only the domU's home has `returns_from`: the host that ran the domU last. The home records
-    // the start like a return from that host, so that `recover` can clean up there when it is back.
-    let entry_at_home = plan
-        .returns_from
-        .as_ref()
-        .map(|host| StateEntry::new(domu, MigrationState::Returning, host, now));
-    let StartResult {
-        outcome,
-        resources_to_restore: unrestored,
-        ..
-    } = start::start(
-        context,
-        session,
-        job,
-        checked,
-        entry_at_home.as_ref(),
-        queued,
-    )?;
-    if !matches!(outcome, StartOutcome::Started(_)) {
-        recording.end(Exit::Failed);
-        let mut failure = single::not_started(domu, Exit::Failed, outcome.evidence().to_message());
-        if let Some(entry) = &entry_at_home {
-            state_file::undo_at_home(session, first_snapshot, entry, &unrestored)?;
-            if !unrestored.is_empty() {
-                failure = failure.with_advice(Advice::recover(domu));
+impl FailoverStart<'_> {
+    /// Starts the domU, records that it runs here, and cleans up. Returns the reminder of what to run
+    /// when a missing host is back, if anything.
+    fn carry_out(&mut self, queued: Option<QueuedStart<'_>>) -> CommandResult<Option<Message>> {
+        let (context, checked) = (self.context, self.checked);
+        let (domu, us, plan) = (&checked.snapshot.domu, &self.session.us, &checked.plan);
+        let mut recording =
+            HistoryRecorder::begin(context, Operation::Failover, domu).with_target(us);
+        if let Some(dead) = plan.returns_from.as_ref().or(plan.dead_hosts.first()) {
+            recording = recording.with_source(dead);
+        }
+        let now = Moment::from(context.system.now());
+        // Only the domU's home has `returns_from`: the host that ran the domU last. The home records
+        // the start like a return from that host, so that `recover` can clean up there when it is back.
+        let returning = |host| StateEntry::new(domu, MigrationState::Returning, host, now);
+        let entry_at_home = plan.returns_from.as_ref().map(returning);
+        let result = self.promote_and_create(entry_at_home.as_ref(), queued)?;
+        let unrestored = &result.resources_to_restore;
+        if !matches!(result.outcome, StartOutcome::Started(_)) {
+            recording.end(Exit::Failed);
+            let why = result.outcome.evidence().to_message();
+            let mut failure = single::not_started(domu, Exit::Failed, why);
+            if let Some(entry) = &entry_at_home {
+                self.undo_at_home(entry, unrestored)?;
+                if !unrestored.is_empty() {
+                    failure = failure.with_advice(Advice::recover(domu));
+                }
+            }
+            return Err(failure);
+        }
+        recording.end(Exit::Done);
+
+        self.session.may_have_changed.set(true);
+        // The survivors may have got different last writes of the dead host.
+        for disk in checked.snapshot.replicas.iter().map(|it| &it.replica) {
+            if disk.peers.len() > 1 && plan.dead_peer_resources.contains(&disk.resource) {
+                routine_verify::owe(context.system, &disk.resource);
             }
         }
-        return Err(failure);
-    }
-
-    recording.end(Exit::Done);
-    Ok(StartedDomu {
-        entry_at_home,
-        unrestored,
-    })
-}
-
-/// Records that the domU runs here, and cleans up after its start. Returns the reminder of what to
-/// run when a missing host is back, if anything.
-fn record_and_clean_up(
-    context: Context<'_>,
-    session: &mut Session<'_>,
-    checked: &CheckedFailover<'_>,
-    first_snapshot: &DomuSnapshot,
-    started: &StartedDomu,
-) -> CommandResult<Option<Message>> {
-    let unrestored = &started.unrestored;
-    state_file::reconnect_third_hosts(session, &checked.snapshot, unrestored);
-    records::record_start(context, &session.us, checked);
-    match &started.entry_at_home {
-        Some(entry) => state_file::finish_at_home(session, &checked.fleet, entry, unrestored),
-        None => state_file::finish_away_from_home(session, first_snapshot, checked),
+        self.reconnect_third_hosts(unrestored);
+        records::record_start(context, us, checked);
+        match &entry_at_home {
+            Some(entry) => self.finish_at_home(entry, unrestored),
+            None => self.finish_away_from_home(),
+        }
     }
 }

@@ -1,11 +1,11 @@
 //! Saves what later commands must know of a failover that has started its domU: which data counts,
 //! that the domU belongs on this host now, and which hosts are dead.
 
-use crate::core::failover::{Declaration, FailoverPlan};
+use crate::core::failover::Declaration;
 use crate::core::fleet::Domu;
 use crate::core::lifecycle::events::PlacementEvent;
 use crate::core::protocol::lifecycle::LifecycleRequest;
-use crate::core::report::names::{DomuName, HostName};
+use crate::core::report::names::HostName;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::DiskDoubt;
 use crate::core::storage::DiskSnapshot;
@@ -33,7 +33,10 @@ pub(super) fn record_start(context: Context<'_>, us: &HostName, checked: &Checke
     record_that_it_runs_here(context, &domu, checked);
     // With the declaration, later starts need not wait for the dead hosts.
     if checked.relies_on_dead_hosts() {
-        save_declaration(context, us, &declaration_for(&domu.name, &checked.plan));
+        let (hosts, disks) = (&checked.plan.dead_hosts, &checked.plan.dead_peer_resources);
+        let mut declaration = Declaration::of_hosts(hosts);
+        declaration.cover(&domu.name, disks);
+        save_declaration(context, us, &declaration);
     }
 }
 
@@ -43,9 +46,8 @@ fn accept_old_data(context: Context<'_>, checked: &CheckedFailover<'_>) {
     for doubt in checked.plan.permit.doubts() {
         if let DiskDoubt::OldData(old) = doubt {
             let mut entry = Entry::new(EntryCause::Accepted, old.clone());
-            entry.domu = here
-                .shared_replica(&old.resource)
-                .map(|_| here.domu.clone());
+            let is_shared = here.shared_replica(&old.resource).is_some();
+            entry.domu = is_shared.then(|| here.domu.clone());
             accepted.push(entry);
         }
     }
@@ -98,20 +100,5 @@ fn record_that_it_runs_here(context: Context<'_>, domu: &Domu<'_>, checked: &Che
     let disks = &checked.planned_start().disks;
     if disks.iter().any(DiskSnapshot::is_local) {
         placement::record(context, domu, PlacementEvent::RunsOnLocalDisks);
-    }
-}
-
-/// The declaration that the plan's hosts are dead, for the resources of this domU that rely on it.
-fn declaration_for(domu: &DomuName, plan: &FailoverPlan) -> Declaration {
-    Declaration {
-        hosts: plan.dead_hosts.clone(),
-        disks: plan.dead_peer_resources.clone(),
-        domus: vec![domu.clone()],
-        disk_owners: plan
-            .dead_peer_resources
-            .iter()
-            .map(|name| (name.clone(), domu.clone()))
-            .collect(),
-        ..Declaration::default()
     }
 }
