@@ -80,19 +80,12 @@ fn current_records(
 ) -> Result<Vec<FenceRecord>, Message> {
     let earlier = fences::read(system);
     let mut records = Vec::new();
-    for node in status
-        .nodes
-        .iter()
-        .filter(|node| node.was_fenced && node.name != *us)
-    {
-        let known = earlier
-            .iter()
-            .find(|record| record.host == node.name)
-            .cloned();
-        records
-            .push(known.unwrap_or_else(|| {
-                FenceRecord::new(node.name.clone(), Moment::from(system.now()))
-            }));
+    for node in &status.nodes {
+        if node.was_fenced && node.name != *us {
+            let new = || FenceRecord::new(node.name.clone(), Moment::from(system.now()));
+            let known = earlier.iter().find(|record| record.host == node.name);
+            records.push(known.cloned().unwrap_or_else(new));
+        }
     }
     if !records.is_empty() {
         let attributes = cluster_status::attributes(system)?;
@@ -100,10 +93,8 @@ fn current_records(
             record.is_done = attributes.find(&record.host, FAILED_OVER).is_some();
             // `status` is to show these also after a reboot of the host that has done the failover.
             for domu in attributes.excepted_domus(&record.host) {
-                record
-                    .result
-                    .get_or_insert_default()
-                    .left_off(&domu, &why_excepted(&domu));
+                let result = record.result.get_or_insert_default();
+                result.left_off(&domu, &why_excepted(&domu));
             }
         }
     }

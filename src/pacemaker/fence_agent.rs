@@ -70,12 +70,9 @@ fn perform(context: Context<'_>, action: Option<&str>) -> CommandResult<i32> {
 
 /// Prints the other members that have a switch, by the names that the cluster has for them.
 fn list(context: Context<'_>) -> CommandResult<()> {
-    let (table, us) = (
-        power::read_table(context.system)?,
-        hostname::host(context.system)?,
-    );
-    let config = cluster_status::our_config(context.system);
-    for host in config.map(|config| config.names()).unwrap_or_default() {
+    let table = power::read_table(context.system)?;
+    let us = hostname::host(context.system)?;
+    for host in cluster_status::members(context.system) {
         if host != us && !table.ways_of(&host).is_empty() {
             context.console.say(To::Machine, host.as_str());
         }
@@ -123,9 +120,7 @@ fn switch_off(context: Context<'_>, host: &HostName) -> CommandResult<()> {
         )));
     }
     let config = cluster_status::our_config(system);
-    let survivor = config
-        .as_ref()
-        .and_then(|config| config.preferred_survivor());
+    let survivor = config.as_ref().and_then(|it| it.preferred_survivor());
 
     let ways = power::ways_of(&table, host)?;
     let mut guard = Guard::for_lost(context, &table, host)?;

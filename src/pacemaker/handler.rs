@@ -15,11 +15,11 @@ use crate::core::fencing::{
     is_worth_asking, next_step,
 };
 use crate::core::report::exit::{CommandResult, failed};
+use crate::core::report::message::Message;
 use crate::core::report::names::{HostName, ResourceName};
 use crate::host::act::{cluster_notes, stalls};
 use crate::host::context::{Context, Environment};
-use crate::host::observe::hostname;
-use crate::host::observe::{cluster_drbd, cluster_status};
+use crate::host::observe::{cluster_drbd, cluster_status, hostname};
 use crate::host::peers::signs_of_life;
 use crate::host::store::record::LOCK_WAIT_IN_HANDLER;
 use crate::host::store::{heard_peers, last_probes};
@@ -41,36 +41,25 @@ pub(crate) fn run(context: Context<'_>, event: DrbdEvent) -> i32 {
         context.console.print_message(To::Err, &why);
         return FenceExit::Unknown as i32;
     };
+    let system = context.system;
+    let log = |why: Message| system.log(&format!("{resource}: {}", why.english()));
     match event {
-        DrbdEvent::FencePeer => match fence_peer_for_drbd(context, &resource) {
-            Ok(exit) => exit as i32,
+        DrbdEvent::FencePeer => {
+            // The lock only shows that a handler is at work. Each lost peer gets its answer without it too.
+            let _lock = system.lock(&stalls::handler_lock(&resource), "fence-peer");
+            let peer = lost_host(context.environment);
+            let answer = fence_peer(context, &resource, peer.as_ref(), true);
             // The failure's own exit code is not used: DRBD would take it for an answer.
-            Err(why) => {
-                let text = format!("{resource}: {}", why.text().english());
-                context.system.log(&text);
-                FenceExit::Unknown as i32
-            }
-        },
+            let answer = answer.inspect_err(|why| log(why.text()));
+            answer.unwrap_or(FenceExit::Unknown) as i32
+        }
         // DRBD is blocked until the handler ends, so there is only one attempt. The resource
         // agent's `monitor` tries again later.
         DrbdEvent::AfterResyncTarget => {
-            if let Err(why) = old_data::remove_obsolete_notes(context.system) {
-                let text = format!("{resource}: {}", why.english());
-                context.system.log(&text);
-            }
+            old_data::remove_obsolete_notes(system).unwrap_or_else(log);
             0
         }
     }
-}
-
-fn fence_peer_for_drbd(context: Context<'_>, resource: &ResourceName) -> CommandResult<FenceExit> {
-    // The lock only shows that a handler is at work. Each lost peer gets its answer without it too.
-    let _lock = context
-        .system
-        .lock(&stalls::handler_lock(resource), "fence-peer")
-        .ok();
-    let peer = lost_host(context.environment);
-    fence_peer(context, resource, peer.as_ref(), true)
 }
 
 /// Decides again for a Primary whose handler has given up. This does not wait for a fence or a
@@ -164,10 +153,8 @@ fn inspect_and_outdate_peer(
 ) -> CommandResult<Option<(HostName, LostPeer)>> {
     let system = context.system;
     let drbd = cluster_drbd::read(system, us);
-    let (Some(file), Some(replica)) = (
-        drbd.configured_resource(resource),
-        drbd.kernel_replica(resource),
-    ) else {
+    let file = drbd.configured_resource(resource);
+    let Some((file, replica)) = file.zip(drbd.kernel_replica(resource)) else {
         let why = drbd.read_errors.join("; ");
         return Err(failed(msg!("DRBD {} cannot be seen: {}", resource, why)));
     };
@@ -196,9 +183,8 @@ fn inspect_and_outdate_peer(
         watched_view = Some(ClusterView::Quorum(PeerInCluster::Down));
     }
     let is_peer_silent = mem::take(&mut progress.is_peer_silent);
-    let silent_to = match last_probes::of_running_failover(system, &peer)
-        .filter(|probe| !probe.has_responded)
-    {
+    let probe = last_probes::of_running_failover(system, &peer);
+    let silent_to = match probe.filter(|probe| !probe.has_responded) {
         Some(probe) if probe.was_silent_to_handler => SilentTo::FailoverAndHandler,
         Some(_) => SilentTo::Failover,
         None => SilentTo::Nobody,
@@ -214,12 +200,10 @@ fn inspect_and_outdate_peer(
             cluster_status::view_of_host(system, &peer),
         ),
     };
-    let is_noted_outdated = || {
-        match cluster_status::attributes(system) {
-            Ok(attributes) => attributes.why_old(us, resource).is_some(),
-            // If the notes cannot be read, any data may be outdated.
-            Err(_) => true,
-        }
+    let is_noted_outdated = || match cluster_status::attributes(system) {
+        Ok(attributes) => attributes.why_old(us, resource).is_some(),
+        // If the notes cannot be read, any data may be outdated.
+        Err(_) => true,
     };
     let now = system.clock();
     let lost = LostPeer {
@@ -272,10 +256,8 @@ fn ask_peer(
 /// The lost peer by DRBD's environment variables. DRBD 9 gives its number, and DRBD 8 its name.
 fn lost_host(environment: &Environment) -> Option<HostName> {
     let variable = |name: &str| environment.drbd.get(name);
-    let by_number = variable("DRBD_PEER_NODE_ID").and_then(|id| {
-        let name = format!("DRBD_NODE_ID_{id}");
-        variable(&name)
-    });
+    let number = variable("DRBD_PEER_NODE_ID");
+    let by_number = number.and_then(|id| variable(&format!("DRBD_NODE_ID_{id}")));
     let names = by_number.or_else(|| variable("DRBD_PEERS"));
     let names = names.or_else(|| variable("DRBD_PEER"))?;
     names.split_whitespace().next()?.parse().ok()

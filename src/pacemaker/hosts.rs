@@ -4,13 +4,11 @@
 //! date, and watches the [`fencer`] and the [`units`]. None of that can make an action fail:
 //! Pacemaker would answer a failure by a restart, and in the end by a fence.
 
-use super::{
-    OcfExit, after_fence, fencer, maintenance, old_data, quorum, stalled_writes, switches, units,
-};
+use super::{OcfExit, after_fence, fencer, maintenance, old_data, quorum, stalled_writes, units};
 use crate::core::cluster::attributes::{FAILED_OVER, UNPROTECTED, unprotected_value};
 use crate::core::cluster::maintenance::END_IF_DUE;
 use crate::core::cluster::qdevice::HEURISTIC;
-use crate::core::cluster::status::ClusterStatus;
+use crate::core::cluster::status::{ClusterStatus, NodeState};
 use crate::core::report::message::Message;
 use crate::core::report::names::HostName;
 use crate::core::stored::state_file::Moment;
@@ -26,6 +24,9 @@ use crate::system::{System, To};
 
 const META_DATA: &str = include_str!("hosts-meta-data.xml");
 
+/// The action under which the switches are asked, in the background. Pacemaker never asks for it.
+const ASK_SWITCHES: &str = "ask-switches";
+
 /// Runs an action of the agent, and returns the exit code.
 pub(crate) fn run(context: Context<'_>, action: &str) -> i32 {
     let system = context.system;
@@ -37,9 +38,8 @@ pub(crate) fn run(context: Context<'_>, action: &str) -> i32 {
         "validate-all" => Ok(()),
         "start" => {
             if let Err(why) = fences::set_watching(system, true) {
-                context
-                    .console
-                    .say(To::Err, &format!("ocf-exit-reason:{}", why.english()));
+                let text = format!("ocf-exit-reason:{}", why.english());
+                context.console.say(To::Err, &text);
                 return OcfExit::Failed as i32;
             }
             fencer::allow_restart(system).and(monitor(context))
@@ -56,7 +56,7 @@ pub(crate) fn run(context: Context<'_>, action: &str) -> i32 {
         "notify" if is_after_stop(context) => spawn(context, after_fence::ACTION),
         "notify" => Ok(()),
         after_fence::ACTION => after_fence::run(context),
-        switches::ACTION => power::checks::ask_due(system),
+        ASK_SWITCHES => power::checks::ask_due(system),
         _ => return OcfExit::NoSuchAction as i32,
     };
     if let Err(why) = result {
@@ -84,10 +84,7 @@ fn monitor(context: Context<'_>) -> Result<(), Message> {
     let us = hostname::host(system)?;
     let mut kept = units::keep_up(system);
     let status = cluster_status::status(system).ok_or_else(|| msg!("Pacemaker does not answer"))?;
-    let others_fenced = status
-        .nodes
-        .iter()
-        .any(|node| node.was_fenced && node.name != us);
+    let others_fenced = status.nodes.iter().any(|it| it.was_fenced && it.name != us);
     let drbd = cluster_drbd::read(system, &us);
     kept = kept.and(stalled_writes::keep_conf(system, &drbd));
     roles::note_without_domains(system, &drbd);
@@ -103,7 +100,16 @@ fn monitor(context: Context<'_>) -> Result<(), Message> {
         fences::save(system, &[])?;
     }
 
-    switches::monitor(context, &us, &status);
+    for node in &status.nodes {
+        if node.state != NodeState::Unclean {
+            let _ = fences::failed_fence(&node.name).remove(system);
+        }
+    }
+    if power::checks::is_any_due(system, &us, &status)
+        && let Err(why) = spawn(context, ASK_SWITCHES)
+    {
+        system.log(&format!("hosts {ASK_SWITCHES}: {}", why.english()));
+    }
 
     let noted = update_notes(system, &us, &drbd, &status);
     // Last, because the end of a fence needs the fencer.
@@ -143,10 +149,8 @@ fn update_notes(
     drbd.check_was_read()?;
     let unprotected = cluster_status::unprotected_to_note(system, us, drbd, &attributes);
     let unprotected = unprotected_value(&unprotected);
-    if attributes
-        .find(us, UNPROTECTED)
-        .is_none_or(|noted| noted.value != unprotected)
-    {
+    let noted = attributes.find(us, UNPROTECTED);
+    if noted.is_none_or(|noted| noted.value != unprotected) {
         cluster_notes::set_attribute(system, &own_node.name, UNPROTECTED, &unprotected)?;
     }
     old_data::note_peers_left_behind(system, us, drbd, status, &attributes)?;

@@ -115,10 +115,8 @@ pub(crate) fn end(system: &dyn System) -> Result<(), Message> {
 }
 
 pub(crate) fn remove_files(system: &dyn System) -> Result<(), Message> {
-    for place in [UNTIL_BOOT, ON_DISK]
-        .iter()
-        .filter(|it| it.has_timer(system))
-    {
+    let places = [UNTIL_BOOT, ON_DISK];
+    for place in places.iter().filter(|it| it.has_timer(system)) {
         delete(system, place.state)?;
         delete(system, &place.unit(DROP_IN))?;
         place.switch_timer(system, "disable")?;

@@ -25,7 +25,6 @@ mod quorum;
 mod stalled_writes;
 mod start;
 mod stop;
-mod switches;
 pub(crate) mod units;
 
 use crate::cli::common::Verbosity;

@@ -4,7 +4,7 @@
 //! A note is a node attribute of the host with the old data. It is removed when DRBD shows that the
 //! data is up to date again.
 
-use crate::core::cluster::attributes::{NodeAttribute, NodeAttributes};
+use crate::core::cluster::attributes::NodeAttributes;
 use crate::core::cluster::status::ClusterStatus;
 use crate::core::drbd::links::{DrbdLink, links};
 use crate::core::drbd::{Replica, ResourceConfig, Role};
@@ -26,14 +26,11 @@ pub(super) fn note_peers_left_behind(
     status: &ClusterStatus,
     attributes: &NodeAttributes,
 ) -> Result<(), Message> {
-    let is_writing =
-        |replica: &&Replica| replica.role == Role::Primary && replica.suspended.is_empty();
-    for resource in drbd
-        .replicas
-        .iter()
-        .filter(is_writing)
-        .map(|replica| &replica.resource)
-    {
+    for replica in &drbd.replicas {
+        if replica.role != Role::Primary || !replica.suspended.is_empty() {
+            continue;
+        }
+        let resource = &replica.resource;
         for link in drbd.absent_links(resource) {
             if let Some(node) = link.host().and_then(|host| status.node(host))
                 && attributes.why_old(&node.name, resource).is_none()
@@ -82,12 +79,7 @@ fn remove_disproved(
             continue;
         }
         // `cibadmin` deletes the note only if its value matches, so a newer note stays.
-        let NodeAttribute {
-            host,
-            id,
-            name,
-            value,
-        } = note;
+        let (host, id, name, value) = (&note.host, &note.id, &note.name, &note.value);
         let pair = format!(r#"<nvpair id="{id}" name="{name}" value="{value}"/>"#);
         let words = ["--delete", "--scope", "nodes", "--xml-text", &pair];
         run_tool(system, "cibadmin", &words)?;
@@ -123,6 +115,7 @@ mod tests {
     use crate::core::drbd::{Connection, Disk, Replication, Role, UNNAMED_PEER};
     use crate::system::Call;
     use crate::system::fake::FakeSystem;
+    use Replication::{Established, Off, SyncSource};
 
     /// Pacemaker 2.1.5.
     const NODES: &str = r#"<nodes><node id="1" uname="dom0-alpha"/><node id="2" uname="dom0-beta"><instance_attributes id="nodes-2">
@@ -166,33 +159,35 @@ mod tests {
         replica
     }
 
+    fn in_sync() -> Replica {
+        replica(Connection::Connected, Disk::UpToDate, Established)
+    }
+
+    /// Whether the note of [`NODES`] is deleted while DRBD shows this replica.
+    fn is_note_removed(system: FakeSystem, shown: Replica) -> bool {
+        let pair = r#"<nvpair id="nodes-2-xen-drbd-old-data-web" name="xen-drbd-old-data-web" value="dom0-alpha 2026-12-23T16:08:31Z"/>"#;
+        let words = ["--delete", "--scope", "nodes", "--xml-text", pair];
+        let delete = Call::new("cibadmin", words).to_string();
+        let system = system
+            .answers(QUERY, 0, NODES, "")
+            .answers(&delete, 0, "", "");
+        let drbd = DrbdState {
+            replicas: vec![shown],
+            ..DrbdState::default()
+        };
+        remove_disproved(&system, || drbd).unwrap();
+        system.command_lines().contains(&delete)
+    }
+
     #[test]
     fn a_note_goes_when_the_data_has_caught_up_and_not_before() {
-        use Replication::{Established, Off, SyncSource};
-        let delete = r#"<nvpair id="nodes-2-xen-drbd-old-data-web" name="xen-drbd-old-data-web" value="dom0-alpha 2026-12-23T16:08:31Z"/>"#;
-        let delete = Call::new(
-            "cibadmin",
-            ["--delete", "--scope", "nodes", "--xml-text", delete],
-        );
         for (connection, disk, replication, goes) in [
             (Connection::Connected, Disk::UpToDate, Established, true),
             (Connection::Connected, Disk::Inconsistent, SyncSource, false),
             (Connection::Connecting, Disk::UpToDate, Off, false),
         ] {
-            let system = FakeSystem::new().answers(QUERY, 0, NODES, "").answers(
-                &delete.to_string(),
-                0,
-                "",
-                "",
-            );
             let shown = replica(connection, disk, replication);
-            let drbd = DrbdState {
-                replicas: vec![shown],
-                ..DrbdState::default()
-            };
-            remove_disproved(&system, || drbd).unwrap();
-            let deleted = system.command_lines().contains(&delete.to_string());
-            assert_eq!(deleted, goes);
+            assert_eq!(is_note_removed(FakeSystem::new(), shown), goes);
         }
     }
 
@@ -201,40 +196,17 @@ mod tests {
     fn a_note_stays_if_its_host_may_have_an_old_copy() {
         let (web, beta) = ("web".parse().unwrap(), "dom0-beta".parse().unwrap());
         let moved = serde_json::to_string(&[FormerReplica::new(&web, &beta, 1)]).unwrap();
-        let pair = r#"<nvpair id="nodes-2-xen-drbd-old-data-web" name="xen-drbd-old-data-web" value="dom0-alpha 2026-12-23T16:08:31Z"/>"#;
-        let words = ["--delete", "--scope", "nodes", "--xml-text", pair];
-        let delete = Call::new("cibadmin", words).to_string();
         for (record, goes) in [("[]", true), (moved.as_str(), false), ("[{", false)] {
-            let system = FakeSystem::new()
-                .answers(QUERY, 0, NODES, "")
-                .answers(&delete, 0, "", "")
-                .file("/var/lib/xen-migrate/former-replicas.json", record);
-            let shown = replica(
-                Connection::Connected,
-                Disk::UpToDate,
-                Replication::Established,
-            );
-            let drbd = DrbdState {
-                replicas: vec![shown],
-                ..DrbdState::default()
-            };
-            remove_disproved(&system, || drbd).unwrap();
-            assert_eq!(system.command_lines().contains(&delete), goes, "{record}");
+            let system =
+                FakeSystem::new().file("/var/lib/xen-migrate/former-replicas.json", record);
+            assert_eq!(is_note_removed(system, in_sync()), goes, "{record}");
         }
     }
 
     #[test]
     fn a_tiebreaker_keeps_no_note_alive_but_a_failed_disk_does() {
-        let mut shown = replica(
-            Connection::Connected,
-            Disk::UpToDate,
-            Replication::Established,
-        );
-        let diskless = replica(
-            Connection::Connected,
-            Disk::Diskless,
-            Replication::Established,
-        );
+        let mut shown = in_sync();
+        let diskless = replica(Connection::Connected, Disk::Diskless, Established);
         shown.peers.extend(diskless.peers);
         assert!(!has_caught_up(&shown));
         shown.peers[1].volumes[0].client = true;

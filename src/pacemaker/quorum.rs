@@ -21,7 +21,7 @@ pub(super) fn should_survive(system: &dyn System) -> OcfExit {
     if !fences::is_watching(system) {
         return OcfExit::Failed;
     }
-    let is_first_host = config.members.first().is_some_and(|it| it.name == us);
+    let is_first_host = config.names().first() == Some(&us);
     let drbd = cluster_drbd::read(system, &us);
     // Pacemaker may not answer while Corosync waits for this vote.
     let no_notes = NodeAttributes::default();

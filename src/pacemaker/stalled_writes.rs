@@ -6,8 +6,7 @@
 use super::handler;
 use crate::core::fencing::{ClusterView, PeerInCluster};
 use crate::core::report::message::Message;
-use crate::core::report::names::HostName;
-use crate::core::report::names::unique;
+use crate::core::report::names::{HostName, unique};
 use crate::host::act::stalls;
 use crate::host::context::Context;
 use crate::host::observe::cluster_status;
@@ -43,11 +42,8 @@ pub(super) fn decide_again(context: Context<'_>, us: &HostName, drbd: &DrbdState
         let may_go_on_without = |peer: &HostName| {
             !hopeless.contains(&peer) && handler::lets_writes_go_on(context, stall.resource, peer)
         };
-        if stall
-            .lost_links
-            .iter()
-            .all(|link| link.host().is_some_and(may_go_on_without))
-        {
+        let mut lost = stall.lost_links.iter();
+        if lost.all(|link| link.host().is_some_and(may_go_on_without)) {
             let status = cluster_status::status(system).unwrap_or_default();
             system.log_error(stall.end(system, us, &status));
         }

@@ -15,8 +15,7 @@ use crate::core::storage::all_resources_of;
 use crate::failover;
 use crate::host::context::Context;
 use crate::host::observe::cluster_status;
-use crate::host::observe::inspect;
-use crate::host::observe::inspect::DrbdState;
+use crate::host::observe::inspect::{self, DrbdState};
 use crate::host::store::state_file;
 use crate::migration::recover;
 use crate::migration::replicas::{self, RepairScope};
@@ -139,13 +138,8 @@ fn check_old_data_notes(
     resources: &[&ResourceName],
 ) -> CommandResult<()> {
     let attributes = cluster_status::attributes(context.system).map_err(failed)?;
-    match resources
-        .iter()
-        .find_map(|name| attributes.why_old(us, name))
-    {
-        Some(why) => Err(failed(why)),
-        None => Ok(()),
-    }
+    let why = attributes.why_any_is_old(us, resources.iter().copied());
+    why.map_or(Ok(()), |why| Err(failed(why)))
 }
 
 /// A host to which DRBD is not connected, for this resource.
@@ -159,10 +153,8 @@ struct MissingPeer {
 fn missing_peers(drbd: &DrbdState, resources: &[&ResourceName]) -> CommandResult<Vec<MissingPeer>> {
     let mut missing = Vec::new();
     for &resource in resources {
-        let (Some(replica), Some(configured)) = (
-            drbd.kernel_replica(resource),
-            drbd.configured_resource(resource),
-        ) else {
+        let replica = drbd.kernel_replica(resource);
+        let Some((replica, configured)) = replica.zip(drbd.configured_resource(resource)) else {
             return Err(failed(msg!("DRBD {} is down", resource)));
         };
         if !replica.is_up_to_date() {
@@ -174,10 +166,8 @@ fn missing_peers(drbd: &DrbdState, resources: &[&ResourceName]) -> CommandResult
                 continue;
             }
             let Some(host) = link.host() else {
-                return Err(failed(msg!(
-                    "{} is not the name of a host",
-                    link.display_name()
-                )));
+                let why = msg!("{} is not the name of a host", link.display_name());
+                return Err(failed(why));
             };
             missing.push(MissingPeer {
                 host: host.clone(),

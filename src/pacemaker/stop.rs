@@ -14,8 +14,7 @@ use crate::host::context::Context;
 use crate::host::demotion;
 use crate::host::observe::inspect::SnapshotPurpose;
 use crate::host::observe::{hostname, inspect};
-use crate::host::store::domu_lock;
-use crate::host::store::{autostart_files, state_file};
+use crate::host::store::{autostart_files, domu_lock, state_file};
 use crate::msg;
 use crate::pacemaker::{AgentParameters, monitor};
 use crate::system::poll::with_retries;
@@ -98,10 +97,7 @@ fn destroy(context: Context<'_>, domu: &DomuName, until: Duration) -> CommandRes
 /// Demotes a resource and restores its options. One that is down needs neither.
 fn demote_and_restore_options(system: &dyn System, resource: &ResourceName) -> CommandResult<()> {
     let drbd = inspect::drbd_state(system, &hostname::host(system)?);
-    match drbd
-        .kernel_replica(resource)
-        .filter(|replica| replica.is_up())
-    {
+    match drbd.kernel_replica(resource).filter(|it| it.is_up()) {
         None if drbd.read_errors.is_empty() => return Ok(()),
         Some(replica) if replica.role == Role::Secondary => {}
         // It is not Secondary, or DRBD's state could not be read.

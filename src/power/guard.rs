@@ -83,11 +83,8 @@ impl<'a> Guard<'a> {
         host: &HostName,
     ) -> CommandResult<Guard<'a>> {
         let status = check_is_lost(context.system, host)?;
-        let is_online = |host: &HostName| {
-            status
-                .node(host)
-                .is_some_and(|it| it.state == NodeState::Online)
-        };
+        let state_of = |host: &HostName| status.node(host).map(|it| it.state);
+        let is_online = |host: &HostName| state_of(host) == Some(NodeState::Online);
         Ok(Guard::new(context, table, Ground::Lost, is_online))
     }
 

@@ -90,12 +90,10 @@ pub(crate) fn switch_off<'a>(
     let system = context.system;
     let mut reasons = Vec::new();
     for (position, way) in ways.iter().enumerate() {
-        guard
-            .allow_order(&way.host)
-            .map_err(|failure| match position {
-                0 => failure,
-                _ => after_switching(failure, &way.host),
-            })?;
+        match guard.allow_order(&way.host) {
+            Err(failure) if position > 0 => return Err(after_switching(failure, &way.host)),
+            allowed => allowed?,
+        }
         if context.should_stop() {
             break;
         }

@@ -26,8 +26,10 @@ use crate::peer::{PeerError, RemoteHost};
 use crate::system::System;
 use std::path::Path;
 
-/// Stores the config that a peer sends on standard input. A broken connection can cut it short, so
-/// it must have the `length` that the peer has announced.
+/// Stores the config that a peer sends on standard input as a copy, if the peer may send it. If the
+/// operator has a file for the domU here, the config is only offered beside that.
+///
+/// A broken connection can cut it short, so it must have the `length` that the peer has announced.
 pub(crate) fn store_from_stdin(
     context: Context<'_>,
     peer: &HostName,
@@ -39,24 +41,11 @@ pub(crate) fn store_from_stdin(
     if bytes.len() != length {
         return Err(msg!("the config has arrived incomplete"));
     }
-    store_config(context, peer, domu, bytes)
-}
-
-/// Stores a peer's config as a copy, if the peer may send it. If the operator has a file for the
-/// domU here, the config is only offered beside that.
-fn store_config(
-    context: Context<'_>,
-    peer: &HostName,
-    domu: &DomuName,
-    bytes: Vec<u8>,
-) -> Result<(), Message> {
     let system = context.system;
     let host_state = inspect::host_state(system, context.toolstack)?;
     let (config_here, disks) = host_state.find_config(system, domu);
-    permit_config(
-        &host_state.minimal_snapshot_for_disks(system, domu, &disks),
-        peer,
-    )?;
+    let here = host_state.minimal_snapshot_for_disks(system, domu, &disks);
+    permit_config(&here, peer)?;
     if config_here.is_some_and(|config| !config.is_copy()) {
         config_copies::save_offer(system, peer, domu, bytes)
     } else {

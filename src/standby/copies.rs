@@ -37,10 +37,9 @@ pub(crate) fn make_if_missing(
 ) -> bool {
     let mut sources = Vec::new();
     for (host, list) in host_state.received_lists(system) {
-        let config = list
-            .current_record(domu)
-            .and_then(|listed| listed.config.as_ref());
-        if let Some(config) = config {
+        if let Some(listed) = list.current_record(domu)
+            && let Some(config) = &listed.config
+        {
             let is_from_home = list.has_entry(domu);
             sources.push((is_from_home, host, &config.digest));
         }
@@ -56,10 +55,7 @@ pub(crate) fn make_if_missing(
         return false;
     }
     let texts = domu_lists::received_configs(system, host);
-    let Some(bytes) = texts
-        .get(digest)
-        .and_then(|text| protocol::decode_hex(text))
-    else {
+    let Some(bytes) = texts.get(digest).and_then(|it| protocol::decode_hex(it)) else {
         return false;
     };
     let saved = config_copies::save_copy(system, host, domu, bytes);
@@ -76,16 +72,11 @@ pub(super) fn hide_replaced(
         if listed.is_from_home()
             && config_copies::has_copy(system, domu)
             && !host_state.has_other_home(system, domu)
-            && has_operators_file(system, host_state, domu)
+            && let (Some(config), _) = host_state.find_config(system, domu)
+            && !config.is_copy()
         {
             config_copies::hide(system, domu)?;
         }
     }
     Ok(())
-}
-
-/// Whether the domU's config on this host is a file of the operator, and not a copy.
-fn has_operators_file(system: &dyn System, host_state: &HostState, domu: &DomuName) -> bool {
-    let (config, _) = host_state.find_config(system, domu);
-    config.is_some_and(|config| !config.is_copy())
 }

@@ -37,11 +37,11 @@ pub(crate) fn build(
     // its domUs for removed.
     autostart_files::config_file_names(system)?;
     let all_configs = host_state.all_configs(system);
-    let configs: BTreeMap<&DomuName, &ConfigSummary> = all_configs
-        .iter()
-        .map(|config| (&config.domu, config))
-        .collect();
-    let domus = domus_to_consider(host_state, previous, all_configs);
+    let configs = BTreeMap::from_iter(all_configs.iter().map(|config| (&config.domu, config)));
+    // Every domU that was listed before, has a config, or has a domain.
+    let mut domus = BTreeSet::from_iter(previous.domus.keys().cloned());
+    domus.extend(all_configs.iter().map(|config| config.domu.clone()));
+    domus.extend(host_state.domains.iter().filter_map(|it| domu_of(&it.name)));
 
     let mut list = DomuList {
         is_kept_current: domu_lists::is_timer_running(system),
@@ -85,19 +85,6 @@ fn has_come_to_blank_home(
     is_unclaimed && homes.any(|home| *home == host_state.host)
 }
 
-/// Every domU that was listed before, has a config, or has a domain.
-fn domus_to_consider(
-    host_state: &HostState,
-    previous: &DomuList,
-    all_configs: &[ConfigSummary],
-) -> BTreeSet<DomuName> {
-    let mut domus: BTreeSet<DomuName> = previous.domus.keys().cloned().collect();
-    domus.extend(all_configs.iter().map(|config| config.domu.clone()));
-    let domains = host_state.domains.iter();
-    domus.extend(domains.filter_map(|domain| domu_of(&domain.name)));
-    domus
-}
-
 /// The home for which this host keeps the domU, as a visitor or after a takeover. `None` if it is
 /// neither, or if that home is unknown.
 fn other_home(
@@ -106,14 +93,11 @@ fn other_home(
     domu: &DomuName,
     placement: &Placement,
 ) -> Option<HostName> {
-    match (&placement.home, placement.whereabouts) {
-        (Home::On(home), Whereabouts::Visitor) => Some(home.clone()),
-        _ => host_state
-            .takeovers_in_force(system)
-            .get(domu)?
-            .home
-            .clone(),
+    if let (Home::On(home), Whereabouts::Visitor) = (&placement.home, placement.whereabouts) {
+        return Some(home.clone());
     }
+    let takeover = host_state.takeovers_in_force(system).get(domu)?;
+    takeover.home.clone()
 }
 
 /// The domU's entry in the table, if it makes this host its home.
@@ -150,10 +134,7 @@ fn config_file(
 ) -> FileLookup<FoundConfigFile> {
     // This search also finds a broken file, if it is named after the domU.
     let (found, _disks) = host_state.find_config(system, domu);
-    if found
-        .as_ref()
-        .is_some_and(|found| found.read_error.is_some())
-    {
+    if found.as_ref().is_some_and(|it| it.read_error.is_some()) {
         return FileLookup::Unreadable;
     }
     // A broken file with another name does not show which domU it was for. The previous record

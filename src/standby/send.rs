@@ -168,12 +168,8 @@ fn sync_with_lost_peers(system: &dyn System, before: &HostState) -> Result<(), M
     for there in &answers {
         let peer = RemoteHost::new(system, &before.host, &there.host);
         cut_links::outdate_older_replicas(system, &peer, &drbd, there);
-        system.log_error(cut_links::outdate_own_replicas(
-            system,
-            &before.host,
-            &drbd,
-            there,
-        ));
+        let outdated = cut_links::outdate_own_replicas(system, &before.host, &drbd, there);
+        system.log_error(outdated);
     }
     let _lock = domu_lists::lock_own(system)?;
     // A command has seen more meanwhile. Its list goes there with the next run.
@@ -231,10 +227,8 @@ fn connected_standbys(system: &dyn System, host_state: &HostState) -> Vec<HostNa
     for replica in &drbd.replicas {
         for link in links(replica, drbd.configured_resource(&replica.resource)) {
             is_any_connected |= link.is_connected();
-            let member = link
-                .host()
-                .filter(|_| link.is_connected())
-                .filter(sends_lists);
+            let connected = link.host().filter(|_| link.is_connected());
+            let member = connected.filter(sends_lists);
             if let Some(host) = link.connected_host_with_disk().or(member) {
                 add_missing(&mut hosts, [host_name_in_table(host_state, host).clone()]);
             }
@@ -270,13 +264,6 @@ fn is_only_tiebreaker(host_state: &HostState, host: &HostName) -> bool {
     host_state.drbd.is_in_conf(host) && as_peer.all(|peer| peer.diskless)
 }
 
-/// A transfer that is due.
-struct DueTransfer<'a> {
-    peer: RemoteHost<'a>,
-    transfer: ListTransfer,
-    digest: String,
-}
-
 /// Sends the list to each standby for which that is due, and notes the result.
 fn deliver(
     system: &dyn System,
@@ -286,11 +273,11 @@ fn deliver(
     texts: &ConfigTexts,
     cause: &SyncCause,
 ) -> Result<(), Message> {
-    let now = Moment::from(system.now());
+    let at = Moment::from(system.now());
     let fleet = memory::remember_this_host(system, host_state, &RememberedFleet::default());
     let moves = record::known(system).former_replicas.clone();
     let record = stale_generations::read(system);
-    let mut due = Vec::new();
+    let (mut calls, mut due) = (Vec::new(), Vec::new());
     for host in standbys {
         let mut transfer = transfer_for(host_state, host, &own.list, texts);
         transfer.removed_domus.retain(|domu| {
@@ -315,33 +302,21 @@ fn deliver(
             }
             transfer.confirmed_domus.clone_from(domus);
         }
-        if is_due(own.deliveries.get(host), &digest, cause, now) {
+        if is_due(own.deliveries.get(host), &digest, cause, at) {
             let peer = RemoteHost::new(system, &host_state.host, host);
-            due.push(DueTransfer {
-                peer,
-                transfer,
-                digest,
-            });
+            calls.push(peer.list_call(&transfer));
+            due.push((peer, digest));
         }
     }
-    let calls: Vec<_> = due
-        .iter()
-        .map(|one| one.peer.list_call(&one.transfer))
-        .collect();
     let outputs = system.run_all(&calls, peers::MAX_PARALLEL_HOSTS);
-    for (sent, output) in due.into_iter().zip(outputs) {
-        let host = &sent.peer.host;
-        let answer = sent.peer.read_list_receipt(output);
+    for ((peer, digest), output) in due.into_iter().zip(outputs) {
+        let (host, answer) = (&peer.host, peer.read_list_receipt(output));
         // A tiebreaker is owed no list, so it is no problem if it stops taking them.
         if matches!(answer, Ok(Some(_))) && !is_only_tiebreaker(host_state, host) {
             own.past_recipients.insert(host.clone());
         }
         let result = handle_answer(system, own, host, answer)?;
-        let delivery = Delivery {
-            digest: sent.digest,
-            at: now,
-            result,
-        };
+        let delivery = Delivery { digest, at, result };
         own.deliveries.insert(host.clone(), delivery);
     }
     Ok(())
@@ -453,10 +428,8 @@ fn has_all_disks(host_state: &HostState, host: &HostName, listed: &ListedDomu) -
         resource.is_floating() || resource.peer_on(host).is_some_and(|peer| !peer.diskless)
     };
     let has_replica = |name: &ResourceName| {
-        host_state
-            .drbd
-            .configured_resource(name)
-            .is_some_and(has_disk)
+        let configured = host_state.drbd.configured_resource(name);
+        configured.is_some_and(has_disk)
     };
     listed.resources.iter().all(has_replica)
 }

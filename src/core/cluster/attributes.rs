@@ -77,11 +77,7 @@ impl NodeAttributes {
 
     pub(crate) fn excepted_domus(&self, host: &HostName) -> Vec<DomuName> {
         let names = self.find(host, EXCEPTED).map_or("", |list| &list.value);
-        names
-            .split(' ')
-            .skip(1)
-            .filter_map(|name| name.parse().ok())
-            .collect()
+        names.split(' ').skip(1).flat_map(str::parse).collect()
     }
 
     /// Whether domUs were excepted so long ago that no `--power-off` can still be on its way to the

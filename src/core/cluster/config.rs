@@ -101,10 +101,7 @@ impl ClusterConfig {
     }
 
     pub(crate) fn names(&self) -> Vec<HostName> {
-        self.members
-            .iter()
-            .map(|member| member.name.clone())
-            .collect()
+        self.members.iter().map(|it| it.name.clone()).collect()
     }
 
     pub(crate) fn fence_devices(&self) -> &'static [&'static str] {
@@ -178,14 +175,10 @@ impl ClusterConfig {
         text += &self.totem_section();
         text += &self.quorum_section();
         text += "logging {\n    to_syslog: yes\n}\nnodelist {\n";
-        for Member {
-            name,
-            id,
-            addresses,
-        } in &self.members
-        {
+        for member in &self.members {
+            let (name, id) = (&member.name, member.id);
             text += &format!("    node {{\n        name: {name}\n        nodeid: {id}\n");
-            for (link, address) in addresses.iter().enumerate() {
+            for (link, address) in member.addresses.iter().enumerate() {
                 text += &format!("        ring{link}_addr: {address}\n");
             }
             text += "    }\n";
@@ -323,13 +316,9 @@ fn is_address_key(key: &str) -> bool {
 
 /// The lines `key: value`, whichever section they are in.
 fn settings(text: &str) -> impl Iterator<Item = (&str, &str)> {
-    let lines = text
-        .lines()
-        .map(str::trim)
-        .filter(|line| !line.starts_with('#'));
-    lines
-        .filter_map(|line| line.split_once(':'))
-        .map(|(key, value)| (key.trim(), value.trim()))
+    let lines = text.lines().filter(|line| !line.trim().starts_with('#'));
+    let pairs = lines.filter_map(|line| line.split_once(':'));
+    pairs.map(|(key, value)| (key.trim(), value.trim()))
 }
 
 #[cfg(test)]

@@ -48,10 +48,8 @@ impl OwnData {
         let (mut has_current, mut has_old) = (false, false);
         for ResourceConfig { resource, .. } in resources {
             let is_noted_old = notes.why_old(us, resource).is_some();
-            match replicas
-                .iter()
-                .find(|it| it.resource == *resource && it.is_up())
-            {
+            let mut up = replicas.iter().filter(|it| it.is_up());
+            match up.find(|it| it.resource == *resource) {
                 Some(replica) if !replica.is_up_to_date() => has_old = true,
                 // The data of a Primary has been chosen since the note was written.
                 Some(replica) if replica.role == Role::Primary || !is_noted_old => {

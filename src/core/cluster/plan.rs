@@ -97,10 +97,8 @@ impl MemberFacts {
     }
 
     fn has_foreign_cluster(&self) -> bool {
-        let has_foreign_conf = self
-            .corosync_conf
-            .as_deref()
-            .is_some_and(|text| !is_placeholder(text));
+        let conf = self.corosync_conf.as_deref();
+        let has_foreign_conf = conf.is_some_and(|text| !is_placeholder(text));
         self.our_config().is_none() && (has_foreign_conf || !self.other_resources.is_empty())
     }
 }
@@ -109,11 +107,7 @@ impl ClusterFacts {
     /// The cluster for these hosts, or all that speaks against it. A watchdog and a qdevice that
     /// are set up stay, but a third host takes the place of the qdevice.
     pub(crate) fn plan(&self, wish: &ClusterWish) -> Result<ClusterConfig, Vec<Note>> {
-        let installed: Vec<ClusterConfig> = self
-            .0
-            .iter()
-            .filter_map(|(_, facts)| facts.our_config())
-            .collect();
+        let installed = Vec::from_iter(self.facts().filter_map(MemberFacts::our_config));
         let is_pair = self.0.len() == 2;
         if wish.qdevice.is_some() && !is_pair {
             let text = msg!("A qdevice is for two hosts. More need only --watchdog.");
@@ -182,11 +176,7 @@ impl ClusterFacts {
                 || (config.has_watchdog
                     && facts.watchdog_seconds != Some(config.watchdog_seconds()))
         };
-        digest.is_none()
-            || self
-                .0
-                .iter()
-                .any(|(_, facts)| differs(facts) || has_wrong_sbd(facts))
+        digest.is_none() || self.facts().any(|it| differs(it) || has_wrong_sbd(it))
     }
 
     /// Debian enables sbd when it is installed.
@@ -196,7 +186,7 @@ impl ClusterFacts {
 
     /// Whether the watchdog goes, and no host has got its new files yet.
     pub(crate) fn loses_watchdog(&self, config: &ClusterConfig) -> bool {
-        let mut installed = self.0.iter().map(|(_, facts)| facts.our_config());
+        let mut installed = self.facts().map(MemberFacts::our_config);
         !config.has_watchdog && installed.all(|it| it.is_some_and(|it| it.has_watchdog))
     }
 
@@ -207,17 +197,14 @@ impl ClusterFacts {
         wish: &ClusterWish,
         config: &'a ClusterConfig,
     ) -> Option<&'a Qdevice> {
-        let is_enrolled = |(_, facts): &(HostName, MemberFacts)| {
+        let is_enrolled = |facts: &MemberFacts| {
+            let installed = facts.our_config();
             facts.has_certificate
-                && facts
-                    .our_config()
-                    .is_some_and(|it| it.qdevice == config.qdevice)
+                && installed.is_some_and(|it| it.qdevice == config.qdevice)
                 && (facts.is_qdevice_connected || wish.qdevice.is_none())
         };
-        config
-            .qdevice
-            .as_ref()
-            .filter(|_| !self.0.iter().all(is_enrolled))
+        let are_all_enrolled = self.facts().all(is_enrolled);
+        config.qdevice.as_ref().filter(|_| !are_all_enrolled)
     }
 
     /// What speaks against removing the cluster.
@@ -259,6 +246,15 @@ impl ClusterFacts {
         obstacles
     }
 
+    fn facts(&self) -> impl Iterator<Item = &MemberFacts> {
+        self.0.iter().map(|(_, facts)| facts)
+    }
+
+    /// Those of the hosts that have our cluster already.
+    fn facts_of_members(&self) -> impl Iterator<Item = &MemberFacts> {
+        self.facts().filter(|facts| facts.our_config().is_some())
+    }
+
     pub(crate) fn hosts_where(&self, is_meant: impl Fn(&MemberFacts) -> bool) -> Vec<HostName> {
         let meant = self.0.iter().filter(|(_, facts)| is_meant(facts));
         meant.map(|(host, _)| host.clone()).collect()
@@ -280,7 +276,7 @@ impl ClusterFacts {
             self.note_for(
                 |facts| !facts.has_pacemaker,
                 msg!("Pacemaker is not installed"),
-                Some(advice_to_install("pacemaker pacemaker-cli-utils")),
+                Some(advice_to_run("apt install pacemaker pacemaker-cli-utils")),
             ),
             self.note_for(
                 MemberFacts::has_foreign_cluster,
@@ -293,7 +289,7 @@ impl ClusterFacts {
             self.note_for(
                 |facts| has_watchdog && !facts.has_sbd,
                 msg!("sbd is not installed"),
-                Some(advice_to_install("sbd")),
+                Some(advice_to_run("apt install sbd")),
             ),
             self.note_for(
                 |facts| has_watchdog && facts.has_sbd_device,
@@ -303,10 +299,7 @@ impl ClusterFacts {
             self.note_for(
                 |facts| has_watchdog && facts.has_softdog,
                 msg!("softdog is loaded; it hangs with Dom0's kernel, while the domUs go on"),
-                Some(Advice::Do(msg!(
-                    "Run there: {}",
-                    Message::command("modprobe -r softdog")
-                ))),
+                Some(advice_to_run("modprobe -r softdog")),
             ),
         ];
         notes.into_iter().flatten().collect()
@@ -317,7 +310,7 @@ impl ClusterFacts {
         notes.extend(self.note_for(
             |facts| !facts.has_qdevice_program,
             msg!("corosync-qdevice is not installed"),
-            Some(advice_to_install("corosync-qdevice")),
+            Some(advice_to_run("apt install corosync-qdevice")),
         ));
         if config.has_one_network() {
             notes.push(Note::new(
@@ -334,13 +327,10 @@ impl ClusterFacts {
         if !planned.has_one_network() {
             return None;
         }
-        let mut lacking = self.hosts_where(|_| true);
+        let (mut lacking, members) = (self.hosts_where(|_| true), &planned.members);
         lacking.retain(|host| match self.drbd_addresses_of(host)[..] {
             [] => !before.has_member(host),
-            [only] => planned
-                .members
-                .iter()
-                .any(|it| it.addresses.contains(&only)),
+            [only] => members.iter().any(|it| it.addresses.contains(&only)),
             _ => true,
         });
         let what = msg!(
@@ -358,7 +348,7 @@ impl ClusterFacts {
 
     /// The addresses at which the other hosts reach this one's DRBD.
     fn drbd_addresses_of(&self, host: &HostName) -> Vec<IpAddr> {
-        let named = self.0.iter().flat_map(|(_, facts)| &facts.drbd_addresses);
+        let named = self.facts().flat_map(|facts| &facts.drbd_addresses);
         let own = named.filter(|(name, _)| name == host);
         unique(own.map(|(_, address)| *address))
     }
@@ -397,11 +387,7 @@ impl ClusterFacts {
     /// The hosts in the cluster that are not among these.
     fn other_online_nodes(&self) -> Vec<&HostName> {
         let fleet = self.hosts_where(|_| true);
-        let ours = self
-            .0
-            .iter()
-            .filter(|(_, facts)| facts.our_config().is_some());
-        let mut others = unique(ours.flat_map(|(_, facts)| &facts.online_nodes));
+        let mut others = unique(self.facts_of_members().flat_map(|it| &it.online_nodes));
         others.retain(|host| !fleet.contains(host));
         others
     }
@@ -422,26 +408,18 @@ impl ClusterFacts {
     }
 
     fn other_resources_would_stop(&self) -> Option<Note> {
-        let ours = self
-            .0
-            .iter()
-            .filter(|(_, facts)| facts.our_config().is_some());
-        let others = unique(ours.flat_map(|(_, facts)| &facts.other_resources));
+        let others = unique(self.facts_of_members().flat_map(|it| &it.other_resources));
         let what = msg!(
             "This stops Pacemaker, and with it these resources: {}",
             join(&others, ", ")
         );
-        (!others.is_empty()).then(|| {
-            Note::new(
-                what,
-                [Advice::Do(msg!("Remove them from the cluster first."))],
-            )
-        })
+        let advice = Advice::Do(msg!("Remove them from the cluster first."));
+        (!others.is_empty()).then(|| Note::new(what, [advice]))
     }
 
     /// For each host, the address from which it reaches all others. All are IPv4, or all IPv6.
     fn first_link(&self) -> Option<Vec<IpAddr>> {
-        let common_address = |(_, facts): &(HostName, MemberFacts), is_ipv4: bool| {
+        let common_address = |facts: &MemberFacts, is_ipv4: bool| {
             let lists = facts.sources.values();
             let is_common = |address: &IpAddr| lists.clone().all(|list| list.contains(address));
             let mut addresses = lists.clone().flatten().copied();
@@ -450,12 +428,7 @@ impl ClusterFacts {
                 has_all_routes && address.is_ipv4() == is_ipv4 && is_common(address)
             })
         };
-        let link = |is_ipv4| {
-            self.0
-                .iter()
-                .map(|host| common_address(host, is_ipv4))
-                .collect()
-        };
+        let link = |is_ipv4| self.facts().map(|it| common_address(it, is_ipv4)).collect();
         [true, false].into_iter().find_map(link)
     }
 
@@ -469,11 +442,8 @@ impl ClusterFacts {
                 [only] => only,
                 _ => return None,
             };
-            if first_link.contains(&address)
-                || link
-                    .iter()
-                    .any(|other| other.is_ipv4() != address.is_ipv4())
-            {
+            let is_other_family = link.iter().any(|it| it.is_ipv4() != address.is_ipv4());
+            if first_link.contains(&address) || is_other_family {
                 return None;
             }
             link.push(address);
@@ -483,10 +453,7 @@ impl ClusterFacts {
 
     /// A host keeps its id, because Pacemaker stores the notes of old data under it.
     fn members(&self, installed: &[ClusterConfig], first_link: &[IpAddr]) -> Vec<Member> {
-        let known: Vec<&Member> = installed
-            .iter()
-            .flat_map(|config| &config.members)
-            .collect();
+        let known = Vec::from_iter(installed.iter().flat_map(|config| &config.members));
         let second_link = self.second_link(first_link, &known);
         let mut members = Vec::new();
         for (position, (host, _)) in self.0.iter().enumerate() {
@@ -501,11 +468,8 @@ impl ClusterFacts {
         }
         members.sort_by_key(|member| member.name.clone());
         let last_id = known.iter().map(|member| member.id).max().unwrap_or(0);
-        for (member, id) in members
-            .iter_mut()
-            .filter(|member| member.id == 0)
-            .zip(last_id + 1..)
-        {
+        let newcomers = members.iter_mut().filter(|member| member.id == 0);
+        for (member, id) in newcomers.zip(last_id + 1..) {
             member.id = id;
         }
         members.sort_by_key(|member| member.id);
@@ -513,8 +477,7 @@ impl ClusterFacts {
     }
 }
 
-fn advice_to_install(packages: &str) -> Advice {
-    let command = format!("apt install {packages}");
+fn advice_to_run(command: &str) -> Advice {
     Advice::Do(msg!("Run there: {}", Message::command(command)))
 }
 
@@ -548,22 +511,16 @@ mod tests {
                 ..MemberFacts::default()
             }
         };
-        ClusterFacts(
-            hosts
-                .iter()
-                .map(|host| (host.clone(), facts_of(host)))
-                .collect(),
-        )
+        let with_facts = |host: &HostName| (host.clone(), facts_of(host));
+        ClusterFacts(hosts.iter().map(with_facts).collect())
     }
 
     fn install(facts: &mut ClusterFacts, config: &ClusterConfig) {
-        for (_, facts) in facts
-            .0
-            .iter_mut()
-            .filter(|(host, _)| config.has_member(host))
-        {
-            facts.corosync_conf = Some(config.corosync_conf());
-            facts.key_digest = Some("digest".to_string());
+        for (host, facts) in &mut facts.0 {
+            if config.has_member(host) {
+                facts.corosync_conf = Some(config.corosync_conf());
+                facts.key_digest = Some("digest".to_string());
+            }
         }
     }
 
@@ -588,11 +545,7 @@ mod tests {
         let mut grown = fleet(&["a", "b", "d"]);
         install(&mut grown, &before);
         let after = grown.plan(&ClusterWish::default()).unwrap();
-        let ids: Vec<_> = after
-            .members
-            .iter()
-            .map(|it| (it.name.as_str(), it.id))
-            .collect();
+        let ids = Vec::from_iter(after.members.iter().map(|it| (it.name.as_str(), it.id)));
         assert_eq!(ids, [("b", 1), ("d", 3), ("a", 4)]);
         assert!(after.has_watchdog);
 
@@ -635,11 +588,6 @@ mod tests {
         let mut facts = fleet(&["a", "b", "c"]);
         facts.0[0].1.drbd_addresses[0].1 = [203, 0, 113, 2].into();
         let config = facts.plan(&ClusterWish::default()).unwrap();
-        assert!(
-            config
-                .members
-                .iter()
-                .all(|member| member.addresses.len() == 1)
-        );
+        assert!(config.members.iter().all(|it| it.addresses.len() == 1));
     }
 }

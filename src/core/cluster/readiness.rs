@@ -11,6 +11,7 @@ use crate::core::report::names::{HostName, join};
 use crate::core::report::stored_note::StoredNote;
 use crate::msg;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 
 /// It comes from files alone, so no switch can delay it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -92,20 +93,16 @@ impl Layout<'_> {
         let what =
             msg!("there is only one network: if its switch reboots, the watchdogs reset all hosts");
         let remedy = msg!("Give DRBD a network of its own, and repeat the set-up.");
+        let advice = [Advice::Do(remedy), advice_to_accept(ACCEPT_ONE_NETWORK)];
         self.has_one_network.then(|| LayoutLimit {
             event: msg!("when the network switch reboots"),
-            note: Note::new(
-                what,
-                [Advice::Do(remedy), advice_to_accept(ACCEPT_ONE_NETWORK)],
-            ),
+            note: Note::new(what, advice),
             is_accepted: self.reports.iter().any(|it| it.accepts_one_network),
         })
     }
 
     fn limit_of_bmcs(&self) -> Option<LayoutLimit> {
-        let mut hosts = Vec::from_iter(self.reports.iter().flat_map(|it| &it.bmc_only_hosts));
-        hosts.sort();
-        hosts.dedup();
+        let hosts = BTreeSet::from_iter(self.reports.iter().flat_map(|it| &it.bmc_only_hosts));
         let what = msg!(
             "only a BMC can fence {}: if such a host loses its power, its domUs stay down, and those of its peers stall until you act",
             join(&hosts, ", ")
@@ -118,12 +115,10 @@ impl Layout<'_> {
             "Add a PDU, or set the cluster up with: {}",
             Message::command(option)
         );
+        let advice = [Advice::Do(remedy), advice_to_accept(ACCEPT_BMC_ONLY)];
         (!hosts.is_empty()).then(|| LayoutLimit {
             event: msg!("when a host loses its power"),
-            note: Note::new(
-                what,
-                [Advice::Do(remedy), advice_to_accept(ACCEPT_BMC_ONLY)],
-            ),
+            note: Note::new(what, advice),
             is_accepted: self.reports.iter().any(|it| it.accepts_bmc_only),
         })
     }

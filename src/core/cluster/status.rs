@@ -88,12 +88,9 @@ impl ClusterStatus {
                         && event.attribute("action") != Some("on")
                 })
             };
-            let is_watching = our_resources.iter().any(|resource| {
-                is_true(*resource, "managed")
-                    && resource
-                        .children()
-                        .any(|on| on.attribute("name") == Some(name))
-            });
+            let managed = our_resources.iter().filter(|it| is_true(**it, "managed"));
+            let mut places = managed.flat_map(Node::children);
+            let is_watching = places.any(|on| on.attribute("name") == Some(name));
             let pending = pending_fences(&document, name);
             if let Ok(name) = name.parse() {
                 nodes.push(ClusterNode {
@@ -158,11 +155,7 @@ impl ClusterStatus {
 
     /// Whether hosts that this one has lost may have a quorum, and be fencing it.
     pub(crate) fn is_cut_off(&self) -> bool {
-        !self.has_quorum
-            && self
-                .nodes
-                .iter()
-                .any(|node| node.state == NodeState::Unclean)
+        !self.has_quorum && self.nodes.iter().any(|it| it.state == NodeState::Unclean)
     }
 
     pub(crate) fn are_all_online(&self) -> bool {
@@ -177,14 +170,8 @@ impl ClusterStatus {
 
     /// The host that does the failover for all. If it dies, the next one takes its place.
     pub(crate) fn coordinator(&self) -> Option<&HostName> {
-        let online = self
-            .nodes
-            .iter()
-            .filter(|node| node.state == NodeState::Online);
-        online
-            .filter(|node| node.is_watching)
-            .map(|node| &node.name)
-            .min()
+        let online = self.nodes.iter().filter(|it| it.state == NodeState::Online);
+        online.filter(|it| it.is_watching).map(|it| &it.name).min()
     }
 }
 
@@ -330,68 +317,28 @@ mod tests {
 
     #[test]
     fn in_a_cluster_of_hosts_only_a_completed_fence_counts() {
-        for (state, event, expected) in [
-            (
-                OFFLINE,
-                r#"target="beta" action="off" status="success""#,
-                Down,
-            ),
-            (
-                OFFLINE,
-                r#"target="beta" action="off" status="failed""#,
-                Left,
-            ),
-            (
-                OFFLINE,
-                r#"target="beta" action="off" status="pending""#,
-                Left,
-            ),
-            (
-                OFFLINE,
-                r#"target="beta" action="on" status="success""#,
-                Left,
-            ),
-            (
-                OFFLINE,
-                r#"target="alpha" action="off" status="success""#,
-                Left,
-            ),
-            (
-                LOST,
-                r#"target="beta" action="off" status="success""#,
-                AwaitsFence,
-            ),
-            (
-                WELL,
-                r#"target="beta" action="off" status="success""#,
-                Online,
-            ),
+        for (state, target, action, end, expected) in [
+            (OFFLINE, "beta", "off", "success", Down),
+            (OFFLINE, "beta", "off", "failed", Left),
+            (OFFLINE, "beta", "off", "pending", Left),
+            (OFFLINE, "beta", "on", "success", Left),
+            (OFFLINE, "alpha", "off", "success", Left),
+            (LOST, "beta", "off", "success", AwaitsFence),
+            (WELL, "beta", "off", "success", Online),
         ] {
-            let status = status(
-                FENCING,
-                "true",
-                state,
-                &format!("{WATCHING}<fence_event {event}/>"),
-            );
-            assert_eq!(
-                status.view_of(&beta()),
-                ClusterView::Quorum(expected),
-                "{state} {event}"
-            );
+            let event = format!(r#"target="{target}" action="{action}" status="{end}""#);
+            let more = format!("{WATCHING}<fence_event {event}/>");
+            let view = status(FENCING, "true", state, &more).view_of(&beta());
+            assert_eq!(view, ClusterView::Quorum(expected), "{state} {event}");
         }
     }
 
     #[test]
     fn only_a_host_that_watches_coordinates() {
-        assert_eq!(
-            status(FENCING, "true", WELL, WATCHING).coordinator(),
-            Some(&beta())
-        );
-        assert_eq!(status(FENCING, "true", LOST, WATCHING).coordinator(), None);
+        let coordinator = |state, more| status(FENCING, "true", state, more).coordinator().cloned();
+        assert_eq!(coordinator(WELL, WATCHING), Some(beta()));
+        assert_eq!(coordinator(LOST, WATCHING), None);
         let unmanaged = WATCHING.replace(r#"managed="true""#, r#"managed="false""#);
-        assert_eq!(
-            status(FENCING, "true", WELL, &unmanaged).coordinator(),
-            None
-        );
+        assert_eq!(coordinator(WELL, &unmanaged), None);
     }
 }

@@ -4,6 +4,7 @@ use crate::core::cluster::attributes::NodeAttributes;
 use crate::core::cluster::status::ClusterStatus;
 use crate::core::drbd::links::{DrbdLink, links};
 use crate::core::drbd::{Fencing, Replica, ResourceConfig, Suspension};
+use crate::core::report::advice::Note;
 use crate::core::report::message::{Message, ToMessage};
 use crate::core::report::names::{HostName, ResourceName};
 use crate::core::report::stored_note::as_paragraphs;
@@ -85,11 +86,7 @@ impl FenceRecord {
     }
 
     pub(crate) fn note_result(&mut self, result: FailoverResult) {
-        self.obstacles_as_text = result
-            .obstacles()
-            .iter()
-            .map(ToMessage::to_message)
-            .collect();
+        self.obstacles_as_text = result.obstacles().iter().map(Note::to_message).collect();
         self.result = Some(result);
     }
 

@@ -84,10 +84,8 @@ impl SbdSettings {
         let values = our_values(watchdog_seconds, start_delay);
         let mut text = String::new();
         for line in self.0.lines() {
-            if values
-                .iter()
-                .all(|(name, _)| shell_value(line, name).is_none())
-            {
+            let mut names = values.iter().map(|(name, _)| name);
+            if names.all(|name| shell_value(line, name).is_none()) {
                 text += &format!("{line}\n");
             }
         }

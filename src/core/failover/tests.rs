@@ -3,13 +3,13 @@ use crate::core::drbd::{Connection, Disk};
 use crate::core::fleet::testing::{TestHosts, host, no_answer, web};
 use crate::core::fleet::{NoAnswerKind, ProbeResult};
 use crate::core::inventory::Reachability;
-use crate::core::migration::testing::disk;
-use crate::core::migration::testing::{copy, pair, state_entry};
+use crate::core::migration::testing::{copy, disk, pair, state_entry};
 use crate::core::placement::Placement;
 use crate::core::snapshot::DomainNameKind;
 use crate::core::start::{PeerAnswers, StartCause, StartFacts, may_start};
 use crate::core::stored::state_file::MigrationState;
 use FailoverRefusal as Refusal;
+use std::assert_matches;
 
 /// What the host that decides makes of its own DRBD.
 fn local_for(fleet: &Fleet, cause: StartCause, ours: &[ResourceName]) -> LocalFacts {
@@ -107,55 +107,40 @@ fn a_domu_that_has_stopped_on_a_connected_host_needs_no_force() {
 #[test]
 fn a_host_that_answers_is_not_dead() {
     let fleet = beta_has_died().asked("alpha", &[]);
-    assert!(matches!(
-        refusal(&fleet, &["beta"]),
-        Refusal::DomainElsewhere { .. }
-    ));
+    assert_matches!(refusal(&fleet, &["beta"]), Refusal::DomainElsewhere { .. });
 
     let cut = TestHosts::pair().cut("alpha", "beta");
     let refused = |hosts: &TestHosts| refusal(&hosts.asked("alpha", &[]), &[]);
-    assert!(matches!(
-        refused(&cut),
-        Refusal::CutOff { down_on: None, .. }
-    ));
-    assert!(matches!(
+    assert_matches!(refused(&cut), Refusal::CutOff { down_on: None, .. });
+    assert_matches!(
         refused(&cut.clone().primary("beta")),
         Refusal::PrimaryElsewhere(..)
-    ));
+    );
     let leaving = cut
         .clone()
         .state_entry("beta", MigrationState::Leaving, "alpha");
-    assert!(matches!(
-        refused(&leaving),
-        Refusal::UnfinishedMigrationElsewhere(..)
-    ));
+    assert_matches!(refused(&leaving), Refusal::UnfinishedMigrationElsewhere(..));
     let mut changed = cut;
     changed.on("beta").replicas.clear();
-    assert!(matches!(
+    assert_matches!(
         refused(&changed),
         Refusal::CutOff {
             down_on: Some(_),
             ..
         }
-    ));
+    );
     changed
         .on("beta")
         .read_errors
         .push("DRBD's roles".to_string());
-    assert!(matches!(
-        refused(&changed),
-        Refusal::ReadErrorsElsewhere(..)
-    ));
+    assert_matches!(refused(&changed), Refusal::ReadErrorsElsewhere(..));
 }
 
 #[test]
 fn a_host_that_refuses_the_login_is_up_whatever_the_operator_says() {
     let mut fleet = beta_has_died().asked("alpha", &["beta"]);
     fleet.others[0].answer = Err(no_answer(NoAnswerKind::Responded));
-    assert!(matches!(
-        refusal(&fleet, &["beta"]),
-        Refusal::HostMayBeUp(..)
-    ));
+    assert_matches!(refusal(&fleet, &["beta"]), Refusal::HostMayBeUp(..));
 }
 
 #[test]
@@ -163,7 +148,7 @@ fn a_host_that_could_not_be_called_must_be_named() {
     for kind in [NoAnswerKind::NoAddress, NoAnswerKind::NoNetwork] {
         let mut fleet = beta_has_died().asked("alpha", &["beta"]);
         fleet.others[0].answer = Err(no_answer(kind));
-        assert!(matches!(refusal(&fleet, &[]), Refusal::NotNamedDead { .. }));
+        assert_matches!(refusal(&fleet, &[]), Refusal::NotNamedDead { .. });
         assert_eq!(plan(&fleet, &["beta"]).dead_hosts, [host("beta")]);
     }
 }
@@ -179,7 +164,7 @@ fn the_connection_of_another_resource_shows_that_a_host_is_up() {
     alpha.replicas.push(replica);
     alpha.configured.push(file);
     let fleet = hosts.asked("alpha", &["beta"]);
-    assert!(matches!(refusal(&fleet, &[]), Refusal::StillConnected(..)));
+    assert_matches!(refusal(&fleet, &[]), Refusal::StillConnected(..));
     assert!(check_host_is_down(&fleet, &host("beta")).is_err());
 }
 
@@ -210,16 +195,10 @@ fn a_third_host_is_heard_before_anything_is_forced() {
     assert_eq!(plan(&silent, &[]).dead_hosts, [host("beta")]);
 
     let alive = testified(fleet.clone(), Reachability::Alive("it answers".to_string()));
-    assert!(matches!(
-        refusal(&alive, &["beta"]),
-        Refusal::ReachedByWitness { .. }
-    ));
+    assert_matches!(refusal(&alive, &["beta"]), Refusal::ReachedByWitness { .. });
 
     let unsure = testified(fleet, Reachability::Unknown("no network".to_string()));
-    assert!(matches!(
-        refusal(&unsure, &[]),
-        Refusal::WitnessUnsure { .. }
-    ));
+    assert_matches!(refusal(&unsure, &[]), Refusal::WitnessUnsure { .. });
     assert_eq!(
         plan(&unsure, &["beta"]).warnings[0],
         msg!("beta may be up: no network")
@@ -230,24 +209,22 @@ fn a_third_host_is_heard_before_anything_is_forced() {
 fn a_primary_that_only_a_third_host_sees_refuses_it() {
     let hosts = TestHosts::trio().away_on("beta").cut("alpha", "beta");
     let fleet = hosts.asked("alpha", &["beta"]);
-    assert!(matches!(
+    assert_matches!(
         refusal(&fleet, &["beta"]),
         Refusal::WitnessSeesPrimary { .. }
-    ));
+    );
 }
 
 #[test]
 fn a_primary_that_an_interrupted_failover_has_left_here_does_not() {
     let hosts = TestHosts::trio().isolate("beta").primary("alpha");
     let fleet = testified(hosts.asked("alpha", &["beta"]), Reachability::Silent);
-    assert!(
-        matches!(refusal(&fleet, &[]), Refusal::NotPermitted(why) if why.what.english().contains("in use"))
-    );
+    assert_matches!(refusal(&fleet, &[]), Refusal::NotPermitted(why) if why.what.english().contains("in use"));
     let promoted = local_for(&fleet, StartCause::Failover, &["r0".parse().unwrap()]);
-    assert!(matches!(
+    assert_matches!(
         decide_with(&fleet, &[], &promoted),
         Ok(FailoverDecision::Start(_))
-    ));
+    );
 }
 
 #[test]
@@ -283,10 +260,8 @@ fn old_data_needs_consent_and_an_unusable_disk_is_never_started() {
     let may_be_old = msg!("the data of DRBD r0 here may be old");
     assert_eq!(plan(&outdated, &[]).needs_consent_for, [may_be_old]);
     assert_eq!(plan(&with_disk(Disk::UpToDate), &[]).needs_consent_for, []);
-    assert!(matches!(
-        refusal(&with_disk(Disk::Inconsistent), &[]),
-        Refusal::NotPermitted(why) if why.what.english().contains("no usable disk")
-    ));
+    assert_matches!(refusal(&with_disk(Disk::Inconsistent), &[]),
+        Refusal::NotPermitted(why) if why.what.english().contains("no usable disk"));
 }
 
 #[test]
@@ -295,10 +270,8 @@ fn writes_that_only_another_survivor_has_are_never_given_up() {
     hosts.peer("gamma", "alpha").volumes[0].out_of_sync_kib = Some(4);
     let fleet = testified(hosts.asked("alpha", &["beta"]), Reachability::Silent);
     for cause in [StartCause::Failover, StartCause::FailoverAll] {
-        assert!(matches!(
-            decide_with(&fleet, &[], &local_for(&fleet, cause, &[])),
-            Err(Refusal::NotPermitted(why)) if why.what.english().contains("gamma may have writes")
-        ));
+        assert_matches!(decide_with(&fleet, &[], &local_for(&fleet, cause, &[])),
+            Err(Refusal::NotPermitted(why)) if why.what.english().contains("gamma may have writes"));
     }
 }
 

@@ -1,15 +1,9 @@
 //! What stands in for the home of a domU if no file names one. A guess never permits a start.
 
 use crate::core::domu_config::CONFIG_COPIES_FOLDER;
-use crate::core::report::names::{HostName, sole};
+use crate::core::report::names::HostName;
 
 use super::HostRecords;
-
-/// The home for a new takeover. No host that has answered claims the domU. So if exactly one host
-/// with all of its disks is `silent`, it is that one.
-pub(super) fn sole_silent_host(silent: &[HostName]) -> Option<HostName> {
-    sole(silent).cloned()
-}
 
 /// Whether the home of a running domU is among the `dead` hosts. If nothing names the `home`, a
 /// config that is a copy still shows that the domU is not its runner's own.

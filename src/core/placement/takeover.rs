@@ -12,9 +12,8 @@
 //! proves to be the home.
 
 use super::HostRecords;
-use super::guess::sole_silent_host;
 use super::home::{homes_by_table, homes_named_by_takeovers};
-use crate::core::report::names::HostName;
+use crate::core::report::names::{HostName, sole};
 use crate::core::stored::domu_record::Takeover;
 use crate::core::stored::state_file::MigrationState;
 
@@ -39,9 +38,10 @@ pub(crate) fn needed_takeover(
         Some(home) => lost.contains(home).then(|| Takeover {
             home: Some(home.clone()),
         }),
-        // Nothing names the home, so any lost host may be it.
+        // Nothing names the home, so any lost host may be it. No host that has answered claims the
+        // domU, so if exactly one with all of its disks is silent, it is that one.
         None => (!lost.is_empty()).then_some(Takeover {
-            home: sole_silent_host(silent),
+            home: sole(silent).cloned(),
         }),
     }
 }

@@ -164,30 +164,24 @@ impl Switch {
     /// What the line itself shows to be wrong, whatever the switch answers.
     pub(crate) fn fault_of_line(&self, host: &HostName) -> Option<Message> {
         if let Some(list) = self.option(&[HOST_LIST])
-            && !list
-                .split([',', ';', ' '])
-                .any(|name| is_name_of(host, name))
+            && !list.split([',', ';', ' ']).any(|it| is_name_of(host, it))
         {
             return Some(msg!("its {} does not name {}", HOST_LIST, host));
         }
-        if self.option(&[HOST_MAP]).is_some() {
-            match self.plug_in_host_map(host) {
-                None => {
-                    return Some(msg!(
-                        "its {} does not name {}; put ; between the hosts",
-                        HOST_MAP,
-                        host
-                    ));
-                }
-                mapped if mapped != self.plug() && !self.is_bmc() => {
-                    return Some(msg!(
-                        "its plug is not the one that its {} has for {}",
-                        HOST_MAP,
-                        host
-                    ));
-                }
-                Some(_) => {}
-            }
+        let mapped = self.plug_in_host_map(host);
+        if self.option(&[HOST_MAP]).is_some() && mapped.is_none() {
+            return Some(msg!(
+                "its {} does not name {}; put ; between the hosts",
+                HOST_MAP,
+                host
+            ));
+        }
+        if mapped.is_some() && mapped != self.plug() && !self.is_bmc() {
+            return Some(msg!(
+                "its plug is not the one that its {} has for {}",
+                HOST_MAP,
+                host
+            ));
         }
         self.why_read_only()
     }

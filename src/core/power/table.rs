@@ -8,7 +8,7 @@ use super::{AgentOption, Device, FencingLevel, HOST_MAP, PowerTable, Switch};
 use crate::core::config::file_error::Fault;
 use crate::core::config::plain_text;
 use crate::core::report::message::Message;
-use crate::core::report::names::HostName;
+use crate::core::report::names::{HostName, is_made_of};
 use crate::msg;
 use std::collections::HashMap;
 
@@ -244,12 +244,8 @@ fn parse_switch(words: &[Word], line: u32) -> Result<Switch, Fault> {
 }
 
 fn parse_option(word: &Word) -> Result<AgentOption, Message> {
-    let is_key = |key: &str| {
-        key.starts_with(|c: char| c.is_ascii_alphabetic())
-            && key
-                .chars()
-                .all(|c| c.is_ascii_alphanumeric() || matches!(c, '_' | '-'))
-    };
+    let is_key =
+        |key: &str| key.starts_with(|c: char| c.is_ascii_alphabetic()) && is_made_of(key, "_-");
     if matches!(word.text.as_str(), "op" | "meta" | "params") {
         return Err(msg!(
             "this word belongs to pcs or crm; keep only the options of the agent"

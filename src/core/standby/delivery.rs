@@ -113,11 +113,8 @@ impl OwnList {
                 DeliveryResult::Failed(why) => {
                     let what = msg!("cannot send the list of domUs to {}: {}", host, why);
                     let sync = OwnCommand::CheckSync.as_fix_if(msg!("{} is reachable again", host));
-                    problems.push(HostProblem::new(
-                        ProblemKind::StandbyNotReady,
-                        what,
-                        Some(sync),
-                    ));
+                    let problem = HostProblem::new(ProblemKind::StandbyNotReady, what, Some(sync));
+                    problems.push(problem);
                 }
                 DeliveryResult::TakesNoList | DeliveryResult::NoStandby => {}
             }

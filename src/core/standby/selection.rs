@@ -76,31 +76,21 @@ pub(crate) fn select(facts: SelectionFacts<'_>) -> Selection {
     if !deciding.record.should_run && deciding.list.is_kept_current {
         return Selection::Skip(SkipReason::NotRunning(deciding.host.clone()));
     }
-    // Guests may have further disks in common, but not their first.
-    if let Some(first) = facts.exclusive_resources.first()
-        && records
-            .iter()
-            .all(|found| found.record.resources_in_use.is_empty())
-        && let Some((owner, _)) = other_owners_of(
-            std::iter::once(deciding.list),
-            &UsedDisks::of_resource(first),
-            facts.domu,
-        )
-        .first()
-    {
-        return Selection::Skip(SkipReason::DisksOf((*owner).clone()));
-    }
-    // It may have been running, but is not started without the disks that it last used.
     // While a domU is away, only its host knows the disks in use, so any record may have them.
-    let with_disks_in_use = records
-        .iter()
-        .find(|found| !found.record.resources_in_use.is_empty());
-    let missing = match with_disks_in_use {
-        Some(found) => missing_disks(found.record, facts.resources),
-        None => Vec::new(),
-    };
-    if !missing.is_empty() {
-        return Selection::Skip(SkipReason::OtherDisks(missing));
+    let mut all = records.iter().map(|found| found.record);
+    if let Some(record) = all.find(|record| !record.resources_in_use.is_empty()) {
+        // It may have been running, but is not started without the disks that it last used.
+        let missing = missing_disks(record, facts.resources);
+        if !missing.is_empty() {
+            return Selection::Skip(SkipReason::OtherDisks(missing));
+        }
+    } else if let Some(first) = facts.exclusive_resources.first() {
+        // Guests may have further disks in common, but not their first.
+        let disks = UsedDisks::of_resource(first);
+        let owners = other_owners_of(std::iter::once(deciding.list), &disks, facts.domu);
+        if let Some(&(owner, _)) = owners.first() {
+            return Selection::Skip(SkipReason::DisksOf(owner.clone()));
+        }
     }
     if deciding.record.should_run {
         Selection::Start
@@ -147,10 +137,8 @@ fn select_without_record(facts: SelectionFacts<'_>, lists: &[(&HostName, &DomuLi
         return Selection::DecideByLocalConfig;
     }
     // Any record that a list still has of the domU is marked as removed.
-    if let Some((host, _)) = lists
-        .iter()
-        .find(|(_, list)| list.domus.contains_key(facts.domu))
-    {
+    let domu = facts.domu;
+    if let Some((host, _)) = lists.iter().find(|(_, it)| it.domus.contains_key(domu)) {
         return Selection::Skip(SkipReason::Removed((*host).clone()));
     }
     // No list mentions the domU. That means something only if all of them are kept current.
@@ -246,10 +234,8 @@ pub(crate) fn last_seen_elsewhere<'a>(
             continue;
         }
         let resources: Vec<_> = listed.resources.iter().collect();
-        let mut all_records = received
-            .values()
-            .chain([own])
-            .flat_map(DomuList::current_records);
+        let lists = received.values().chain([own]);
+        let mut all_records = lists.flat_map(DomuList::current_records);
         if !all_records.any(|(other, record)| other != domu && record.has_any_of(&resources)) {
             domus.push(domu);
         }

@@ -194,8 +194,7 @@ fn with_next_step(context: Context<'_>, name: &DomuName, failure: Failure) -> Fa
     // A host shows only the disks that its drbd.conf has, but the lists name all.
     let has_all_disks = |there: &DomuOnHost<'_>| {
         let inventory = fleet.inventory_of(there.host).into_iter();
-        let lists = inventory.flat_map(|it| it.received_lists.values());
-        let records = lists.filter_map(|list| list.current_record(name));
+        let records = inventory.flat_map(|it| domu.records_in(it));
         let mut resources = records.flat_map(|record| &record.resources);
         resources.all(|resource| there.disk(resource).is_some())
     };

@@ -35,11 +35,7 @@ impl Standby<'_> {
         self.check_shared_with_peer(listed.resources.iter())?;
         // It could name resources of its own for another host's domU. So if the domU has a config
         // here already, the peer must also share one of the resources in that config.
-        let (_, disks) = self.host_state.find_config(self.system, domu);
-        let here = self
-            .host_state
-            .minimal_snapshot_for_disks(self.system, domu, &disks);
-        permit_config(&here, self.peer)
+        permit_config(&self.snapshot(domu), self.peer)
     }
 
     /// Checks that drbd.conf here has each resource, and that the peer may be one of its hosts.
@@ -68,23 +64,18 @@ impl Standby<'_> {
         listed: &ListedDomu,
         texts: &ConfigTexts,
     ) -> Option<(DomuName, Vec<u8>)> {
+        let (system, host_state) = (self.system, self.host_state);
         let digest = &listed.config.as_ref()?.digest;
         // The config of another guest of that name must not be offered in place of the one here.
         let resources: Vec<_> = listed.resources.iter().collect();
-        if listed.is_from_home()
-            && self
-                .host_state
-                .has_own_namesake(self.system, domu, &resources)
-        {
+        if listed.is_from_home() && host_state.has_own_namesake(system, domu, &resources) {
             return None;
         }
-        let previous_config = self
-            .previous_list
-            .current_record(domu)
-            .and_then(|previous| previous.config.as_ref());
+        let previous = self.previous_list.current_record(domu);
+        let previous_config = previous.and_then(|previous| previous.config.as_ref());
         let is_unchanged = previous_config.is_some_and(|config| config.digest == *digest);
         // An unchanged config is taken again if this host has no file for it.
-        if is_unchanged && self.host_state.has_config(self.system, domu) {
+        if is_unchanged && host_state.has_config(system, domu) {
             return None;
         }
         let text = protocol::decode_hex(texts.get(digest)?)?;
@@ -104,10 +95,8 @@ impl Standby<'_> {
             domus.push(domu);
             files.push(ConfigText { path, bytes });
         }
-        let read = self
-            .host_state
-            .config_reader
-            .read(self.system, Toolstack::Xl, files);
+        let reader = &self.host_state.config_reader;
+        let read = reader.read(self.system, Toolstack::Xl, files);
         let mut configs = BTreeMap::new();
         for (domu, (file, parsed)) in domus.into_iter().zip(read) {
             self.system.remove(Path::new(&file.path))?;

@@ -5,7 +5,6 @@
 //! as an *offer*, which waits for `check --replace-config`.
 
 use super::{NewConfig, Standby};
-use crate::core::domu_config::settings::Settings;
 use crate::core::report::message::Message;
 use crate::core::report::names::DomuName;
 use crate::core::storage::writable_disks_only_in;
@@ -15,47 +14,30 @@ use std::path::Path;
 impl Standby<'_> {
     /// Stores a new config as a copy, or offers it beside the operator's file.
     pub(super) fn install_config(&self, domu: &DomuName, new: NewConfig) -> Result<(), Message> {
-        let system = self.system;
-        let (config_here, disks) = self.host_state.find_config(system, domu);
+        let (system, host_state) = (self.system, self.host_state);
+        let (config_here, disks) = host_state.find_config(system, domu);
         let Some(config_here) = config_here else {
             return config_copies::save_copy(system, self.peer, domu, new.bytes);
         };
         if !config_here.is_copy() {
-            return self.save_as_offer(domu, config_here.settings.as_ref(), new);
+            // If it means the same as the operator's file, there is nothing to offer any more.
+            if config_here.settings == Some(new.parsed.settings) {
+                return config_copies::remove_offer(system, domu);
+            }
+            return config_copies::save_offer(system, self.peer, domu, new.bytes);
         }
-        let new_disks = self.host_state.disks_of_config(system, &new.parsed.disks);
+        let new_disks = host_state.disks_of_config(system, &new.parsed.disks);
         let would_lose_a_disk = writable_disks_only_in(&disks, &new_disks).next().is_some();
-        let is_same = system
-            .read(Path::new(&config_here.path))
-            .is_ok_and(|bytes| bytes == new.bytes);
-        if is_same {
+        let bytes_here = system.read(Path::new(&config_here.path));
+        if bytes_here.is_ok_and(|bytes| bytes == new.bytes) {
             return Ok(());
         }
         // After a takeover, the domU has written to the disks that the copy here names. If the new
         // config lacks one of them, the copy may be all that tells where the newest data is.
-        if would_lose_a_disk
-            && self
-                .host_state
-                .takeovers_in_force(system)
-                .contains_key(domu)
-        {
+        if would_lose_a_disk && host_state.takeovers_in_force(system).contains_key(domu) {
             return Ok(());
         }
         config_copies::save_copy(system, self.peer, domu, new.bytes)
-    }
-
-    /// Saves a config as an offer. If it means the same as the operator's file, there is nothing to
-    /// offer, and an earlier offer is removed.
-    fn save_as_offer(
-        &self,
-        domu: &DomuName,
-        settings_here: Option<&Settings>,
-        new: NewConfig,
-    ) -> Result<(), Message> {
-        if settings_here == Some(&new.parsed.settings) {
-            return config_copies::remove_offer(self.system, domu);
-        }
-        config_copies::save_offer(self.system, self.peer, domu, new.bytes)
     }
 
     /// Hides the copy of a config, because the peer no longer keeps the domU. Its text is moved to

@@ -17,6 +17,7 @@ use crate::core::placement::{Home, Keeper};
 use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, HostName};
 use crate::core::report::xen::Toolstack;
+use crate::core::snapshot::DomuSnapshot;
 use crate::core::standby::accept::{AcceptedList, accept};
 use crate::core::stored::domu_list::{
     ConfigTexts, DomuList, ListReceipt, ListTransfer, MAX_LIST_BYTES,
@@ -28,22 +29,11 @@ use crate::host::peers::roles;
 use crate::host::store::{domu_lists, record};
 use crate::msg;
 use crate::system::System;
-use std::collections::BTreeMap;
 
 /// A config that has arrived, and that the toolstack accepts.
 struct NewConfig {
     bytes: Vec<u8>,
     parsed: DomuConfig,
-}
-
-/// What the checks have made of the records of a list.
-struct CheckedRecords {
-    /// The new configs that have passed.
-    configs: BTreeMap<DomuName, NewConfig>,
-    /// The domUs whose configs are not taken, each with the reason for the receipt.
-    refused: Vec<(DomuName, String)>,
-    /// Those of `refused` that the peer may not describe at all. The others only have a bad config.
-    not_permitted: Vec<DomuName>,
 }
 
 /// Reads the peer's list from standard input, and stores it with its configs. `None`: this host
@@ -108,18 +98,32 @@ impl Standby<'_> {
     /// Takes a list: checks each domU, stores the list and the new configs, and returns what was
     /// not taken.
     fn take_list(&self, transfer: &ListTransfer) -> Result<ListReceipt, Message> {
-        let CheckedRecords {
-            configs,
-            refused,
-            not_permitted: denied,
-        } = self.check_records(transfer)?;
-        let AcceptedList { mut list, receipt } = accept(
-            &self.previous_list,
-            transfer,
-            &denied,
-            refused,
-            |domu: &DomuName| self.is_back_home_here(domu),
-        );
+        let (system, peer, previous) = (self.system, self.peer, &self.previous_list);
+        // The domUs whose configs are not taken, each with the reason for the receipt.
+        let mut refused = Vec::new();
+        // Those of them that the peer may not describe at all. The others only have a bad config.
+        let mut denied = Vec::new();
+        let mut texts_to_parse = Vec::new();
+        for (domu, listed) in transfer.list.current_records() {
+            if let Err(why) = self.check_permission(domu, listed) {
+                denied.push(domu.clone());
+                refused.push((domu.clone(), why.english()));
+                continue;
+            }
+            // Only a permitted record may end a takeover.
+            self.end_takeover_if_home(domu, listed);
+            texts_to_parse.extend(self.text_to_parse(domu, listed, &transfer.configs));
+        }
+        let mut configs = Vec::new();
+        for (domu, config) in self.parse_configs(texts_to_parse)? {
+            match config {
+                Ok(config) => configs.push((domu, config)),
+                Err(why) => refused.push((domu, why.english())),
+            }
+        }
+        let is_back_home = |domu: &DomuName| self.is_back_home_here(domu);
+        let AcceptedList { mut list, receipt } =
+            accept(previous, transfer, &denied, refused, is_back_home);
 
         // Store the result. The list is saved last, so that the next sync repeats whatever a crash
         // has left out.
@@ -134,55 +138,21 @@ impl Standby<'_> {
         for (domu, listed) in list.current_records() {
             self.save_mark(domu, listed)?;
         }
-        domu_lists::save_received(
-            self.system,
-            self.peer,
-            &list,
-            &self.config_texts_to_store(&list, transfer),
-        )?;
-        if list != self.previous_list {
+        let texts = self.config_texts_to_store(&list, transfer);
+        domu_lists::save_received(system, peer, &list, &texts)?;
+        if list != *previous {
             let count = list.current_records().count();
-            let line = format!(
-                "migrate2: {} has sent a new list ({count} domUs)",
-                self.peer
-            );
-            self.system.log(&line);
+            let line = format!("migrate2: {peer} has sent a new list ({count} domUs)");
+            system.log(&line);
         }
         Ok(receipt)
     }
 
-    /// Checks each record, and has `xl` read the new configs. On the way it ends the takeovers of
-    /// the domUs that are back on the peer, because only a permitted record may do that.
-    fn check_records(&self, transfer: &ListTransfer) -> Result<CheckedRecords, Message> {
-        let mut denied = Vec::new();
-        let mut refused = Vec::new();
-        let mut texts_to_parse = Vec::new();
-        for (domu, listed) in transfer.list.current_records() {
-            match self.check_permission(domu, listed) {
-                Ok(()) => {
-                    self.end_takeover_if_home(domu, listed);
-                    texts_to_parse.extend(self.text_to_parse(domu, listed, &transfer.configs));
-                }
-                Err(why) => {
-                    denied.push(domu.clone());
-                    refused.push((domu.clone(), why.english()));
-                }
-            }
-        }
-        let mut configs = BTreeMap::new();
-        for (domu, config) in self.parse_configs(texts_to_parse)? {
-            match config {
-                Ok(config) => {
-                    configs.insert(domu, config);
-                }
-                Err(why) => refused.push((domu, why.english())),
-            }
-        }
-        Ok(CheckedRecords {
-            configs,
-            refused,
-            not_permitted: denied,
-        })
+    /// The domU on this host, with the disks of its config here.
+    fn snapshot(&self, domu: &DomuName) -> DomuSnapshot {
+        let (system, host_state) = (self.system, self.host_state);
+        let (_, disks) = host_state.find_config(system, domu);
+        host_state.minimal_snapshot_for_disks(system, domu, &disks)
     }
 
     /// Whether this host is the domU's home, and no other host keeps it or writes to its disks.
@@ -215,10 +185,7 @@ impl Standby<'_> {
     fn config_texts_to_store(&self, list: &DomuList, transfer: &ListTransfer) -> ConfigTexts {
         let stored = domu_lists::received_configs(self.system, self.peer);
         let mut texts = ConfigTexts::new();
-        for config in list
-            .current_records()
-            .flat_map(|(_, listed)| &listed.config)
-        {
+        for config in list.current_records().flat_map(|(_, it)| &it.config) {
             let digest = &config.digest;
             if let Some(text) = transfer.configs.get(digest).or(stored.get(digest)) {
                 texts.insert(digest.clone(), text.clone());

@@ -58,10 +58,7 @@ impl Standby<'_> {
         let Some(mark) = listed.mark.as_ref().filter(|mark| mark.is_well_formed()) else {
             return Ok(());
         };
-        let (_, disks) = self.host_state.find_config(system, domu);
-        let here = self
-            .host_state
-            .minimal_snapshot_for_disks(system, domu, &disks);
+        let here = self.snapshot(domu);
         let request = LifecycleRequest::Mark(mark.clone());
         if mark.replaces(here.mark()) && permit(&request, &here, self.peer).is_ok() {
             placement::record_here(system, &here, PlacementEvent::MarkReceived(mark))?;

@@ -6,6 +6,7 @@ use crate::core::inventory::Inventory;
 use crate::core::lifecycle::events::PlacementEvent;
 use crate::core::report::exit::Exit;
 use crate::core::report::message::Message;
+use crate::core::report::names;
 use crate::core::stored::former_replica::FormerReplica;
 use crate::host::context::Context;
 use crate::host::placement;
@@ -66,7 +67,7 @@ fn add_missing(record: &mut HostRecord, here: &Inventory, there: &Inventory) {
     }
     for former in &there.former_replicas {
         let name = &former.resource;
-        let is_shared = here.configured.iter().any(|it| it.resource == *name);
+        let is_shared = here.resource_config(name).is_some();
         let is_known = |it: &FormerReplica| it.resource == *name && it.host == former.host;
         // The moves of the others would outweigh the one that has left an old copy here.
         let mut moves = there.former_replicas.iter();
@@ -83,9 +84,6 @@ fn add_missing(record: &mut HostRecord, here: &Inventory, there: &Inventory) {
             });
         }
     }
-    for id in &there.cancelled_disk_jobs {
-        if !record.cancelled_disk_jobs.contains(id) {
-            record.cancelled_disk_jobs.push(*id);
-        }
-    }
+    let cancelled = there.cancelled_disk_jobs.iter().copied();
+    names::add_missing(&mut record.cancelled_disk_jobs, cancelled);
 }

@@ -25,6 +25,7 @@ use crate::core::lifecycle::events::PlacementWrite;
 use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, HostName};
 use crate::core::report::xen::Toolstack;
+use crate::core::standby::describe::marked_as_removed;
 use crate::core::stored::domu_list::{DomuList, ListTransfer, ListedDomu, ListedEntry};
 use crate::core::stored::domu_record::{self, StopMark};
 use crate::core::stored::state_file::{MigrationState, StateEntry};
@@ -156,46 +157,30 @@ impl RestorationPlanner<'_> {
             if !self.shares_all_resources_with(standby, standby_record) {
                 continue;
             }
+            // A standby takes a new config only if it names the version that it replaces, so the own
+            // list needs each record with a version. Others do not matter, such as the record of a
+            // visitor, which only lists the disks in use.
+            let is_record_lost =
+                !self.own_list.domus.contains_key(domu) && standby_record.config.is_some();
+            let records = &mut self.plan.records_for_own_list;
             // A domU that has another home by now is not restored.
             if host_state.table.entry(domu).is_none()
                 && let Some(home) = fleet.other_host_with_own_entry(domu)
             {
-                self.note_new_home(domu, standby_record, home);
+                // The next list then tells the standbys that it is no longer this host's.
+                if is_record_lost {
+                    records.insert(domu.clone(), marked_as_removed(standby_record));
+                    self.plan.new_homes.insert(domu.clone(), home.clone());
+                }
                 continue;
             }
-            self.put_back_lost_record(domu, standby_record);
+            if is_record_lost {
+                records
+                    .entry(domu.clone())
+                    .or_insert(standby_record.clone());
+                self.add_mark_and_visit(domu, standby_record);
+            }
             self.add_missing_parts(domu, standby_record, transfer);
-        }
-    }
-
-    /// Whether the own list lacks a record that it needs. It needs those with a version of a
-    /// config, because a standby takes a new config only if it names the version that it replaces.
-    /// Others do not matter, such as the record of a visitor, which only lists the disks in use.
-    fn is_record_lost(&self, domu: &DomuName, standby_record: &ListedDomu) -> bool {
-        !self.own_list.domus.contains_key(domu) && standby_record.config.is_some()
-    }
-
-    /// If the own list has lost the record of a domU that has another home now, plans one that is
-    /// marked as removed. The next list then tells the standbys that it is no longer this host's.
-    fn note_new_home(&mut self, domu: &DomuName, standby_record: &ListedDomu, home: &HostName) {
-        if !self.is_record_lost(domu, standby_record) {
-            return;
-        }
-        let removed = ListedDomu {
-            is_removed: true,
-            ..standby_record.clone()
-        };
-        self.plan.records_for_own_list.insert(domu.clone(), removed);
-        self.plan.new_homes.insert(domu.clone(), home.clone());
-    }
-
-    fn put_back_lost_record(&mut self, domu: &DomuName, standby_record: &ListedDomu) {
-        if self.is_record_lost(domu, standby_record) {
-            let records = &mut self.plan.records_for_own_list;
-            records
-                .entry(domu.clone())
-                .or_insert(standby_record.clone());
-            self.add_mark_and_visit(domu, standby_record);
         }
     }
 
@@ -274,9 +259,8 @@ impl RestorationPlanner<'_> {
             was_in_boot_folder: true,
             ..own_record.clone()
         };
-        self.plan
-            .records_for_own_list
-            .insert(domu.clone(), repaired);
+        let records = &mut self.plan.records_for_own_list;
+        records.insert(domu.clone(), repaired);
         self.note_if_outside_boot_folder(domu);
     }
 }

@@ -66,7 +66,7 @@ impl<'a> Domu<'a> {
         let has_left = inventory.is_some_and(|it| it.has_left_disk_to(us, name));
         let mut ahead_of = here
             .snapshot
-            .into_iter()
+            .iter()
             .flat_map(|it| &it.ahead_of_absent_hosts);
         let is_ahead = ahead_of.any(|(resource, host)| resource == name && host == there.host);
         let is_ahead_of_blank = blank.is_some() && (is_ahead || asked_for == AskedFor::Plan);
@@ -96,13 +96,9 @@ impl<'a> Domu<'a> {
 
     /// Whether the disk of `us` has gone on from a failed one, by the record of any host.
     fn has_outlived(&self, us: &HostName, name: &ResourceName, failed: &HostName) -> bool {
-        let ours = self
-            .inventory_for_failover(us)
-            .and_then(|it| it.replica(name));
-        let Some((fleet, own)) = self
-            .fleet
-            .zip(ours.and_then(|it| it.data_generation.as_ref()))
-        else {
+        let inventory = self.inventory_for_failover(us);
+        let own = inventory.and_then(|it| it.replica(name)?.data_generation.as_ref());
+        let (Some(fleet), Some(own)) = (self.fleet, own) else {
             return false;
         };
         let record = &fleet.here.left_behind;
@@ -144,10 +140,9 @@ impl<'a> Domu<'a> {
         &self,
         host: &HostName,
     ) -> Option<Note> {
-        let mut hosts = self
-            .cut_off_hosts(self.on(host)?, AskedFor::Plan)
-            .into_iter();
-        Some(self.objection_to(&hosts.find(|it| !it.verdict.allows_start())?))
+        let hosts = self.cut_off_hosts(self.on(host)?, AskedFor::Plan);
+        let cut_off = hosts.iter().find(|it| !it.verdict.allows_start())?;
+        Some(self.objection_to(cut_off))
     }
 
     /// A silent host that `host` has lost too, and without whose death it starts nothing. The one on
@@ -159,9 +154,7 @@ impl<'a> Domu<'a> {
     ) -> Option<HostName> {
         let (fleet, on) = (self.fleet?, self.on(host)?);
         let last = self.location.host().or(on.state_entry.map(|it| &it.host));
-        let lost = on
-            .exclusive_disk_links()
-            .filter(|link| !link.is_connected());
+        let lost = on.exclusive_disk_links().filter(|it| !it.is_connected());
         let mut hosts = lost.flat_map(|link| &link.hosts);
         let found =
             hosts.find(|it| fleet.may_be_dead(it) && !dead.contains(it) && last != Some(it));
@@ -193,14 +186,12 @@ impl<'a> Domu<'a> {
             let bring_up = Advice::Fix(connect::command_to_bring_up(name, theirs));
             connect::guard_adjust_advice(bring_up, disk.configured, None)
         };
-        Note::new(
-            msg!(
-                "{} is up; {} is down there, and its data may be newer",
-                host,
-                name
-            ),
-            [advice.on(host)],
-        )
+        let what = msg!(
+            "{} is up; {} is down there, and its data may be newer",
+            host,
+            name
+        );
+        Note::new(what, [advice.on(host)])
     }
 }
 
@@ -211,9 +202,7 @@ fn is_cut_off(disk: &DiskOnHost<'_>, there: &DomuOnHost<'_>) -> bool {
         // DRBD 9 allows two replicas that are not meant to be connected to each other.
         Some(link) => link.has_connection && !link.is_connected(),
         None => {
-            let has_disk = there
-                .disk(disk.name())
-                .is_some_and(|disk| disk.replica.is_up());
+            let has_disk = there.disk(disk.name()).is_some_and(|it| it.replica.is_up());
             has_disk && disk.may_be_on(there.host) && !disk.replica.is_connected()
         }
     }

@@ -11,6 +11,7 @@ use crate::core::fleet::on_host::DomuOnHost;
 use crate::core::inventory::Inventory;
 use crate::core::report::names::{DomuName, HostName, add_missing};
 use crate::core::standby::selection::{Selection, SelectionFacts, SkipReason, select};
+use crate::core::stored::domu_list::ListedDomu;
 use std::collections::BTreeSet;
 
 impl Fleet {
@@ -80,14 +81,13 @@ impl Domu<'_> {
         let has_resource_of_config = |inventory: &Inventory| {
             let config = inventory.config(&self.name).into_iter();
             let mut resources = config.flat_map(|config| config.all_resources());
-            resources.any(|name| inventory.configured.iter().any(|it| it.resource == *name))
+            resources.any(|name| inventory.resource_config(name).is_some())
         };
+        let inventory = || self.inventory_for_failover(on_host.host);
         !on_host.domains.is_empty()
             || on_host.state_entry.is_some()
             || !on_host.disks.is_empty()
-            || self
-                .inventory_for_failover(on_host.host)
-                .is_some_and(has_resource_of_config)
+            || inventory().is_some_and(has_resource_of_config)
     }
 
     /// What the lists that `host` has received say about starting the domU there. `None` stands for
@@ -122,6 +122,15 @@ impl Domu<'_> {
         self.fleet?.inventory_of(host)
     }
 
+    /// Its current records in the lists that a host has received.
+    pub(crate) fn records_in<'i>(
+        &self,
+        inventory: &'i Inventory,
+    ) -> impl Iterator<Item = &'i ListedDomu> {
+        let lists = inventory.received_lists.values();
+        lists.filter_map(|list| list.current_record(&self.name))
+    }
+
     /// The unseen hosts with which `on_host` mirrors the domU's disks. `inventory` is that of the
     /// same host as `on_host`.
     fn unseen_replica_hosts(
@@ -136,11 +145,8 @@ impl Domu<'_> {
             if candidates.is_empty() {
                 candidates.extend(inventory.received_lists.keys());
             }
-            for host in candidates {
-                if self.answer_status(host) != AnswerStatus::Answered {
-                    add_missing(&mut unseen, [host.clone()]);
-                }
-            }
+            candidates.retain(|host| self.answer_status(host) != AnswerStatus::Answered);
+            add_missing(&mut unseen, candidates.into_iter().cloned());
         }
         unseen
     }

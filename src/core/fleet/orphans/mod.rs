@@ -145,12 +145,8 @@ impl Orphans {
             .skipped
             .iter()
             .filter(|(_, why)| why.may_have_been_running());
-        let orphans = self
-            .to_start
-            .iter()
-            .chain(maybe_kept_off)
-            .chain(skipped.map(|(orphan, _)| orphan));
-        orphans.map(|orphan| &orphan.domu)
+        let doubtful = maybe_kept_off.chain(skipped.map(|(orphan, _)| orphan));
+        self.to_start.iter().chain(doubtful).map(|it| &it.domu)
     }
 
     /// The domUs that may be wanted, and that `plan` does not start. A failover fails for each of
@@ -176,11 +172,8 @@ impl Orphans {
     /// Whether the domU is left down because it is off, or because its home has answered and does
     /// not start it. One of `maybe_kept_off` does not count: its mark could not be read.
     pub(crate) fn counts_as_stopped_on_purpose(&self, domu: &DomuName) -> bool {
-        self.kept_off.iter().any(|(orphan, _)| orphan.domu == *domu)
-            || self
-                .stopped_at_home
-                .iter()
-                .any(|orphan| orphan.domu == *domu)
+        self.kept_off.iter().any(|(it, _)| it.domu == *domu)
+            || self.stopped_at_home.iter().any(|it| it.domu == *domu)
     }
 
     pub(crate) fn is_refused(&self, domu: &DomuName) -> bool {
@@ -254,13 +247,10 @@ impl Domu<'_> {
     /// Whether the domU may have been on that host: a state entry names the host, or a disk has a
     /// replica there and is not connected to it.
     fn depends_on(&self, dead: &HostName) -> bool {
+        let with_config = self.hosts.iter().filter(|on_host| on_host.has_config);
+        let mut links = with_config.flat_map(DomuOnHost::links);
         self.state_entries().any(|entry| entry.host == *dead)
-            || self
-                .hosts
-                .iter()
-                .filter(|on_host| on_host.has_config)
-                .flat_map(DomuOnHost::links)
-                .any(|link| link.leads_to(dead) && !link.is_connected())
+            || links.any(|link| link.leads_to(dead) && !link.is_connected())
     }
 
     /// Whether the domU runs, or can go on, on a host that is not dead.
@@ -274,10 +264,7 @@ impl Domu<'_> {
             Location::PrimaryOn(Some(host)) => !dead.contains(host),
             // The same, but that host's name is unknown, so it need not be one of the dead.
             Location::PrimaryOn(None) => true,
-            _ => self
-                .hosts
-                .iter()
-                .any(|on_host| self.has_domain_that_can_go_on(on_host, dead)),
+            _ => self.hosts.iter().any(|on| self.can_go_on(on, dead)),
         }
     }
 
@@ -286,7 +273,7 @@ impl Domu<'_> {
     ///
     /// * on the target, an incoming domain that has never run;
     /// * on the source, the suspended domain of a guest that was handed over to a dead host.
-    fn has_domain_that_can_go_on(&self, on_host: &DomuOnHost<'_>, dead: &[HostName]) -> bool {
+    fn can_go_on(&self, on_host: &DomuOnHost<'_>, dead: &[HostName]) -> bool {
         let entry_with_dead_host = on_host
             .state_entry
             .filter(|entry| dead.contains(&entry.host));

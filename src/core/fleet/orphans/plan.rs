@@ -61,11 +61,9 @@ impl Fleet {
         let hosts = domu.hosts_that_would_start(dead, false);
         let is_busy =
             |on: &DomuOnHost<'_>| on.activity == Activity::Working && hosts.contains(on.host);
-        hosts.iter().any(|host| *host != self.here.host)
-            && self
-                .domus()
-                .iter()
-                .any(|it| it.is_orphan(dead) && it.on_other_answering_hosts().iter().any(is_busy))
+        let is_worked_on =
+            |it: &Domu<'_>| it.is_orphan(dead) && it.on_other_answering_hosts().iter().any(is_busy);
+        hosts.iter().any(|host| *host != self.here.host) && self.domus().iter().any(is_worked_on)
     }
 
     /// What a failover with the consent to old data would do, for advice. A responder is only
@@ -269,14 +267,8 @@ impl<'a> Domu<'a> {
         let inventory = self.inventory_for_failover(hosts.first()?)?;
         let (comes_last, file) = start_order_on(inventory, &self.name);
 
-        let records = inventory
-            .received_lists
-            .values()
-            .filter_map(|list| list.current_record(&self.name));
-        let entry_hosts: Vec<&HostName> = records
-            .flat_map(|record| &record.entry)
-            .flat_map(|entry| &entry.hosts)
-            .collect();
+        let entries = self.records_in(inventory).flat_map(|record| &record.entry);
+        let entry_hosts = Vec::from_iter(entries.flat_map(|entry| &entry.hosts));
         hosts.sort_by_key(|host| {
             let position = entry_hosts.iter().position(|named| *named == host);
             let there = self.inventory_for_failover(host);
@@ -311,17 +303,14 @@ impl<'a> Domu<'a> {
 
     /// Whether the host itself reports that something is missing there, such as the kernel.
     fn would_fail_to_boot_on(&self, host: &HostName) -> bool {
-        let capacity = self
-            .inventory_for_failover(host)
-            .and_then(|it| it.capacity.as_ref());
+        let inventory = self.inventory_for_failover(host);
+        let capacity = inventory.and_then(|it| it.capacity.as_ref());
         let (Some(capacity), Some(needs)) = (capacity, self.start_needs_on(host)) else {
             return false;
         };
+        let has_bridge = |bridge| capacity.interfaces.contains(bridge);
         needs.obstacle.is_some()
             || needs.local_disk_refusal.is_some()
-            || needs
-                .bridges
-                .iter()
-                .any(|bridge| !capacity.interfaces.contains(bridge))
+            || !needs.bridges.iter().all(has_bridge)
     }
 }

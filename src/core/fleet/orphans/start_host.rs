@@ -70,10 +70,8 @@ impl Orphan {
 impl Domu<'_> {
     /// The domU as an orphan, with the best host to start it on.
     pub(super) fn to_orphan(&self) -> Orphan {
-        let candidates = self
-            .hosts
-            .iter()
-            .filter(|on_host| on_host.can_start() && !self.has_replaced_disk(on_host));
+        let can_start = |on: &&DomuOnHost<'_>| on.can_start() && !self.has_replaced_disk(on);
+        let candidates = self.hosts.iter().filter(can_start);
         let best = candidates.min_by_key(|on_host| {
             // The preferences, most important first. `false` sorts before `true`.
             (
@@ -120,16 +118,10 @@ impl Domu<'_> {
         let Some((fleet, own)) = self.fleet.zip(self.inventory_for_failover(on_host.host)) else {
             return false;
         };
-        let mut others = fleet
-            .inventories()
-            .into_iter()
-            .filter(|it| it.host != own.host);
-        others.any(|it| {
-            on_host
-                .disks
-                .iter()
-                .any(|disk| it.has_replaced(own, disk.name()))
-        })
+        let mut others = fleet.inventories();
+        others.retain(|it| it.host != own.host);
+        let mut names = on_host.disks.iter().map(DiskOnHost::name);
+        names.any(|name| others.iter().any(|it| it.has_replaced(own, name)))
     }
 
     /// Whether moves have left that host with only some of the disks.
@@ -141,11 +133,7 @@ impl Domu<'_> {
         let Some(own) = self.inventory_for_failover(host) else {
             return Vec::new();
         };
-        let records = own
-            .received_lists
-            .values()
-            .filter_map(|list| list.current_record(&self.name));
-        let listed = records.flat_map(|record| &record.resources);
+        let listed = self.records_in(own).flat_map(|record| &record.resources);
         let names = self.disks().map(DiskOnHost::name).chain(listed);
         unique(names.filter(|name| own.lacks_moved_disk(name)))
     }

@@ -28,24 +28,18 @@ impl RehearsedGuest<'_, '_> {
         if let Some(why) = needs.and_then(|needs| needs.local_disk_refusal.clone()) {
             return Some(self.local_disk_obstacle(host, why));
         }
-        let lack = self
+        if let Some(lack) = self
             .missing_program(host)
-            .or_else(|| self.pci_obstacle(host));
-        if lack.is_some() {
-            return lack;
+            .or_else(|| self.pci_obstacle(host))
+        {
+            return Some(lack);
         }
-        let missing = self.disks_missing_in_config(host);
+        let (standby, missing) = (host.clone(), self.disks_missing_in_config(host));
         if !missing.is_empty() {
-            return Some(FailoverObstacle::ConfigLacksResources(
-                host.clone(),
-                missing,
-            ));
+            return Some(FailoverObstacle::ConfigLacksResources(standby, missing));
         }
-        if let Some(volume) = self.differing_volume(host) {
-            return Some(FailoverObstacle::ConfigVolumeDiffers(
-                host.clone(),
-                volume.path.clone(),
-            ));
+        if let Some(SharedVolume { path, .. }) = self.differing_volume(host) {
+            return Some(FailoverObstacle::ConfigVolumeDiffers(standby, path.clone()));
         }
         self.network_obstacle(host, &needs?.bridges)
     }
@@ -128,13 +122,10 @@ impl RehearsedGuest<'_, '_> {
     /// Whether `failover ALL` on this standby leaves the domU to other hosts. It does so if it
     /// refuses a disk outside DRBD, and an entry with `--ignore disks` names only other hosts.
     pub(super) fn is_reserved_for_other_hosts(&self, standby: &HostName) -> bool {
-        let refuses_local_disk = self
-            .start_needs(standby)
-            .is_some_and(|needs| needs.local_disk_refusal.is_some());
-        refuses_local_disk
-            && self
-                .host_whose_entry_ignores_disks()
-                .is_some_and(|with_entry| !entry_names_standby(with_entry, standby))
+        let needs = self.start_needs(standby);
+        let with_entry = || self.host_whose_entry_ignores_disks();
+        needs.is_some_and(|needs| needs.local_disk_refusal.is_some())
+            && with_entry().is_some_and(|it| !entry_names_standby(it, standby))
     }
 
     /// The host whose table entry for the domU has `--ignore disks`.
@@ -165,17 +156,11 @@ impl RehearsedGuest<'_, '_> {
     /// running domU, because the list would show a change only a minute later, and with `xm` there
     /// is no list.
     fn disks_missing_in_config(&self, host: &HostName) -> Vec<ResourceName> {
-        let (Some(on_current_host), Some(config)) = (self.domu.on(self.dead), self.config(host))
-        else {
+        let (Some(runner), Some(config)) = (self.domu.on(self.dead), self.config(host)) else {
             return Vec::new();
         };
-        let in_use = on_current_host
-            .disks
-            .iter()
-            .filter(|disk| disk.is_primary());
-        let configured = self
-            .config(on_current_host.host)
-            .map(ConfigSummary::all_resources);
+        let in_use = runner.disks.iter().filter(|disk| disk.is_primary());
+        let configured = self.config(runner.host).map(ConfigSummary::all_resources);
         // `missing_disks` has the failover's rule: a disk that was only attached by hand usually
         // does not count. It takes a record of a list, so one is made up for the running domU.
         let running = ListedDomu {
@@ -210,30 +195,25 @@ impl RehearsedGuest<'_, '_> {
         let Some(running) = self.hosts.inventory(self.dead) else {
             // The domU's host has not answered, so there are no bridges to compare with. Each
             // uplink that is down counts: nothing shows that the domU does without it now.
-            return lost_uplinks(bridges, standby_bridges, &[])
-                .into_iter()
-                .next();
+            let lost = lost_uplinks(bridges, standby_bridges, &[]);
+            return lost.into_iter().next();
         };
         // Given the bridges to compare with, this also finds one that has no network card on the
         // standby, but a live uplink on the domU's host.
-        let current_bridges = &running.bridges;
-        let mut lost = lost_uplinks(bridges, standby_bridges, &[current_bridges]);
+        let lost = lost_uplinks(bridges, standby_bridges, &[&running.bridges]);
         // It finds every uplink that is down, too. One that the domU lacks already is no loss.
-        lost.retain(|lost| {
-            current_bridges
-                .get(&lost.bridge)
-                .is_some_and(|bridge| bridge.uplink == Uplink::Live)
-        });
-        lost.into_iter().next()
+        lost.into_iter().find(|lost| {
+            let now = running.bridges.get(&lost.bridge);
+            now.is_some_and(|bridge| bridge.uplink == Uplink::Live)
+        })
     }
 
     pub(super) fn config(&self, host: &HostName) -> Option<&ConfigSummary> {
         self.hosts.configs.get(&(host, &self.domu.name)).copied()
     }
 
-    /// What the domU needs for a start from its config on that host, and what would prevent it.
-    pub(super) fn start_needs(&self, host: &HostName) -> Option<&DomuStartNeeds> {
-        self.hosts.capacity(host)?.configs.get(&self.domu.name)
+    fn start_needs(&self, host: &HostName) -> Option<&DomuStartNeeds> {
+        self.hosts.start_needs(host, &self.domu.name)
     }
 }
 

@@ -28,15 +28,9 @@ pub(super) fn lost_disk<'d, 'a: 'd>(
     dead: &HostName,
 ) -> Option<FailoverObstacle> {
     let disk = disks.find(|disk| {
-        let mut good = disk
-            .links
-            .iter()
-            .filter(|link| link.is_up_to_date())
-            .peekable();
+        let mut good = disk.links.iter().filter(|it| it.is_up_to_date()).peekable();
         disk.is_diskless() && good.peek().is_some() && good.all(|link| link.leads_to(dead))
     })?;
-    Some(FailoverObstacle::NoDiskOfItsOwn(
-        host.clone(),
-        disk.name().clone(),
-    ))
+    let resource = disk.name().clone();
+    Some(FailoverObstacle::NoDiskOfItsOwn(host.clone(), resource))
 }

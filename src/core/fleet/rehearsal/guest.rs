@@ -90,16 +90,11 @@ impl RehearsedGuest<'_, '_> {
         // counts as a start.
         let is_advised = orphan.may_be_orphan_of_floating_peer(dead)
             && survivor.can_start()
-            && survivor
-                .disks
-                .iter()
-                .all(|disk| disk.replica.is_up_to_date());
+            && survivor.disks.iter().all(|it| it.replica.is_up_to_date());
+        let mut skipped = plan.skipped.iter();
         if is_planned || is_advised {
             self.outcome_of_start(survivor)
-        } else if plan
-            .skipped
-            .iter()
-            .any(|(it, _)| it.start_on.as_ref() == Some(survivor.host))
+        } else if skipped.any(|(it, _)| it.start_on.as_ref() == Some(survivor.host))
             && let Some(why) = orphan.objection_by_cut_off_hosts(survivor.host)
         {
             SurvivorOutcome::Fails(FailoverObstacle::CutOff(survivor.host.clone(), why.what))

@@ -6,7 +6,7 @@ use crate::core::fleet::RoomPlan;
 use crate::core::fleet::hosts::{Fleet, HostAnswer};
 use crate::core::fleet::location::Domu;
 use crate::core::fleet::on_host::{DiskOnHost, DomuOnHost};
-use crate::core::inventory::capacity::StartCapacity;
+use crate::core::inventory::capacity::{DomuStartNeeds, StartCapacity};
 use crate::core::inventory::{ConfigSummary, Inventory};
 use crate::core::report::advice::Advice;
 use crate::core::report::command::OwnCommand;
@@ -77,9 +77,7 @@ impl<'a> RehearsedHosts<'a> {
 
     /// Whether the domU is meant to stay on its host, as one without DRBD is.
     pub(super) fn stays_on_its_host(&self, domu: &Domu<'_>, host: &HostName) -> bool {
-        let needs = self
-            .capacity(host)
-            .and_then(|capacity| capacity.configs.get(&domu.name));
+        let needs = self.start_needs(host, &domu.name);
         let has_primary =
             |on_host: &DomuOnHost<'_>| on_host.exclusive_disks().any(DiskOnHost::is_primary);
         let has_no_drbd_disk = domu.disks().next().is_none();
@@ -123,24 +121,24 @@ impl<'a> RehearsedHosts<'a> {
     }
 
     pub(super) fn inventory(&self, host: &HostName) -> Option<&Inventory> {
-        self.inventories
-            .iter()
-            .find(|inventory| inventory.host == *host)
+        self.inventories.iter().find(|it| it.host == *host)
     }
 
     /// What a host has for starting domUs. `None`: it has not answered.
     pub(super) fn capacity(&self, host: &HostName) -> Option<&StartCapacity> {
         self.inventory(host)?.capacity.as_ref()
     }
+
+    /// What a domU needs for a start from its config on that host, and what would prevent it.
+    pub(super) fn start_needs(&self, host: &HostName, domu: &DomuName) -> Option<&DomuStartNeeds> {
+        self.capacity(host)?.configs.get(domu)
+    }
 }
 
 /// The inventory as it will be when DRBD has noticed the death of a host.
 fn cut_off_from(inventory: &Inventory, dead: &HostName) -> Inventory {
-    let files: HashMap<&ResourceName, &ResourceConfig> = inventory
-        .configured
-        .iter()
-        .map(|file| (&file.resource, file))
-        .collect();
+    let files = inventory.configured.iter().map(|it| (&it.resource, it));
+    let files: HashMap<&ResourceName, &ResourceConfig> = files.collect();
     let mut after = inventory.clone();
     for replica in &mut after.replicas {
         let file = files.get(&replica.resource).copied();
@@ -159,11 +157,11 @@ fn disconnect(replica: &mut Replica, file: Option<&ResourceConfig>, dead: &HostN
         if !DrbdLink::of(peer, file).may_lead_to(dead) {
             continue;
         }
-        let gets_writes = peer.connection == Connection::Connected
-            && peer
-                .volumes
-                .iter()
-                .all(|volume| volume.replication != Replication::Behind);
+        let is_behind = peer
+            .volumes
+            .iter()
+            .any(|it| it.replication == Replication::Behind);
+        let gets_writes = peer.connection == Connection::Connected && !is_behind;
         for volume in &mut replica.volumes {
             if !gets_writes && volume.disk.may_be_newest() {
                 volume.disk = Disk::Outdated;

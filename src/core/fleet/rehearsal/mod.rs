@@ -27,7 +27,7 @@ mod hosts;
 mod no_start;
 mod restart;
 
-use super::failover_risk::{FailoverRisk, MemoryShortage};
+use super::failover_risk::{FailoverObstacle, FailoverRisk, MemoryShortage};
 use super::hosts::{Fleet, HostAnswer};
 use super::location::{Domu, Location};
 use crate::core::drbd::links::DrbdLink;
@@ -109,10 +109,7 @@ impl Rehearsal {
     }
 
     fn new(hosts: &RehearsedHosts<'_>, guests: GuestsByHost<'_, '_>) -> Rehearsal {
-        let mut capacities = hosts
-            .inventories
-            .iter()
-            .flat_map(|inventory| &inventory.capacity);
+        let mut capacities = hosts.inventories.iter().flat_map(|it| &it.capacity);
         let mut rehearsal = Rehearsal {
             accepts_low_memory: capacities.any(|capacity| capacity.accepts_low_memory),
             ..Rehearsal::default()
@@ -145,23 +142,16 @@ impl Rehearsal {
                 GuestFate::StartsOn(starting_hosts) => {
                     let domain = domu.on(dead).and_then(DomuOnHost::domain);
                     let present_mib = domain.map_or(0, |domain| domain.memory);
-                    requests.extend(
-                        orphan.and_then(|it| it.room_request(starting_hosts, present_mib, None)),
-                    );
+                    let request =
+                        |it: &Domu<'_>| it.room_request(starting_hosts, present_mib, None);
+                    requests.extend(orphan.and_then(request));
                 }
                 GuestFate::LeftToUnaskedHost => {}
-                GuestFate::StaysDown(obstacle) => self.risks.push(FailoverRisk {
-                    domu: domu.name.clone(),
-                    dying_host: dead.clone(),
-                    obstacle,
-                }),
+                GuestFate::StaysDown(obstacle) => self.add_risk(domu, dead, obstacle),
             }
         }
-        let free = survivors
-            .as_ref()
-            .map(Fleet::free_memory)
-            .unwrap_or_default();
-        let plan = RoomPlan::new(requests, &free);
+        let free = survivors.as_ref().map(Fleet::free_memory);
+        let plan = RoomPlan::new(requests, &free.unwrap_or_default());
         if let Some(mut shortage) = MemoryShortage::of(dead, &plan) {
             shortage.new_standby = hosts.advice_for_larger_standby(&plan, guests);
             self.shortages.push(shortage);
@@ -171,25 +161,25 @@ impl Rehearsal {
 
     /// Adds a risk for each other host whose death would make the domU hang on its own `host`.
     fn add_risks_of_hanging(&mut self, domu: &Domu<'_>, host: &HostName) {
-        let Some(on_current_host) = domu.on(host) else {
+        let Some(runner) = domu.on(host) else {
             return;
         };
-        let connected = on_current_host.links().filter(|link| link.is_connected());
+        let connected = runner.links().filter(|link| link.is_connected());
         for dead in unique(connected.filter_map(DrbdLink::host)) {
-            let in_use = on_current_host
-                .disks
-                .iter()
-                .filter(|disk| disk.is_primary());
-            let obstacle =
-                lost_quorum(host, in_use.clone(), dead).or_else(|| lost_disk(host, in_use, dead));
-            if let Some(obstacle) = obstacle {
-                self.risks.push(FailoverRisk {
-                    domu: domu.name.clone(),
-                    dying_host: dead.clone(),
-                    obstacle,
-                });
+            let in_use = || runner.disks.iter().filter(|disk| disk.is_primary());
+            let obstacle = lost_quorum(host, in_use(), dead);
+            if let Some(obstacle) = obstacle.or_else(|| lost_disk(host, in_use(), dead)) {
+                self.add_risk(domu, dead, obstacle);
             }
         }
+    }
+
+    fn add_risk(&mut self, domu: &Domu<'_>, dead: &HostName, obstacle: FailoverObstacle) {
+        self.risks.push(FailoverRisk {
+            domu: domu.name.clone(),
+            dying_host: dead.clone(),
+            obstacle,
+        });
     }
 
     /// The risks, without those that only follow from something that is reported anyway. That is a
@@ -221,10 +211,7 @@ impl Rehearsal {
     /// Whether the domU would run again after the death of its host. A lack of memory does not
     /// count against it if `ACCEPT_LOW_MEMORY` is set.
     pub(crate) fn survives_host_death(&self, domu: &DomuName) -> bool {
-        let is_short = self
-            .shortages
-            .iter()
-            .any(|shortage| shortage.domus.contains(domu));
+        let is_short = self.shortages.iter().any(|it| it.domus.contains(domu));
         let has_risk = self.risks.iter().any(|risk| risk.domu == *domu);
         !has_risk && (!is_short || self.accepts_low_memory)
     }

@@ -12,47 +12,38 @@ use crate::core::fleet::on_host::{DiskOnHost, DomuOnHost};
 use crate::core::report::names::HostName;
 use crate::core::report::xen::Toolstack;
 
-/// A host with a disk of the guest that was not asked, or has not answered. Only DRBD on the
-/// guest's host tells anything about it.
-struct HostWithoutInventory {
-    host: HostName,
-    is_up_to_date: bool,
-}
-
 impl RehearsedGuest<'_, '_> {
     /// What would become of a guest that none of the hosts that have answered tries to start.
     pub(super) fn fate_if_no_survivor_tries(&self) -> GuestFate {
-        let without_inventory = self.hosts_without_inventory();
+        // Of these hosts, only DRBD on the guest's host tells anything.
+        let unseen = self.links_to_disks_of_unseen_hosts();
         // With an UpToDate disk, such a host may be the one that starts the domU.
-        if let Some(other) = without_inventory.iter().find(|other| other.is_up_to_date) {
-            if self.domu.answer_status(&other.host) == AnswerStatus::NotAsked {
+        if let Some(&(host, _)) = unseen.iter().find(|(_, link)| link.is_up_to_date()) {
+            if self.domu.answer_status(host) == AnswerStatus::NotAsked {
                 return GuestFate::LeftToUnaskedHost;
             }
-            return GuestFate::StaysDown(FailoverObstacle::NoAnswer(other.host.clone()));
+            return GuestFate::StaysDown(FailoverObstacle::NoAnswer(host.clone()));
         }
         if let Some(obstacle) = self.obstacle_on_best_standby() {
             return GuestFate::StaysDown(obstacle);
         }
         // No standby has answered, and no other host has an UpToDate disk.
-        GuestFate::StaysDown(match without_inventory.first() {
-            Some(other) => FailoverObstacle::NotReplicated(other.host.clone()),
+        GuestFate::StaysDown(match unseen.first() {
+            Some(&(host, _)) => FailoverObstacle::NotReplicated(host.clone()),
             None => FailoverObstacle::NoStandby,
         })
     }
 
-    /// The hosts without an inventory, each once for every disk of the guest that it has.
-    fn hosts_without_inventory(&self) -> Vec<HostWithoutInventory> {
-        let on_current_host = self.domu.on(self.dead);
-        let links = on_current_host.into_iter().flat_map(DomuOnHost::links);
+    /// The hosts that were not asked or have not answered, each with its link for a disk of the guest.
+    fn links_to_disks_of_unseen_hosts(&self) -> Vec<(&HostName, &DrbdLink<'_>)> {
+        let runner = self.domu.on(self.dead);
         let mut found = Vec::new();
-        for link in links.filter(|link| !link.is_diskless) {
+        for link in runner.into_iter().flat_map(DomuOnHost::links) {
             if let Some(host) = link.host()
+                && !link.is_diskless
                 && self.domu.answer_status(host) != AnswerStatus::Answered
             {
-                found.push(HostWithoutInventory {
-                    host: host.clone(),
-                    is_up_to_date: link.is_up_to_date(),
-                });
+                found.push((host, link));
             }
         }
         found

@@ -19,6 +19,13 @@ pub(crate) struct RestartRisk {
     pub note: Note,
 }
 
+impl RestartRisk {
+    fn new(domu: &DomuName, note: Note) -> RestartRisk {
+        let domu = domu.clone();
+        RestartRisk { domu, note }
+    }
+}
+
 /// The domUs that would not start on their own hosts.
 pub(super) fn failing_starts(hosts: &RehearsedHosts<'_>, domus: &[&Domu<'_>]) -> Vec<RestartRisk> {
     let mut risks = Vec::new();
@@ -31,27 +38,21 @@ pub(super) fn failing_starts(hosts: &RehearsedHosts<'_>, domus: &[&Domu<'_>]) ->
             domu,
             dead: on.host,
         };
-        if guest.config(on.host).is_none() {
-            risks.extend(missing_config(hosts, domu, on));
-        } else if !hosts.stays_on_its_host(domu, on.host)
-            && let Some(obstacle) = guest.restart_obstacle()
-        {
-            risks.push(RestartRisk {
-                domu: domu.name.clone(),
-                note: obstacle.note_for_restart(),
-            });
-        }
+        let obstacle = if guest.config(on.host).is_none() {
+            missing_config(hosts, on)
+        } else if hosts.stays_on_its_host(domu, on.host) {
+            None
+        } else {
+            guest.restart_obstacle()
+        };
+        risks.extend(obstacle.map(|it| RestartRisk::new(&domu.name, it.note_for_restart())));
     }
     risks
 }
 
-/// The risk for a running domU without a config. If the config with its disk has got another name,
+/// The obstacle for a running domU without a config. If the config with its disk has got another name,
 /// that file would start at boot in its place.
-fn missing_config(
-    hosts: &RehearsedHosts<'_>,
-    domu: &Domu<'_>,
-    on: &DomuOnHost<'_>,
-) -> Option<RestartRisk> {
+fn missing_config(hosts: &RehearsedHosts<'_>, on: &DomuOnHost<'_>) -> Option<FailoverObstacle> {
     on.running_domain()?;
     let has_its_disk = |config: &&ConfigSummary| {
         on.exclusive_disks()
@@ -65,11 +66,7 @@ fn missing_config(
         }
         None => return None,
     };
-    let obstacle = FailoverObstacle::CannotBoot(on.host.clone(), why);
-    Some(RestartRisk {
-        domu: domu.name.clone(),
-        note: obstacle.note_for_restart(),
-    })
+    Some(FailoverObstacle::CannotBoot(on.host.clone(), why))
 }
 
 /// The domUs whose configs have the same MAC address on one bridge. Bridges of one name count as
@@ -77,8 +74,7 @@ fn missing_config(
 pub(super) fn shared_macs(hosts: &RehearsedHosts<'_>, domus: &[&Domu<'_>]) -> Vec<RestartRisk> {
     let mut users: BTreeMap<&(String, String), Vec<&DomuName>> = BTreeMap::new();
     for domu in domus {
-        let capacity = own_host(domu).and_then(|on| hosts.capacity(on.host));
-        let needs = capacity.and_then(|capacity| capacity.configs.get(&domu.name));
+        let needs = own_host(domu).and_then(|on| hosts.start_needs(on.host, &domu.name));
         for card in needs.into_iter().flat_map(|needs| &needs.cards) {
             users.entry(card).or_default().push(&domu.name);
         }
@@ -95,14 +91,9 @@ pub(super) fn shared_macs(hosts: &RehearsedHosts<'_>, domus: &[&Domu<'_>]) -> Ve
             bridge,
             join(&names, ", ")
         );
-        let note = Note::new(
-            what,
-            [Advice::Do(msg!("Give each its own mac=, and restart it."))],
-        );
-        risks.extend(names.into_iter().map(|domu| RestartRisk {
-            domu: domu.clone(),
-            note: note.clone(),
-        }));
+        let advice = Advice::Do(msg!("Give each its own mac=, and restart it."));
+        let note = Note::new(what, [advice]);
+        risks.extend(names.iter().map(|it| RestartRisk::new(it, note.clone())));
     }
     risks
 }
@@ -116,10 +107,8 @@ pub(super) fn shared_ports(hosts: &RehearsedHosts<'_>, domus: &[&Domu<'_>]) -> V
             let is_possible = domu
                 .on(&inventory.host)
                 .is_some_and(|on| on.can_start() || on.running_domain().is_some());
-            let needs = inventory
-                .capacity
-                .as_ref()
-                .and_then(|it| it.configs.get(&domu.name));
+            let capacity = inventory.capacity.as_ref();
+            let needs = capacity.and_then(|it| it.configs.get(&domu.name));
             if let Some(needs) = needs.filter(|_| is_possible) {
                 listeners.extend(needs.console_ports.iter().map(|port| (&domu.name, port)));
             }
@@ -135,10 +124,8 @@ pub(super) fn shared_ports(hosts: &RehearsedHosts<'_>, domus: &[&Domu<'_>]) -> V
                 port.port
             );
             let advice = msg!("Give it vncunused=1 or a port of its own, and restart it.");
-            risks.push(RestartRisk {
-                domu: (*domu).clone(),
-                note: Note::new(what, [Advice::Do(advice)]),
-            });
+            let note = Note::new(what, [Advice::Do(advice)]);
+            risks.push(RestartRisk::new(domu, note));
         }
     }
     unique(risks)

@@ -54,10 +54,7 @@ impl InOtherLists {
     pub(crate) fn of(lists: &ReceivedLists, domu: &DomuName) -> InOtherLists {
         if lists.values().any(|list| list.has_entry(domu)) {
             InOtherLists::AtOtherHome
-        } else if lists
-            .values()
-            .any(|list| list.current_record(domu).is_some())
-        {
+        } else if lists.values().any(|it| it.current_record(domu).is_some()) {
             InOtherLists::Kept
         } else {
             InOtherLists::Unlisted
@@ -114,7 +111,7 @@ pub(crate) fn derive_record(
     current.or_else(|| previous.map(marked_as_removed))
 }
 
-fn marked_as_removed(record: &ListedDomu) -> ListedDomu {
+pub(crate) fn marked_as_removed(record: &ListedDomu) -> ListedDomu {
     ListedDomu {
         is_removed: true,
         ..record.clone()
