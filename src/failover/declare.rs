@@ -66,7 +66,8 @@ impl FailoverRun<'_> {
             return;
         }
         self.result.has_changed |= !dead.is_empty();
-        // After a signal or the deadline nothing more is changed, so the declaration is left undone.
+        // After a signal or the deadline nothing more is changed, so the declaration is left
+        // undone.
         if context.should_stop() {
             return note_end_of_cleanup(self.result, us, Exit::PartlyFailed);
         }
@@ -89,8 +90,8 @@ impl FailoverRun<'_> {
         }
     }
 
-    /// Saves the declaration with the text of `--reason`, and repairs what the death of the hosts has
-    /// left in disorder: their migrations, and the replicas of the survivors.
+    /// Saves the declaration with the text of `--reason`, and repairs what the death of the hosts
+    /// has left in disorder: their migrations, and the replicas of the survivors.
     fn save_and_repair(&self, declaration: &Declaration) -> Exit {
         let (context, us) = (self.context, self.us());
         let mut exit =
@@ -277,8 +278,9 @@ fn has_absent_replica(drbd: &DrbdState, name: &ResourceName, host: &HostName) ->
         .any(|link| link.leads_to(host))
 }
 
-/// Returns the disks that are ahead of the absent host, each with the bitmap UUIDs that prove it, and
-/// those that are not. On DRBD 9, a Primary that is not ahead yet is made to begin a new generation.
+/// Returns the disks that are ahead of the absent host, each with the bitmap UUIDs that prove it,
+/// and those that are not. On DRBD 9, a Primary that is not ahead yet is made to begin a new
+/// generation.
 fn bring_disks_ahead<'a>(
     system: &dyn System,
     drbd: &DrbdState,

@@ -94,7 +94,8 @@ fn make_plan<'a>(context: Context<'_>, job: &mut Job, fleet: &'a Fleet) -> Comma
 }
 
 impl FailoverRun<'_> {
-    /// Asks for the reason and the consent, if there is anything to do. Returns the job with that reason.
+    /// Asks for the reason and the consent, if there is anything to do. Returns the job with that
+    /// reason.
     fn confirm(&self, plan: &Plan<'_>) -> CommandResult<Job> {
         let job = self.job;
         let dead = join(&job.dead, ", ");
@@ -127,7 +128,8 @@ impl FailoverRun<'_> {
         Ok(job)
     }
 
-    /// Carries out the plan, and then new plans for what is still down, until no host is left to try.
+    /// Carries out the plan, and then new plans for what is still down, until no host is left to
+    /// try.
     fn start_planned(&self, plan: RoomPlan) -> Starts {
         let (context, job) = (self.context, self.job);
         let wanted = plan.domus();

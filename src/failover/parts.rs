@@ -248,8 +248,8 @@ impl FailoverRun<'_> {
         parts
     }
 
-    /// Returns the parts in the order in which they have begun, and then those that have not. Only the
-    /// lines of a share are printed at once.
+    /// Returns the parts in the order in which they have begun, and then those that have not. Only
+    /// the lines of a share are printed at once.
     fn run_in_workers<'h>(&self, mut waiting: Vec<PartOnHost<'h>>) -> Vec<PartOnHost<'h>> {
         let context = self.context;
         let mut begun: Vec<PartOnHost<'_>> = Vec::new();

@@ -138,8 +138,9 @@ impl FailoverRun<'_> {
         Ok(on_old_data)
     }
 
-    /// For a switch that is off already. It has not been seen to cut anything, so the failover rests on
-    /// the operator's word: the answer to the question, `--reason`, or an earlier failover.
+    /// For a switch that is off already. It has not been seen to cut anything, so the failover
+    /// rests on the operator's word: the answer to the question, `--reason`, or an earlier
+    /// failover.
     fn check_operator_vouches(&self, host: &HostName) -> CommandResult<()> {
         let job = self.job;
         let text = msg!(
@@ -149,7 +150,8 @@ impl FailoverRun<'_> {
         );
         let has_word = !job.reason.is_empty() || self.fleet.has_been_absent_since_declared(host);
         if job.is_confirmed && !has_word && !job.is_dry_run {
-            // With the same command, because another of its hosts may still have to be switched off.
+            // With the same command, because another of its hosts may still have to be switched
+            // off.
             let advice = Advice::Do(msg!(
                 "If you have made sure that {} is off, add: --reason '...'",
                 host

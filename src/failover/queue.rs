@@ -64,7 +64,7 @@ impl Queue {
     }
 
     /// Waits until the domU at this position may begin with its checks.
-    pub(super) fn join(&self, context: Context<'_>, position: usize) -> QueuePlace<'_> {
+    pub(super) fn join<'a>(&'a self, context: Context<'a>, position: usize) -> QueuePlace<'a> {
         let (mut state, now) = (self.state(), context.system.clock());
         let (mut pause, mut launch) = (state.pause.clone(), now);
         let is_beside_others = state.stages[..position].contains(&Stage::Waiting);
@@ -78,6 +78,7 @@ impl Queue {
             context.sleep(launch - now);
         }
         QueuePlace {
+            context,
             queue: self,
             position,
         }
@@ -86,16 +87,17 @@ impl Queue {
 
 /// The place of one domU. When it is dropped, the later ones no longer wait for it.
 pub(super) struct QueuePlace<'a> {
+    context: Context<'a>,
     queue: &'a Queue,
     position: usize,
 }
 
 impl QueuePlace<'_> {
     /// Begins the configured pause between two starts.
-    pub(super) fn note_start(&self, context: Context<'_>) {
+    pub(super) fn note_start(&self) {
         let mut state = self.queue.state();
         if !state.is_dry_run {
-            state.pause.note_start(context);
+            state.pause.note_start(self.context);
         }
     }
 
@@ -113,7 +115,6 @@ impl Drop for QueuePlace<'_> {
 
 /// A domU in the queue that has passed its checks.
 pub(super) struct QueuedStart<'a> {
-    context: Context<'a>,
     place: &'a QueuePlace<'a>,
     /// Checks that the dead hosts stay silent while this domU waits.
     pub silence_check: SilenceCheck,
@@ -122,13 +123,8 @@ pub(super) struct QueuedStart<'a> {
 }
 
 impl<'a> QueuedStart<'a> {
-    pub(super) fn new(
-        context: Context<'a>,
-        place: &'a QueuePlace<'a>,
-        silence_check: SilenceCheck,
-    ) -> Self {
+    pub(super) fn new(place: &'a QueuePlace<'a>, silence_check: SilenceCheck) -> Self {
         QueuedStart {
-            context,
             place,
             silence_check,
             deadline: Duration::ZERO,
@@ -141,7 +137,7 @@ impl<'a> QueuedStart<'a> {
         for earlier in 0..position {
             // Each earlier domU gets the full time, so that one that hangs does not change the
             // order of the rest.
-            self.deadline = self.context.system.clock() + MAX_WAIT;
+            self.deadline = self.place.context.system.clock() + MAX_WAIT;
             let end = if earlier + 1 == position {
                 self.wait_for(earlier, Stage::Creating, POLL_INTERVAL)
             } else {
@@ -158,9 +154,9 @@ impl<'a> QueuedStart<'a> {
     fn wait_for(&self, earlier: usize, stage: Stage, poll: Duration) -> SleepEnd {
         let queue = self.place.queue;
         while queue.state().stages[earlier] < stage {
-            if self.context.system.clock() >= self.deadline {
+            if self.place.context.system.clock() >= self.deadline {
                 queue.state().stages[earlier] = Stage::Passed;
-            } else if self.context.sleep(poll) == SleepEnd::Interrupted {
+            } else if self.place.context.sleep(poll) == SleepEnd::Interrupted {
                 return SleepEnd::Interrupted;
             }
         }
@@ -179,7 +175,7 @@ impl CreationTurn for QueuedStart<'_> {
     /// Waits for the previous domU's `xl create` to end, but not beyond the deadline. An error
     /// means that this domU must not be created.
     fn wait(&mut self) -> Result<(), Message> {
-        let system = self.context.system;
+        let system = self.place.context.system;
         if let Some(previous) = self.place.position.checked_sub(1) {
             // A signal ends this wait early, and is noticed below.
             self.wait_for(previous, Stage::Passed, POLL_INTERVAL);

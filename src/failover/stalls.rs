@@ -19,7 +19,8 @@ pub(super) fn are_left_to(cluster: Option<&ClusterStatus>) -> bool {
 }
 
 impl FailoverRun<'_> {
-    /// Ends the stalls that wait only for fenced hosts, or for `dead` ones that somebody vouches for.
+    /// Ends the stalls that wait only for fenced hosts, or for `dead` ones that somebody vouches
+    /// for.
     pub(super) fn end_stalls(&mut self, dead: &[HostName]) {
         let context = self.context;
         let (system, us) = (context.system, self.us());

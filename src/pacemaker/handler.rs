@@ -26,7 +26,7 @@ use crate::host::store::{heard_peers, last_probes};
 use crate::msg;
 use crate::pacemaker::{fence_watch, old_data};
 use crate::peer::RemoteHost;
-use crate::system::{SleepEnd, System, To};
+use crate::system::{SleepEnd, To};
 use std::mem;
 use std::time::Duration;
 
@@ -45,7 +45,8 @@ pub(crate) fn run(context: Context<'_>, event: DrbdEvent) -> i32 {
     let log = |why: Message| system.log(&format!("{resource}: {}", why.english()));
     match event {
         DrbdEvent::FencePeer => {
-            // The lock only shows that a handler is at work. Each lost peer gets its answer without it too.
+            // The lock only shows that a handler is at work. Each lost peer gets its answer without
+            // it too.
             let _lock = system.lock(&stalls::handler_lock(&resource), "fence-peer");
             let peer = lost_host(context.environment);
             let answer = fence_peer(context, &resource, peer.as_ref(), true);
@@ -73,8 +74,11 @@ pub(super) fn lets_writes_go_on(
     answer.is_ok_and(|exit| !matches!(exit, FenceExit::Unknown | FenceExit::OutdatedHere))
 }
 
-/// What the handler keeps from one check of the lost peer to the next.
-struct HandlerProgress {
+/// The handler of one resource, with what it keeps from one check of the lost peer to the next.
+struct FenceHandler<'a> {
+    context: Context<'a>,
+    us: &'a HostName,
+    resource: &'a ResourceName,
     began_at: Duration,
     /// When it noted in the cluster that the peer's data is outdated.
     noted_at: Option<Duration>,
@@ -83,15 +87,6 @@ struct HandlerProgress {
     /// That watch has just found the peer silent.
     is_peer_silent: bool,
     logged: Vec<String>,
-}
-
-impl HandlerProgress {
-    fn log_once(&mut self, system: &dyn System, line: String) {
-        if !self.logged.contains(&line) {
-            system.log(&line);
-            self.logged.push(line);
-        }
-    }
 }
 
 /// Checks the lost peer again and again, until there is an answer for DRBD.
@@ -103,7 +98,10 @@ fn fence_peer(
 ) -> CommandResult<FenceExit> {
     let system = context.system;
     let us = hostname::host(system)?;
-    let mut progress = HandlerProgress {
+    let mut handler = FenceHandler {
+        context,
+        us: &us,
+        resource,
         began_at: system.clock(),
         noted_at: None,
         may_watch: waits_for_fence && cluster_status::our_config(system).is_some(),
@@ -111,8 +109,7 @@ fn fence_peer(
         logged: Vec::new(),
     };
     loop {
-        let inspected = inspect_and_outdate_peer(context, &us, resource, peer, &mut progress)?;
-        let Some((peer, mut lost)) = inspected else {
+        let Some((peer, mut lost)) = handler.inspect_and_outdate_peer(peer)? else {
             // Nobody is lost any more. `Unknown` is the only answer that declares neither host's
             // data to be bad.
             system.log(&format!("{resource}: connected again"));
@@ -123,10 +120,10 @@ fn fence_peer(
             let node = status.node(&peer).map_or(&peer, |node| &node.name);
             match cluster_notes::note_old_data(system, &us, node, resource) {
                 Ok(()) => {
-                    progress.noted_at = Some(system.clock());
+                    handler.noted_at = Some(system.clock());
                     lost.outdated_note_age = Some(Duration::ZERO);
                 }
-                Err(why) => progress.log_once(system, format!("{resource}: {}", why.english())),
+                Err(why) => handler.log_once(why.english()),
             }
         }
         // A new note may change the step, so it is decided again, without another inspection. That
@@ -142,115 +139,119 @@ fn fence_peer(
     }
 }
 
-/// The lost peer, and what is known of it. `None`: the peer is connected. If this host is Primary
-/// and up to date, this also asks the peer to mark its data as outdated.
-fn inspect_and_outdate_peer(
-    context: Context<'_>,
-    us: &HostName,
-    resource: &ResourceName,
-    peer: Option<&HostName>,
-    progress: &mut HandlerProgress,
-) -> CommandResult<Option<(HostName, LostPeer)>> {
-    let system = context.system;
-    let drbd = cluster_drbd::read(system, us);
-    let file = drbd.configured_resource(resource);
-    let Some((file, replica)) = file.zip(drbd.kernel_replica(resource)) else {
-        let why = drbd.read_errors.join("; ");
-        return Err(failed(msg!("DRBD {} cannot be seen: {}", resource, why)));
-    };
-    // If DRBD does not name the peer, a resource with only one peer leaves no doubt.
-    let only_peer = || match file.peers.as_slice() {
-        [only] => only.hosts.first()?.parse::<HostName>().ok(),
-        _ => None,
-    };
-    let peer = peer
-        .cloned()
-        .or_else(only_peer)
-        .ok_or_else(|| failed(msg!("which peer of DRBD {} is lost?", resource)))?;
-    if is_connected_to_partner(replica, file, &peer) {
-        return Ok(None);
-    }
-    let is_primary = replica.role == Role::Primary;
-    let is_up_to_date = replica.is_up_to_date() || replica.is_primary_on_good_data();
-    let mut watched_view = None;
-    if is_primary && is_up_to_date && mem::take(&mut progress.may_watch) {
-        let result = fence_watch::join(context, us, &peer, &drbd);
-        if !result.noted.contains(resource) {
-            progress.is_peer_silent = result.is_peer_silent;
-            return inspect_and_outdate_peer(context, us, resource, Some(&peer), progress);
+impl FenceHandler<'_> {
+    fn log_once(&mut self, text: String) {
+        if !self.logged.contains(&text) {
+            let line = format!("{}: {text}", self.resource);
+            self.context.system.log(&line);
+            self.logged.push(text);
         }
-        progress.noted_at = Some(system.clock());
-        watched_view = Some(ClusterView::Quorum(PeerInCluster::Down));
     }
-    let is_peer_silent = mem::take(&mut progress.is_peer_silent);
-    let probe = last_probes::of_running_failover(system, &peer);
-    let silent_to = match probe.filter(|probe| !probe.has_responded) {
-        Some(probe) if probe.was_silent_to_handler => SilentTo::FailoverAndHandler,
-        Some(_) => SilentTo::Failover,
-        None => SilentTo::Nobody,
-    };
-    let view_that_suffices = cluster_status::our_config(system)
-        .map(|_| watched_view.unwrap_or_else(|| cluster_status::view_of_host(system, &peer)))
-        .filter(|view| is_peer_silent || !is_worth_asking(*view, is_primary, silent_to));
-    let (peer_data, cluster) = match view_that_suffices {
-        Some(view) => (None, view),
-        // Asking takes time, so the cluster is read afterwards.
-        None => (
-            ask_peer(system, us, &peer, replica, progress),
-            cluster_status::view_of_host(system, &peer),
-        ),
-    };
-    let is_noted_outdated = || match cluster_status::attributes(system) {
-        Ok(attributes) => attributes.why_old(us, resource).is_some(),
-        // If the notes cannot be read, any data may be outdated.
-        Err(_) => true,
-    };
-    let now = system.clock();
-    let lost = LostPeer {
-        is_primary,
-        is_up_to_date,
-        // Only with `fencing resource-and-stonith` does DRBD suspend writes until it has an answer.
-        is_suspended: file.options.fencing == Fencing::Stonith,
-        peer_data,
-        cluster,
-        // Notes do not count for a Primary: its data has been chosen since they were written.
-        is_noted_outdated_here: !is_primary && is_noted_outdated(),
-        waited: now.saturating_sub(progress.began_at),
-        outdated_note_age: progress.noted_at.map(|at| now.saturating_sub(at)),
-    };
-    Ok(Some((peer, lost)))
-}
 
-/// Asks the peer for the state of its data. Any response is a sign of life.
-fn ask_peer(
-    system: &dyn System,
-    us: &HostName,
-    peer: &HostName,
-    replica: &Replica,
-    progress: &mut HandlerProgress,
-) -> Option<DataState> {
-    let (resource, is_primary) = (&replica.resource, replica.role == Role::Primary);
-    let remote = RemoteHost::new(system, us, peer);
-    // Only a Primary with good data may outdate its peer. Otherwise the peer's data may be newer.
-    let answer = if replica.is_primary_on_good_data() {
-        remote.outdate(resource)
-    } else {
-        remote.data_state(resource)
-    };
-    // The start has not taken a blank host for dead, so its answer must not end the promotion.
-    let is_blank = matches!(answer, Ok(DataState::Blank { .. }));
-    let has_responded =
-        signs_of_life::record_if_responded(system, LOCK_WAIT_IN_HANDLER, peer, &answer);
-    if has_responded && !is_blank && !is_primary {
-        system.log_error(heard_peers::save(system, resource, peer));
-    }
-    if let Err(why) = &answer {
-        if why.is_silence() && !is_primary && last_probes::is_in_use(system) {
-            last_probes::note_silence_to_handler(system, peer);
+    /// The lost peer, and what is known of it. `None`: the peer is connected. If this host is
+    /// Primary and up to date, this also asks the peer to mark its data as outdated.
+    fn inspect_and_outdate_peer(
+        &mut self,
+        peer: Option<&HostName>,
+    ) -> CommandResult<Option<(HostName, LostPeer)>> {
+        let (system, us, resource) = (self.context.system, self.us, self.resource);
+        let drbd = cluster_drbd::read(system, us);
+        let file = drbd.configured_resource(resource);
+        let Some((file, replica)) = file.zip(drbd.kernel_replica(resource)) else {
+            let why = drbd.read_errors.join("; ");
+            return Err(failed(msg!("DRBD {} cannot be seen: {}", resource, why)));
+        };
+        // If DRBD does not name the peer, a resource with only one peer leaves no doubt.
+        let only_peer = || match file.peers.as_slice() {
+            [only] => only.hosts.first()?.parse::<HostName>().ok(),
+            _ => None,
+        };
+        let peer = peer
+            .cloned()
+            .or_else(only_peer)
+            .ok_or_else(|| failed(msg!("which peer of DRBD {} is lost?", resource)))?;
+        if is_connected_to_partner(replica, file, &peer) {
+            return Ok(None);
         }
-        progress.log_once(system, format!("{resource}: {}", why.reason()));
+        let is_primary = replica.role == Role::Primary;
+        let is_up_to_date = replica.is_up_to_date() || replica.is_primary_on_good_data();
+        let mut watched_view = None;
+        if is_primary && is_up_to_date && mem::take(&mut self.may_watch) {
+            let result = fence_watch::join(self.context, us, &peer, &drbd);
+            if !result.noted.contains(resource) {
+                self.is_peer_silent = result.is_peer_silent;
+                return self.inspect_and_outdate_peer(Some(&peer));
+            }
+            self.noted_at = Some(system.clock());
+            watched_view = Some(ClusterView::Quorum(PeerInCluster::Down));
+        }
+        let is_peer_silent = mem::take(&mut self.is_peer_silent);
+        let probe = last_probes::of_running_failover(system, &peer);
+        let silent_to = match probe.filter(|probe| !probe.has_responded) {
+            Some(probe) if probe.was_silent_to_handler => SilentTo::FailoverAndHandler,
+            Some(_) => SilentTo::Failover,
+            None => SilentTo::Nobody,
+        };
+        let view_that_suffices = cluster_status::our_config(system)
+            .map(|_| watched_view.unwrap_or_else(|| cluster_status::view_of_host(system, &peer)))
+            .filter(|view| is_peer_silent || !is_worth_asking(*view, is_primary, silent_to));
+        let (peer_data, cluster) = match view_that_suffices {
+            Some(view) => (None, view),
+            // Asking takes time, so the cluster is read afterwards.
+            None => (
+                self.ask_peer(&peer, replica),
+                cluster_status::view_of_host(system, &peer),
+            ),
+        };
+        let is_noted_outdated = || match cluster_status::attributes(system) {
+            Ok(attributes) => attributes.why_old(us, resource).is_some(),
+            // If the notes cannot be read, any data may be outdated.
+            Err(_) => true,
+        };
+        let now = system.clock();
+        let lost = LostPeer {
+            is_primary,
+            is_up_to_date,
+            // Only with `fencing resource-and-stonith` does DRBD suspend writes until it has an
+            // answer.
+            is_suspended: file.options.fencing == Fencing::Stonith,
+            peer_data,
+            cluster,
+            // Notes do not count for a Primary: its data has been chosen since they were written.
+            is_noted_outdated_here: !is_primary && is_noted_outdated(),
+            waited: now.saturating_sub(self.began_at),
+            outdated_note_age: self.noted_at.map(|at| now.saturating_sub(at)),
+        };
+        Ok(Some((peer, lost)))
     }
-    answer.ok()
+
+    /// Asks the peer for the state of its data. Any response is a sign of life.
+    fn ask_peer(&mut self, peer: &HostName, replica: &Replica) -> Option<DataState> {
+        let (system, resource) = (self.context.system, self.resource);
+        let is_primary = replica.role == Role::Primary;
+        let remote = RemoteHost::new(system, self.us, peer);
+        // Only a Primary with good data may outdate its peer. Otherwise the peer's data may be
+        // newer.
+        let answer = if replica.is_primary_on_good_data() {
+            remote.outdate(resource)
+        } else {
+            remote.data_state(resource)
+        };
+        // The start has not taken a blank host for dead, so its answer must not end the promotion.
+        let is_blank = matches!(answer, Ok(DataState::Blank { .. }));
+        let has_responded =
+            signs_of_life::record_if_responded(system, LOCK_WAIT_IN_HANDLER, peer, &answer);
+        if has_responded && !is_blank && !is_primary {
+            system.log_error(heard_peers::save(system, resource, peer));
+        }
+        if let Err(why) = &answer {
+            if why.is_silence() && !is_primary && last_probes::is_in_use(system) {
+                last_probes::note_silence_to_handler(system, peer);
+            }
+            self.log_once(why.reason());
+        }
+        answer.ok()
+    }
 }
 
 /// The lost peer by DRBD's environment variables. DRBD 9 gives its number, and DRBD 8 its name.

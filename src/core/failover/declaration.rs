@@ -155,8 +155,8 @@ impl Declaration {
         }
     }
 
-    /// Lets `keeper` keep the domU in place of its home. No takeover begins unless the home is, or may
-    /// be, one of the dead hosts.
+    /// Lets `keeper` keep the domU in place of its home. No takeover begins unless the home is, or
+    /// may be, one of the dead hosts.
     fn add_takeover(&mut self, domu: &Domu<'_>, keeper: &HostName) {
         let event = PlacementEvent::RunsOn {
             host: keeper,
@@ -165,8 +165,8 @@ impl Declaration {
         self.takeovers.push(changes(domu, event));
     }
 
-    /// Lets this host keep a domU that is left down in place of a dead home, and plans that its disks
-    /// get ahead of the dead hosts.
+    /// Lets this host keep a domU that is left down in place of a dead home, and plans that its
+    /// disks get ahead of the dead hosts.
     fn add_domu_left_down(&mut self, fleet: &Fleet, domu: &Domu<'_>) {
         let here = domu.here();
         // Only a runner takes over a domU that runs. And a domU that some host has taken over

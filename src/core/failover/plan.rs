@@ -86,8 +86,9 @@ impl Intent<'_> {
 }
 
 impl<'a> Plan<'a> {
-    /// `to_declare` are the dead hosts that are known, and show no sign of life. `is_clustered` tells
-    /// the domUs that Pacemaker starts itself. `if_dead` advises the command with a further dead host.
+    /// `to_declare` are the dead hosts that are known, and show no sign of life. `is_clustered`
+    /// tells the domUs that Pacemaker starts itself. `if_dead` advises the command with a further
+    /// dead host.
     pub(crate) fn after_death(
         fleet: &'a Fleet,
         intent: &Intent<'_>,

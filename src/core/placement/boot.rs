@@ -17,16 +17,12 @@
 use super::{AtBoot, HostRecords, Whereabouts};
 use crate::core::stored::domu_list::ListedDomu;
 
-/// How a domU starts at boot on this host.
-pub(super) struct StartAtBoot {
-    pub at_boot: AtBoot,
-    /// The name in the list that is followed, or else that of the config here.
-    pub config_file_name: Option<String>,
-}
-
 /// Whether the domU starts at boot here, and under which file name. A visitor follows the list of
 /// its home, and a new home may follow that of the former one.
-pub(super) fn settings(here: &HostRecords<'_>, whereabouts: Whereabouts) -> StartAtBoot {
+pub(super) fn settings(
+    here: &HostRecords<'_>,
+    whereabouts: Whereabouts,
+) -> (AtBoot, Option<String>) {
     let followed = if is_here_for_its_home(here, whereabouts) {
         listed_by_home(here)
     } else {
@@ -36,10 +32,8 @@ pub(super) fn settings(here: &HostRecords<'_>, whereabouts: Whereabouts) -> Star
         Some(listed) => Some(listed.config_file_name.as_str()),
         None => here.config_path.and_then(|path| path.rsplit('/').next()),
     };
-    StartAtBoot {
-        at_boot: at_boot(here, whereabouts, followed),
-        config_file_name: config_file_name.map(str::to_string),
-    }
+    let at_boot = at_boot(here, whereabouts, followed);
+    (at_boot, config_file_name.map(str::to_string))
 }
 
 /// `followed` is the domU in the list that this host follows, if there is one.

@@ -134,7 +134,7 @@ impl Placement {
         };
         let mark = domu_record::newest(hosts.iter().filter_map(|records| records.stop_mark));
         let whereabouts = whereabouts_of(here);
-        let boot = boot::settings(here, whereabouts);
+        let (at_boot, config_file_name) = boot::settings(here, whereabouts);
         let mut in_other_lists = here.in_received_lists.iter();
         Placement {
             home: home::home_of(here, hosts),
@@ -143,12 +143,12 @@ impl Placement {
             desired_state: desired_state_of(mark, hosts),
             mark: mark.cloned(),
             whereabouts,
-            at_boot: boot.at_boot,
+            at_boot,
             // The disks are accepted only for as long as the takeover lasts.
             has_accepted_local_disks: here.takeover.is_some() && here.has_accepted_local_disks,
             ignores_disks: here.ignores_disks,
             is_known_elsewhere: in_other_lists.any(|listed| !is_past_visit(listed)),
-            config_file_name: boot.config_file_name,
+            config_file_name,
         }
     }
 

@@ -7,7 +7,7 @@
 //! running.
 
 use crate::core::domu_config::rivals::UsedDisks;
-use crate::core::inventory::Inventory;
+use crate::core::inventory::{ConfigSummary, Inventory};
 use crate::core::report::advice::Note;
 use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, HostName, ResourceName, join};
@@ -43,20 +43,6 @@ pub enum SkipReason {
     Refused(Note),
 }
 
-/// A domU that is down, on the host that could start it.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct SelectionFacts<'a> {
-    pub domu: &'a DomuName,
-    /// All DRBD resources in its config here.
-    pub resources: &'a [ResourceName],
-    /// The resources that only this domU may use.
-    pub exclusive_resources: &'a [ResourceName],
-    pub lists: &'a ReceivedLists,
-    /// The *unseen* hosts: those with its disks from which there is no answer. Only their lists
-    /// count.
-    pub unseen_hosts: &'a [HostName],
-}
-
 /// A current record of the domU, with the list that it is from.
 struct RecordInList<'a> {
     host: &'a HostName,
@@ -64,13 +50,19 @@ struct RecordInList<'a> {
     record: &'a ListedDomu,
 }
 
-/// Decides from the lists of the unseen hosts whether `failover ALL` starts the domU.
-pub(crate) fn select(facts: SelectionFacts<'_>) -> Selection {
-    let mut lists: Vec<(&HostName, &DomuList)> = facts.lists.iter().collect();
-    lists.retain(|(host, _)| facts.unseen_hosts.contains(host));
-    let records = ranked_records(&lists, facts.domu);
+/// Decides whether `failover ALL` starts the domU of this config. Only the lists of the *unseen*
+/// hosts count: those with its disks from which there is no answer.
+pub(crate) fn select(
+    config: &ConfigSummary,
+    received: &ReceivedLists,
+    unseen_hosts: &[HostName],
+) -> Selection {
+    let mut lists: Vec<(&HostName, &DomuList)> = received.iter().collect();
+    lists.retain(|(host, _)| unseen_hosts.contains(host));
+    let records = ranked_records(&lists, &config.domu);
     let Some(deciding) = records.first() else {
-        return select_without_record(facts, &lists);
+        let has_all_lists = unseen_hosts.iter().all(|host| received.contains_key(host));
+        return select_without_record(config, &lists, has_all_lists);
     };
     // The domU was not running, and the list is recent enough to be believed.
     if !deciding.record.should_run && deciding.list.is_kept_current {
@@ -80,14 +72,14 @@ pub(crate) fn select(facts: SelectionFacts<'_>) -> Selection {
     let mut all = records.iter().map(|found| found.record);
     if let Some(record) = all.find(|record| !record.resources_in_use.is_empty()) {
         // It may have been running, but is not started without the disks that it last used.
-        let missing = missing_disks(record, facts.resources);
+        let missing = missing_disks(record, &Vec::from_iter(config.all_resources().cloned()));
         if !missing.is_empty() {
             return Selection::Skip(SkipReason::OtherDisks(missing));
         }
-    } else if let Some(first) = facts.exclusive_resources.first() {
+    } else if let Some(first) = exclusive_resources(config).next() {
         // Guests may have further disks in common, but not their first.
         let disks = UsedDisks::of_resource(first);
-        let owners = other_owners_of(std::iter::once(deciding.list), &disks, facts.domu);
+        let owners = other_owners_of(std::iter::once(deciding.list), &disks, &config.domu);
         if let Some(&(owner, _)) = owners.first() {
             return Selection::Skip(SkipReason::DisksOf(owner.clone()));
         }
@@ -98,6 +90,12 @@ pub(crate) fn select(facts: SelectionFacts<'_>) -> Selection {
         // The list is not kept current, so its host may have started the domU since.
         Selection::DecideByLocalConfig
     }
+}
+
+/// The resources that only this domU may use.
+fn exclusive_resources(config: &ConfigSummary) -> impl Iterator<Item = &ResourceName> {
+    let own = config.resources.iter();
+    own.filter(|name| !config.read_only.contains(name))
 }
 
 /// The domU's current records in these lists, with the one that decides first.
@@ -123,21 +121,24 @@ fn ranked_records<'a>(
 }
 
 /// Decides for a domU that has no current record in `lists`, those of the unseen hosts.
-fn select_without_record(facts: SelectionFacts<'_>, lists: &[(&HostName, &DomuList)]) -> Selection {
+fn select_without_record(
+    config: &ConfigSummary,
+    lists: &[(&HostName, &DomuList)],
+    has_all_lists: bool,
+) -> Selection {
     // Its disks may belong to another domU of those hosts.
     for (other, record) in lists.iter().flat_map(|(_, list)| list.current_records()) {
         let uses = |name| record.resources.contains(name) || record.resources_in_use.contains(name);
-        if record.should_run && facts.exclusive_resources.iter().any(uses) {
+        if record.should_run && exclusive_resources(config).any(uses) {
             return Selection::Skip(SkipReason::DisksOf(other.clone()));
         }
     }
     // A host without a list may have run it.
-    let has_list = |unseen: &HostName| facts.lists.contains_key(unseen);
-    if !facts.unseen_hosts.iter().all(has_list) {
+    if !has_all_lists {
         return Selection::DecideByLocalConfig;
     }
     // Any record that a list still has of the domU is marked as removed.
-    let domu = facts.domu;
+    let domu = &config.domu;
     if let Some((host, _)) = lists.iter().find(|(_, it)| it.domus.contains_key(domu)) {
         return Selection::Skip(SkipReason::Removed((*host).clone()));
     }

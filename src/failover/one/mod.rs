@@ -117,10 +117,8 @@ pub(super) fn attempt(
         return Err(FailoverRefusal::NotNamedDead { host, silent }.failure(domu, &[]));
     }
     // The wait in the queue can be long, so the dead hosts are checked to stay silent meanwhile.
-    let queued = place.map(|place| {
-        let silence_check = SilenceCheck::from_plan(system, job, &checked);
-        QueuedStart::new(context, place, silence_check)
-    });
+    let silence_check = || SilenceCheck::from_plan(system, job, &checked);
+    let queued = place.map(|place| QueuedStart::new(place, silence_check()));
 
     if let Some(confirmed) = confirmed {
         check_confirmed(&checked.plan, confirmed).map_err(refused)?;
@@ -215,8 +213,8 @@ fn with_next_step(context: Context<'_>, name: &DomuName, failure: Failure) -> Fa
 }
 
 impl FailoverStart<'_> {
-    /// Starts the domU, records that it runs here, and cleans up. Returns the reminder of what to run
-    /// when a missing host is back, if anything.
+    /// Starts the domU, records that it runs here, and cleans up. Returns the reminder of what to
+    /// run when a missing host is back, if anything.
     fn carry_out(&mut self, queued: Option<QueuedStart<'_>>) -> CommandResult<Option<Message>> {
         let (context, checked) = (self.context, self.checked);
         let (domu, us, plan) = (&checked.snapshot.domu, &self.session.us, &checked.plan);
@@ -226,8 +224,9 @@ impl FailoverStart<'_> {
             recording = recording.with_source(dead);
         }
         let now = Moment::from(context.system.now());
-        // Only the domU's home has `returns_from`: the host that ran the domU last. The home records
-        // the start like a return from that host, so that `recover` can clean up there when it is back.
+        // Only the domU's home has `returns_from`: the host that ran the domU last. The home
+        // records the start like a return from that host, so that `recover` can clean up there when
+        // it is back.
         let returning = |host| StateEntry::new(domu, MigrationState::Returning, host, now);
         let entry_at_home = plan.returns_from.as_ref().map(returning);
         let result = self.promote_and_create(entry_at_home.as_ref(), queued)?;

@@ -27,8 +27,8 @@ use std::time::Duration;
 impl FailoverStart<'_> {
     /// Starts the domU, unless DRBD has changed since the checks.
     ///
-    /// `entry` is written to the state file before the promotion. `queued` is the place of the domU in
-    /// the queue of a `failover ALL`.
+    /// `entry` is written to the state file before the promotion. `queued` is the place of the domU
+    /// in the queue of a `failover ALL`.
     pub(super) fn promote_and_create(
         &self,
         entry: Option<&StateEntry>,
@@ -48,13 +48,14 @@ impl FailoverStart<'_> {
             queued.silence_check.check_probes(system).map_err(refused)?;
         }
         let mut starter = Starter::begin(context, &format!("xen-migrate failover {domu}"))?;
-        // `Starter::begin` may have waited minutes for another start, so the silence is checked again.
+        // `Starter::begin` may have waited minutes for another start, so the silence is checked
+        // again.
         if let Some(queued) = &mut queued {
             queued.silence_check.check_probes(system).map_err(refused)?;
         }
 
-        // The checks have waited for hosts that do not answer, and the waits above come on top of that.
-        // So this host is inspected and checked again. DRBD is not taken from the cache.
+        // The checks have waited for hosts that do not answer, and the waits above come on top of
+        // that. So this host is inspected and checked again. DRBD is not taken from the cache.
         let host_state = checked.gate.host_state.to_cache().inspect(system)?;
         let inquiry = &mut PeerQuery::new(system, &host_state)
             .with_silent_hosts(&job.silent)
@@ -78,8 +79,8 @@ impl FailoverStart<'_> {
         system.log(&format!("failover {domu}: {}", job.reason));
         unfinished::remove_migration_leftovers(context, &check.host_state, domu)?;
         if let Some(entry) = entry {
-            // The claim may change the options of any own resource. They are all listed first, so that
-            // `recover` restores them if this process dies.
+            // The claim may change the options of any own resource. They are all listed first, so
+            // that `recover` restores them if this process dies.
             let state_entry = StateEntry {
                 resources_to_restore: local.disks,
                 ..entry.clone()

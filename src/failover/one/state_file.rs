@@ -32,9 +32,9 @@ impl FailoverStart<'_> {
 
     /// Reconnects the third hosts that an interrupted migration has disconnected.
     ///
-    /// Only the migration's state entry shows that this is to be done, and that entry is about to go.
-    /// The resource would then stay StandAlone. That looks like a split brain, and would prevent the
-    /// next start even though the missing host was declared dead.
+    /// Only the migration's state entry shows that this is to be done, and that entry is about to
+    /// go. The resource would then stay StandAlone. That looks like a split brain, and would
+    /// prevent the next start even though the missing host was declared dead.
     pub(super) fn reconnect_third_hosts(&self, unrestored: &[ResourceName]) {
         let (session, before) = (&self.session, &self.checked.snapshot);
         let Some(entry) = &before.state_entry else {
@@ -70,8 +70,9 @@ impl FailoverStart<'_> {
         self.update_state_entry(entry, action)
     }
 
-    /// On the domU's home: removes `entry` after the start, and the entries of the visit on the other
-    /// hosts. If something is left for `recover`, an entry stays, and the reminder of that is returned.
+    /// On the domU's home: removes `entry` after the start, and the entries of the visit on the
+    /// other hosts. If something is left for `recover`, an entry stays, and the reminder of that is
+    /// returned.
     pub(super) fn finish_at_home(
         &mut self,
         entry: &StateEntry,
@@ -110,8 +111,9 @@ impl FailoverStart<'_> {
         clean_hosts
     }
 
-    /// On a host that is not the domU's home: updates the entry that an earlier migration has left, if
-    /// any. Returns the reminder to run `rebalance`, if the start went ahead without a dead host.
+    /// On a host that is not the domU's home: updates the entry that an earlier migration has left,
+    /// if any. Returns the reminder to run `rebalance`, if the start went ahead without a dead
+    /// host.
     pub(super) fn finish_away_from_home(&self) -> CommandResult<Option<Message>> {
         if let Some(entry) = &self.first_snapshot.state_entry {
             self.update_earlier_entry(entry)?;
@@ -130,12 +132,13 @@ impl FailoverStart<'_> {
                 let visiting = entry.as_visiting_again();
                 self.update_state_entry(entry, Action::WriteStateEntry(visiting))?;
             }
-            // A migration to or from this host was interrupted. Either way, the domU has ended up here.
+            // A migration to or from this host was interrupted. Either way, the domU has ended up
+            // here.
             MigrationState::Arriving | MigrationState::Leaving => {
                 self.update_state_entry(entry, Action::RecordArrival)?;
             }
-            // Only the cleanup of a migration is left. Its other host is dead, so this one does its own
-            // part alone.
+            // Only the cleanup of a migration is left. Its other host is dead, so this one does its
+            // own part alone.
             MigrationState::Cleanup | MigrationState::Visiting
                 if entry.is_unfinished() && dead_hosts.contains(&entry.host) =>
             {
@@ -146,8 +149,8 @@ impl FailoverStart<'_> {
             }
             // The entry is right, or its other host is not dead and can take part in `recover`.
             MigrationState::Cleanup | MigrationState::Visiting => {}
-            // These are the states of a home. Another host has `Returning` only while it fetches back a
-            // visitor that it had forwarded. That entry stays as it is.
+            // These are the states of a home. Another host has `Returning` only while it fetches
+            // back a visitor that it had forwarded. That entry stays as it is.
             MigrationState::Away | MigrationState::Returning => {}
         }
         Ok(())

@@ -18,8 +18,8 @@ impl Job {
     /// The failover of one domU, with the options that were typed.
     pub(crate) fn failover_command(&self, domu: &DomuName) -> String {
         // If the operator has typed no `--dead`, the failover of one domU finds the dead host by
-        // itself. A failover that has `--dead` adds no host to it but the one that last ran the domU.
-        // That need not be the one of `--host`, so this is named too.
+        // itself. A failover that has `--dead` adds no host to it but the one that last ran the
+        // domU. That need not be the one of `--host`, so this is named too.
         let dead = if self.also_dead().is_empty() {
             &[]
         } else {
@@ -66,8 +66,8 @@ impl Job {
         Advice::If(msg!("{} is dead", host), wider.failover_all_command())
     }
 
-    /// The reason to repeat. That of `--power-off` is no word of the operator's, and would not be true
-    /// after a dry run, or of another host.
+    /// The reason to repeat. That of `--power-off` is no word of the operator's, and would not be
+    /// true after a dry run, or of another host.
     fn typed_reason(&self) -> Option<String> {
         (self.fenced_by != FencedBy::Switch && !self.reason.is_empty())
             .then(|| quoted(&self.reason))

@@ -155,7 +155,8 @@ impl FailoverRun<'_> {
         self.report_stalls(&plan.declaration.hosts);
         self.report_overlooked_domus(plan);
         if plan.orphans.has_no_wanted_domu() && plan.pacemaker_orphans.has_no_wanted_domu() {
-            // A domU may be down all the same: `--except` has left it out, or a finding has named it.
+            // A domU may be down all the same: `--except` has left it out, or a finding has named
+            // it.
             let dead = join(all_dead, ", ");
             context.out(
                 if self.result.domus.is_empty() && self.result.is_complete() {
@@ -197,7 +198,8 @@ impl FailoverRun<'_> {
         }
     }
 
-    /// Names the domUs that are skipped because of the dead host's list, or because the gate refuses.
+    /// Names the domUs that are skipped because of the dead host's list, or because the gate
+    /// refuses.
     fn report_skipped(&mut self, orphans: &Orphans) {
         let us = self.us();
         for (Orphan { domu, start_on, .. }, reason) in &orphans.skipped {
@@ -216,7 +218,8 @@ impl FailoverRun<'_> {
                         };
                     vec![correction, Advice::Then(self.job.failover_command(domu))]
                 }
-                // These only suggest that the domU is not wanted, which the operator may know better.
+                // These only suggest that the domU is not wanted, which the operator may know
+                // better.
                 SkipReason::NotRunning(_)
                 | SkipReason::Removed(_)
                 | SkipReason::DisksOf(_)
@@ -239,7 +242,8 @@ impl FailoverRun<'_> {
         for (host, domus) in shares {
             context.out(msg!("Can be started on {}: {}", host, join(domus, ", ")));
         }
-        // With `--power-off` the hosts are off, and their risks were told before that. So are fenced ones.
+        // With `--power-off` the hosts are off, and their risks were told before that. So are
+        // fenced ones.
         if self.job.fenced_by == FencedBy::Person {
             context.err(msg!(
 "WARNING: if {} is still running, these domUs will run twice.\nWrites made there after the link was lost will be lost.",

@@ -62,7 +62,8 @@ impl FailoverRun<'_> {
         self.print_summary();
     }
 
-    /// Prints how many of the domUs that were down have been started, and how to bring them home later.
+    /// Prints how many of the domUs that were down have been started, and how to bring them home
+    /// later.
     fn print_summary(&self) {
         let (context, job) = (self.context, self.job);
         let dead = join(job.failed_hosts(), ", ");
@@ -87,7 +88,8 @@ impl FailoverRun<'_> {
     fn report_parts_left_to_operator(&mut self, plan: &Plan<'_>, starts: &Starts) {
         let job = self.job;
         let shares = starts.last_plan.shares();
-        // A failover that is only for this host names another one only if its own starts would wait.
+        // A failover that is only for this host names another one only if its own starts would
+        // wait.
         let to_tell = if job.is_for_fleet() {
             plan.to_tell.clone()
         } else {
@@ -150,8 +152,8 @@ impl FailoverRun<'_> {
         }
         let mut job = self.job.clone();
         job.work = Work::AllHere;
-        // A plain `failover ALL` there starts all that it can, and fails for what stays down. So both
-        // are excepted. The cluster tries again whatever is not excepted.
+        // A plain `failover ALL` there starts all that it can, and fails for what stays down. So
+        // both are excepted. The cluster tries again whatever is not excepted.
         let started = starts.result.started_domus();
         let mut left_down = plan.orphans.left_down_by(room);
         left_down.retain(|domu| !started.contains(domu) && !job.is_unattended());
@@ -266,8 +268,8 @@ impl FailoverRun<'_> {
         }
     }
 
-    /// Names the domUs that are not started because they may be stopped on purpose, or may be running
-    /// elsewhere.
+    /// Names the domUs that are not started because they may be stopped on purpose, or may be
+    /// running elsewhere.
     fn report_doubtful_orphans(&mut self, orphans: &Orphans) {
         for orphan in &orphans.stopped_at_home {
             self.result.may_have_missed_its_aim = true;

@@ -69,8 +69,8 @@ impl FailoverRun<'_> {
         self.job.failover_all_for(self.fleet, host).when(condition)
     }
 
-    /// Reports and returns the domUs whose old standby has left, and whose new one does not know them
-    /// yet.
+    /// Reports and returns the domUs whose old standby has left, and whose new one does not know
+    /// them yet.
     fn report_unfinished_disks(&mut self, known: &[Domu<'_>]) -> Vec<DomuName> {
         let inventories = self.fleet.inventories();
         let handled = domus_without_need_of_report(self.job, known);
@@ -89,12 +89,13 @@ impl FailoverRun<'_> {
         reported
     }
 
-    /// Reports each domU that has a resource with a dead host, if that resource is down on a host that
-    /// has answered.
+    /// Reports each domU that has a resource with a dead host, if that resource is down on a host
+    /// that has answered.
     fn report_down_resources(&mut self, known: &[Domu<'_>]) {
         let mut handled = domus_without_need_of_report(self.job, known);
         for inventory in self.fleet.inventories() {
-            // A resource may only seem to be down there. `report_incomplete_answers` has the errors.
+            // A resource may only seem to be down there. `report_incomplete_answers` has the
+            // errors.
             if !inventory.read_errors.is_empty() {
                 continue;
             }
@@ -116,8 +117,8 @@ impl FailoverRun<'_> {
         }
     }
 
-    /// Reports the domUs that have lost the peer of a `floating` resource, which drbd.conf knows only
-    /// by its address. That peer may be the dead host, or one that still runs the domU.
+    /// Reports the domUs that have lost the peer of a `floating` resource, which drbd.conf knows
+    /// only by its address. That peer may be the dead host, or one that still runs the domU.
     fn report_floating_peers(&mut self, domus: &[Domu<'_>]) {
         let dead = self.job.failed_hosts();
         for domu in domus {
@@ -156,8 +157,8 @@ impl FailoverRun<'_> {
         for (host, no_answer) in fleet.up_without_answer() {
             if !dead.contains(host) {
                 let text = cannot_check(no_answer.describe_with_host(host));
-                // Without a migration key this host never hears from the others. Then a missing answer
-                // is normal, and does not make the result incomplete.
+                // Without a migration key this host never hears from the others. Then a missing
+                // answer is normal, and does not make the result incomplete.
                 if ssh::has_key(self.context.system, &fleet.here.host) {
                     let advice = no_answer.advice_unless_silent();
                     self.report_problem(Note::new(text, advice));
@@ -207,8 +208,9 @@ impl FailoverRun<'_> {
 
     /// Reports a domU whose resource `name` is down on `host`.
     ///
-    /// A resource that is down has not been mirrored, so it may lack the last writes of the dead host.
-    /// Without fencing, DRBD will call it UpToDate once it is up, so this is the only warning.
+    /// A resource that is down has not been mirrored, so it may lack the last writes of the dead
+    /// host. Without fencing, DRBD will call it UpToDate once it is up, so this is the only
+    /// warning.
     fn report_resource_down(&mut self, domu: &DomuName, name: &ResourceName, host: &HostName) {
         let fleet = self.fleet;
         let why = msg!(
@@ -234,8 +236,8 @@ impl FailoverRun<'_> {
         self.report_cannot_start(domu, why, vec![up.as_seen_from(self.us())]);
     }
 
-    /// Reports the guests that hang. A domU whose disk has lost its quorum through the host's death still
-    /// counts as running, so the failover does not start it. A stall is about to be ended.
+    /// Reports the guests that hang. A domU whose disk has lost its quorum through the host's death
+    /// still counts as running, so the failover does not start it. A stall is about to be ended.
     fn report_hangs(&mut self, domus: &[Domu<'_>]) {
         let dead = &self.job.dead;
         let stalled = Vec::from_iter(dead.iter().flat_map(|it| self.fleet.domus_stalled_by(it)));
@@ -280,13 +282,13 @@ impl FailoverRun<'_> {
         }
     }
 
-    /// Warns of the logical volumes on a shared resource that no config names. There is no such warning
-    /// for disk images, because they cannot be told from other files.
+    /// Warns of the logical volumes on a shared resource that no config names. There is no such
+    /// warning for disk images, because they cannot be told from other files.
     fn warn_of_unused_volumes(&self) {
         let context = self.context;
         let here = &self.fleet.here;
-        // This host is inspected again only if it has such a resource. If that fails, the warning is
-        // left out.
+        // This host is inspected again only if it has such a resource. If that fails, the warning
+        // is left out.
         let host_state = LazyCell::new(|| inspect_host(context));
         for name in here.resources_mirrored_with(self.job.failed_hosts()) {
             // A shared resource is Primary on two hosts, so drbd.conf must allow that.

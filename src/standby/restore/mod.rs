@@ -157,9 +157,9 @@ impl RestorationPlanner<'_> {
             if !self.shares_all_resources_with(standby, standby_record) {
                 continue;
             }
-            // A standby takes a new config only if it names the version that it replaces, so the own
-            // list needs each record with a version. Others do not matter, such as the record of a
-            // visitor, which only lists the disks in use.
+            // A standby takes a new config only if it names the version that it replaces, so the
+            // own list needs each record with a version. Others do not matter, such as the record
+            // of a visitor, which only lists the disks in use.
             let is_record_lost =
                 !self.own_list.domus.contains_key(domu) && standby_record.config.is_some();
             let records = &mut self.plan.records_for_own_list;

@@ -10,7 +10,7 @@ use crate::core::fleet::hosts::{AnswerStatus, Fleet};
 use crate::core::fleet::on_host::DomuOnHost;
 use crate::core::inventory::Inventory;
 use crate::core::report::names::{DomuName, HostName, add_missing};
-use crate::core::standby::selection::{Selection, SelectionFacts, SkipReason, select};
+use crate::core::standby::selection::{Selection, SkipReason, select};
 use crate::core::stored::domu_list::ListedDomu;
 use std::collections::BTreeSet;
 
@@ -104,16 +104,7 @@ impl Domu<'_> {
             return Selection::DecideByLocalConfig;
         };
         let unseen_hosts = self.unseen_replica_hosts(on_host, inventory);
-        let resources: Vec<_> = config.all_resources().cloned().collect();
-        let mut exclusive_resources = config.resources.clone();
-        exclusive_resources.retain(|name| !config.read_only.contains(name));
-        select(SelectionFacts {
-            domu: &self.name,
-            resources: &resources,
-            exclusive_resources: &exclusive_resources,
-            lists: &inventory.received_lists,
-            unseen_hosts: &unseen_hosts,
-        })
+        select(config, &inventory.received_lists, &unseen_hosts)
     }
 
     /// The inventory of a host. `None` if it has not answered, or if this [`Domu`] was made from

@@ -34,7 +34,8 @@ impl RehearsedGuest<'_, '_> {
         })
     }
 
-    /// The hosts that were not asked or have not answered, each with its link for a disk of the guest.
+    /// The hosts that were not asked or have not answered, each with its link for a disk of the
+    /// guest.
     fn links_to_disks_of_unseen_hosts(&self) -> Vec<(&HostName, &DrbdLink<'_>)> {
         let runner = self.domu.on(self.dead);
         let mut found = Vec::new();

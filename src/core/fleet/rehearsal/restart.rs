@@ -50,8 +50,8 @@ pub(super) fn failing_starts(hosts: &RehearsedHosts<'_>, domus: &[&Domu<'_>]) ->
     risks
 }
 
-/// The obstacle for a running domU without a config. If the config with its disk has got another name,
-/// that file would start at boot in its place.
+/// The obstacle for a running domU without a config. If the config with its disk has got another
+/// name, that file would start at boot in its place.
 fn missing_config(hosts: &RehearsedHosts<'_>, on: &DomuOnHost<'_>) -> Option<FailoverObstacle> {
     on.running_domain()?;
     let has_its_disk = |config: &&ConfigSummary| {
