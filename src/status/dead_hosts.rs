@@ -4,12 +4,13 @@ use crate::core::config::file_error::printable;
 use crate::core::inventory::Inventory;
 use crate::core::report::command::OwnCommand;
 use crate::core::report::message::Message;
-use crate::core::report::names::{DomuName, HostName, ResourceName, has_host, join};
+use crate::core::report::names::{DomuName, HostName, ResourceName, join};
 use crate::core::stored::dead_host::DeadHost;
 use crate::host::context::Context;
 use crate::msg;
 use crate::system::To;
 use serde::Serialize;
+use std::collections::BTreeSet;
 
 /// The most hosts that are named as having made a declaration.
 const MAX_NAMED_HOSTS: usize = 3;
@@ -19,12 +20,11 @@ pub(super) fn print(context: Context<'_>, inventories: &[&Inventory]) {
     let mut declarations: Vec<&DeadHost> =
         inventories.iter().flat_map(|it| &it.dead_hosts).collect();
     declarations.sort_by_key(|dead| dead.since);
-    let mut printed = Vec::new();
-    for dead in declarations {
-        if has_host(&printed, &dead.host) {
-            continue;
-        }
-        printed.push(dead.host.clone());
+    let mut printed = BTreeSet::new();
+    for dead in declarations
+        .into_iter()
+        .filter(|it| printed.insert(&it.host))
+    {
         let mut declarers = inventories.to_vec();
         declarers.retain(|inventory| inventory.has_declared_dead(&dead.host));
         let declarers = match declarers.len() {
@@ -64,7 +64,7 @@ pub(super) fn json(inventory: &Inventory) -> Vec<DeadHostJson<'_>> {
         let mut taken_over = Vec::new();
         for (domu, takeover) in inventory.taken_over.iter() {
             let home = takeover.home.as_ref();
-            if home.is_none_or(|home| home.same_host(&dead.host)) {
+            if home.is_none_or(|home| *home == dead.host) {
                 taken_over.push(domu);
             }
         }

@@ -39,46 +39,37 @@ pub(super) fn run(
     // Also find what would stay down if one of the hosts died now.
     let mut rehearsal = rehearsal::rehearse(context.system, &fleet, &all_domus);
 
+    let only = args.host.as_ref();
     let mut domus = all_domus.clone();
-    if let Some(host) = &args.host {
+    if let Some(host) = only {
         crate::fleet::check_host_name(&fleet, host)?;
         domus.retain(|domu| runs_or_lives_on(domu, host));
         rehearsal.keep_only(&Vec::from_iter(domus.iter().map(|domu| domu.name.clone())));
     }
-    *report = problems(&fleet, &domus, &missing, args.host.as_ref());
+    *report = problems(&fleet, &domus, &missing, only);
     rehearsal::add_to_report(report, &rehearsal, &fleet);
-    let is_shown = |host: &HostName| is_selected(host, args.host.as_ref());
+    let is_shown = |host: &HostName| is_selected(host, only);
     let unlisted = fleet.unlisted_down_guests(&all_domus, is_shown);
     report.add_unlisted_down_guests(&unlisted);
-    report
-        .problems
-        .extend(fleet.down_replica_problems(&unlisted));
+    report.extend(fleet.down_replica_problems(&unlisted));
     let unknown = fleet.unknown_domus(&named);
     if !fleet.have_all_answered() {
         for name in &unknown {
             let note = Note::from(may_be_on_unanswered_host(&fleet, name));
             let problem = Finding::new(Subject::Program, "not-seen", Severity::Unknown, note);
-            report.problems.push(problem);
+            report.extend([problem]);
         }
     }
     if named.is_empty() {
-        add_hosts_not_included(report, &fleet, &all_domus, args.host.as_ref());
-        report
-            .problems
-            .extend(fleet.unclaimed_disk_problems(&unlisted, is_shown));
-        report
-            .problems
-            .extend(fleet.unknown_guest_problems(&all_domus, is_shown));
+        add_hosts_not_included(report, &fleet, &all_domus, only);
+        report.extend(fleet.unclaimed_disk_problems(&unlisted, is_shown));
+        report.extend(fleet.unknown_guest_problems(&all_domus, is_shown));
         let is_about_shown_host = |problem: &Finding| match &problem.subject {
-            Subject::Host(host) => is_selected(host, args.host.as_ref()),
+            Subject::Host(host) => is_shown(host),
             _ => true,
         };
-        report.problems.extend(
-            fleet
-                .cluster_problems()
-                .into_iter()
-                .filter(is_about_shown_host),
-        );
+        let of_cluster = fleet.cluster_problems().into_iter();
+        report.extend(of_cluster.filter(is_about_shown_host));
     }
     report.add_unexplained_alarms();
     if args.json {
@@ -91,7 +82,7 @@ pub(super) fn run(
         let line = |domu| StatusLine::in_fleet(domu, &rehearsal);
         let lines: Vec<_> = shown.map(line).collect();
         let mut inventories = sorted_inventories(&fleet);
-        inventories.retain(|inventory| is_selected(&inventory.host, args.host.as_ref()));
+        inventories.retain(|inventory| is_shown(&inventory.host));
         table::begin_screen(context, args);
         // If only unknown domUs were named, an empty table would say that there are none at all.
         if named.is_empty() || !domus.is_empty() {
@@ -131,13 +122,12 @@ fn sorted_inventories(fleet: &Fleet) -> Vec<&Inventory> {
 }
 
 fn runs_or_lives_on(domu: &Domu<'_>, host: &HostName) -> bool {
-    let mut hosts = domu.host_column().into_iter().chain(domu.home());
-    hosts.any(|other| other.same_host(host))
+    domu.host_column().contains(&host) || domu.home() == Some(host)
 }
 
 /// Whether a host is to be shown. `only` is that of `--host`.
 fn is_selected(host: &HostName, only: Option<&HostName>) -> bool {
-    only.is_none_or(|only| only.same_host(host))
+    only.is_none_or(|only| only == host)
 }
 
 /// Asks all hosts, and asks them a second time if the answers look alarming.
@@ -145,12 +135,10 @@ fn ask_and_confirm(context: Context<'_>, named: &[DomuName]) -> CommandResult<Fl
     let first = ask_all(context, named)?;
     // The second answers replace the first only if no host has fallen silent in between. Otherwise
     // what that host has shown would be lost.
+    let mut answered = first.inventories().into_iter();
     if needs_confirming(&first, named)
         && let Ok(second) = ask_all(context, named)
-        && first
-            .inventories()
-            .into_iter()
-            .all(|inventory| second.has_answered(&inventory.host))
+        && answered.all(|inventory| second.has_answered(&inventory.host))
     {
         return Ok(second);
     }
@@ -184,10 +172,8 @@ fn add_hosts_not_included(
             // Those that it had sent away may be seen elsewhere.
             domus.retain(|domu| fleet.domu(domu).current_host().is_none());
             if !domus.is_empty() {
-                advice.push(Advice::Do(msg!(
-                    "These were running there: {}",
-                    join(domus, ", ")
-                )));
+                let names = join(domus, ", ");
+                advice.push(Advice::Do(msg!("These were running there: {}", names)));
             }
             if no_answer.kind == NoAnswerKind::OtherMachine {
                 advice.extend(no_answer.advice.clone());
@@ -196,11 +182,8 @@ fn add_hosts_not_included(
             } else if may_be_retired(fleet, listed, host) {
                 advice.push(OwnCommand::SetupAll.as_fix_if(msg!("it is to go")));
             }
-            report.add(
-                host,
-                "host-not-included",
-                Note::new(no_answer.describe(), advice),
-            );
+            let note = Note::new(no_answer.describe(), advice);
+            report.add(host, "host-not-included", note);
         }
     }
 }
@@ -209,7 +192,7 @@ fn add_hosts_not_included(
 fn may_be_retired(fleet: &Fleet, listed: &[Domu<'_>], host: &HostName) -> bool {
     let distant = fleet.here.remembered.distant_members(&fleet.here.host);
     let mut inventories = fleet.inventories().into_iter();
-    let down = fleet.unlisted_down_guests(listed, |it| it.same_host(host));
+    let down = fleet.unlisted_down_guests(listed, |it| it == host);
     distant.contains(host) && !inventories.any(|it| it.has_job_with(host)) && down.is_empty()
 }
 
@@ -229,11 +212,8 @@ pub(super) fn may_be_on_unanswered_host(fleet: &Fleet, domu: &DomuName) -> Messa
     if hosts.is_empty() {
         hosts.extend(fleet.unanswered_hosts().map(|(host, _)| host));
     }
-    msg!(
-        "domU '{}' not found. It may be on {}.",
-        domu,
-        join(hosts, ", ")
-    )
+    let hosts = join(hosts, ", ");
+    msg!("domU '{}' not found. It may be on {}.", domu, hosts)
 }
 
 /// Names the unrelated hosts for a command about named domUs. They have nothing to do with these,
@@ -293,15 +273,14 @@ pub(super) fn problems<'a>(
             let mut own = there.into_iter().flat_map(|it| &it.former_replicas);
             !own.any(|it| it.is_old_copy(&record.resource, &record.host))
         });
-        for mut note in inventory.last_copy_notes(&fleet.inventories()) {
-            note.advice = Vec::from_iter(note.advice.iter().map(|it| it.as_seen_from(this_host)));
-            report.add(host, "last-copy", note);
+        for note in inventory.last_copy_notes(&fleet.inventories()) {
+            report.add(host, "last-copy", note.for_reader(this_host));
         }
         for problem in own.iter().chain(&lost_entries) {
             // A host's problem with a resource is left out if a domU on it is reported already.
             let resource = problem.resource.as_ref();
             if !resource.is_some_and(|name| reported_resources.contains(name)) {
-                report.add_host_problem(host, problem, this_host);
+                report.extend([problem.finding(host, this_host)]);
             }
         }
     }

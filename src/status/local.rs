@@ -73,7 +73,7 @@ pub(super) fn run(
         host_state.rival_config_problems(system, |domu| named.contains(domu))
     };
     for problem in &config_problems_here {
-        report.add_host_problem(&here.host, problem, reader);
+        report.extend([problem.finding(&here.host, reader)]);
     }
     report.add_unexplained_alarms();
 
@@ -110,11 +110,8 @@ pub(super) fn run(
     // person has seen them above, with the line in question.
     for fault in &faults {
         let place = format!("{}:{}:{}", migrate_tab::PATH, fault.line, fault.column);
-        report.add(
-            Subject::PlaceInFile(place),
-            ProblemKind::TableFault.code(),
-            Note::new(fault.what.clone(), None),
-        );
+        let (code, note) = (ProblemKind::TableFault.code(), fault.what.clone().into());
+        report.add(Subject::PlaceInFile(place), code, note);
     }
     if args.json {
         json::print_local(context, &status, &domus, config_problems_here, report)?;
@@ -138,9 +135,7 @@ fn status_line<'a>(system: &dyn System, domu: &'a Domu<'a>) -> StatusLine<'a> {
     }
     // The saved progress is current only while the process that migrates the domU holds its lock.
     if here.has_state(MigrationState::Leaving)
-        && let Some(holder) = here
-            .snapshot
-            .and_then(|snapshot| snapshot.domu_lock_holder.as_ref())
+        && let Some(holder) = here.snapshot.and_then(|it| it.domu_lock_holder.as_ref())
         && holder.state != LockHolderState::Exited
     {
         line.state.percent = last_migration::percent(&domu.name).known(system);
@@ -157,11 +152,8 @@ fn add_problems_of_unlisted_domus(
     report: &mut ProblemReport,
 ) {
     for problem in status.stray_replica_problems(system) {
-        report.add(
-            Subject::Drbd,
-            ProblemKind::StrayReplica.code(),
-            problem.note_for(&status.host_state.host),
-        );
+        let note = problem.note_for(&status.host_state.host);
+        report.add(Subject::Drbd, ProblemKind::StrayReplica.code(), note);
     }
     for note in status.stray_gaps(missing) {
         report.add(Subject::Drbd, "replication-gap", note);
@@ -170,15 +162,9 @@ fn add_problems_of_unlisted_domus(
 
 /// Reports the failovers that this host keeps trying for the cluster.
 fn add_incomplete_failovers(system: &dyn System, report: &mut ProblemReport) {
-    for record in fences::read(system)
-        .iter()
-        .filter(|record| record.is_incomplete())
-    {
+    for record in fences::read(system).iter().filter(|it| it.is_incomplete()) {
         let what = msg!("it was fenced, and its failover is incomplete");
-        report.add(
-            &record.host,
-            "failover-incomplete",
-            Note::new(what, [OwnCommand::StatusOfFleet.as_see()]),
-        );
+        let note = Note::new(what, [OwnCommand::StatusOfFleet.as_see()]);
+        report.add(&record.host, "failover-incomplete", note);
     }
 }

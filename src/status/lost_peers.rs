@@ -1,13 +1,13 @@
 //! The guests of the peers that DRBD has lost, for `status` without `--fleet`. Only those peers are
 //! asked, so that a cut link is not taken for a dead host.
 
-use super::report::ProblemReport;
+use super::report::{HOST_MISSING, ProblemReport};
 use crate::core::fleet::{
     AnswerStatus, DiskOnHost, Domu, DomuProblem, Fleet, Location, Problem, Trait, Verdict,
 };
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;
-use crate::core::report::names::{DomuName, HostName, has_host, join};
+use crate::core::report::names::{DomuName, HostName, join};
 use crate::fleet::{FleetRequest, LocalStatus, WithoutKey, ask_transitively, own_inventory};
 use crate::host::observe::generations;
 use crate::msg;
@@ -67,7 +67,7 @@ pub(super) fn is_only_absence_of(missing: &[HostName], found: &DomuProblem) -> b
     let Problem::NotConnected { peer, .. } = &found.problem else {
         return false;
     };
-    let is_missing = peer.host.as_ref().is_some_and(|it| has_host(missing, it));
+    let is_missing = peer.host.as_ref().is_some_and(|it| missing.contains(it));
     is_missing && !found.has_command() && !found.problem.has(Trait::Outage)
 }
 
@@ -96,11 +96,8 @@ pub(super) fn add_to_report<'a>(
             advice.push(Advice::Do(msg!("These were running there: {}", names)));
         }
         let dead = slice::from_ref(host);
-        let orphans = Vec::from_iter(
-            down.iter()
-                .filter(|it| it.is_orphan(dead))
-                .map(|it| &it.name),
-        );
+        let orphans = down.iter().filter(|it| it.is_orphan(dead));
+        let orphans = Vec::from_iter(orphans.map(|it| &it.name));
         // Only all hosts together show what helps a guest that cannot start here.
         if can_start_one
             && fleet.may_be_dead(host)
@@ -113,14 +110,10 @@ pub(super) fn add_to_report<'a>(
         }
         if !advice.is_empty() {
             advice.push(OwnCommand::StatusOfFleet.as_see());
-            report.add(
-                host,
-                super::report::HOST_MISSING,
-                Note::new(no_answer.describe(), advice),
-            );
+            report.add(host, HOST_MISSING, Note::new(no_answer.describe(), advice));
         }
     }
-    report.problems.extend(unknown);
+    report.extend(unknown);
     report.add_domus(&guests);
     report.add_unlisted_down_guests(&without_config);
     guests

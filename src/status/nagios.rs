@@ -73,8 +73,7 @@ fn status_alerts(report: &ProblemReport) -> Vec<Finding> {
         });
     }
     alerts.extend(others);
-    let problems = report.by_cause(|_| true);
-    alerts.extend(problems.into_iter().map(|it| it.finding));
+    alerts.extend(report.by_cause(|_| true));
     alerts
 }
 
@@ -116,15 +115,8 @@ pub(crate) fn check(context: Context<'_>, args: &CheckArgs) -> PluginOutput {
         Ok(inspected) => inspected,
         Err(failure) => return PluginOutput::of_failure(failure),
     };
-    let count = |level| {
-        findings
-            .iter()
-            .filter(|finding| finding.level() == level)
-            .count()
-    };
-    let problems = findings
-        .iter()
-        .filter(|finding| finding.level() != Level::Ok);
+    let count = |level| findings.iter().filter(|it| it.level() == level).count();
+    let problems = findings.iter().filter(|it| it.level() != Level::Ok);
     // The domUs that are ready to migrate, or to return home.
     let ready: BTreeSet<_> = findings.iter().filter_map(Finding::ready_domu).collect();
     PluginOutput {
@@ -200,10 +192,7 @@ impl PluginOutput {
     /// The lines to print, with the worst alert first, and the exit code for that alert.
     pub(crate) fn text_and_exit_code(mut self) -> (String, i32) {
         self.alerts.sort_by_key(|alert| Reverse(alert.severity));
-        let worst = self
-            .alerts
-            .first()
-            .map_or(Severity::Ok, |alert| alert.severity);
+        let worst = self.alerts.first().map_or(Severity::Ok, |it| it.severity);
         let (word, exit_code) = word_and_exit_code(worst);
         let mut text = format!("XEN-DRBD {word}: {}", sanitized_line(&self.summary()));
         // Zeros for a host that could not be inspected would be false.

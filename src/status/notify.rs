@@ -44,7 +44,7 @@ pub(super) fn notify(
     let before = system.read_text_or_empty(NOTIFIED_FILE);
     let reported_keys: BTreeSet<&str> = before.lines().collect();
     let alarms = report.alarms();
-    let problems = report.problems.iter().chain(&alarms);
+    let problems = report.findings().chain(&alarms);
     let current: Vec<String> = problems.map(key_of).collect();
     // Without `--fleet`, or for named domUs, this host has nobody to agree with.
     let is_of_all = args.domus.iter().all(|word| word == "ALL");
@@ -54,7 +54,10 @@ pub(super) fn notify(
     let mut new_keys = BTreeSet::new();
     let mut unresolved: Vec<String> = Vec::new();
     for (index, key) in current.iter().enumerate() {
-        let link = report.failed_link(index);
+        let link = report
+            .problems
+            .get(index)
+            .and_then(|it| report.failed_link(it));
         let shared = match link {
             Some([one, other]) => format!("the link between {one} and {other}"),
             None => shared_key(key, fleet),
@@ -70,10 +73,8 @@ pub(super) fn notify(
         };
         match turn {
             NotifyTurn::Wait => {
-                let runs = earlier
-                    .waiting
-                    .get(&shared)
-                    .map_or(1, |runs| runs.saturating_add(1));
+                let runs = earlier.waiting.get(&shared);
+                let runs = runs.map_or(1, |runs| runs.saturating_add(1));
                 current_notifier.waiting.insert(shared, runs);
                 continue;
             }
@@ -91,8 +92,7 @@ pub(super) fn notify(
         unresolved.push(key.clone());
     }
     let is_news = |problem: &Finding| new_keys.contains(&key_of(problem));
-    let joined = report.by_cause(is_news);
-    let mut news: Vec<String> = joined.iter().map(|it| text_of(&it.finding)).collect();
+    let mut news = Vec::from_iter(report.by_cause(is_news).iter().map(text_of));
     news.extend(alarms.iter().filter(|alarm| is_news(alarm)).map(text_of));
 
     if args.resolved {
@@ -114,6 +114,13 @@ pub(super) fn notify(
             }
         }
     }
+    let save = |notifier| {
+        if fleet.is_some()
+            && let Err(why) = notifier::save(system, notifier)
+        {
+            context.err(why);
+        }
+    };
     // If the program fails, the file stays as it is, so that the next run reports the same problems
     // again.
     if !news.is_empty()
@@ -125,18 +132,10 @@ pub(super) fn notify(
         unchanged
             .told
             .retain(|key| current_notifier.told.contains(key));
-        if fleet.is_some()
-            && let Err(why) = notifier::save(system, unchanged)
-        {
-            context.err(why);
-        }
+        save(unchanged);
         return;
     }
-    if fleet.is_some()
-        && let Err(why) = notifier::save(system, current_notifier)
-    {
-        context.err(why);
-    }
+    save(current_notifier);
     let notified: String = unresolved.iter().map(|key| format!("{key}\n")).collect();
     if notified != before
         && let Err(why) = system.replace(Path::new(NOTIFIED_FILE), notified.as_bytes())
@@ -171,8 +170,7 @@ fn would_be_found(
     let Ok(exit) = result else {
         return false;
     };
-    let mut entries = report.problems.iter();
-    if entries.any(|entry| entry.severity == Severity::Unknown) {
+    if report.findings().any(|it| it.severity == Severity::Unknown) {
         return false;
     }
     // If a domU runs twice, the exit code is `Undecided`, whether or not all hosts have answered.
@@ -206,11 +204,8 @@ fn lacks_a_peer(domu: &DomuSummary) -> bool {
 /// The key of a problem. It has no times and figures, because they change while the problem stays
 /// the same.
 fn key_of(problem: &Finding) -> String {
-    format!(
-        "{}: {}",
-        problem.subject,
-        without_figures(&one_line(&problem.note.what))
-    )
+    let what = without_figures(&one_line(&problem.note.what));
+    format!("{}: {what}", problem.subject)
 }
 
 /// The key as every host has it. One host says where a problem is that another calls its own, and
@@ -227,11 +222,7 @@ fn shared_key(key: &str, fleet: Option<&ReportedFleet>) -> String {
 fn text_of(problem: &Finding) -> String {
     let mut text = format!("{}: {}", problem.subject, one_line(&problem.note.what));
     for advice in &problem.note.advice {
-        text += &format!(
-            "
-  {}",
-            one_line(&advice.to_message())
-        );
+        text += &format!("\n  {}", one_line(&advice.to_message()));
     }
     text
 }
@@ -273,7 +264,7 @@ mod tests {
     fn key(what: &str) -> String {
         let mut report = ProblemReport::default();
         report.add(Subject::Drbd, "drbd", Note::new(Message::plain(what), None));
-        key_of(&report.problems[0])
+        key_of(&report.problems[0].finding)
     }
 
     #[test]

@@ -27,27 +27,17 @@ pub(super) struct FailoverRiskJson<'a> {
 /// `failover ALL`: Pacemaker starts them itself.
 pub(super) fn rehearse(system: &dyn System, fleet: &Fleet, domus: &[Domu<'_>]) -> Rehearsal {
     let of_pacemaker = ExternallyManagedDomus::of_running_pacemaker(system);
-    Rehearsal::of_fleet(
-        fleet,
-        domus
-            .iter()
-            .filter(|domu| !of_pacemaker.contains(&domu.name)),
-    )
+    let ours = domus.iter().filter(|it| !of_pacemaker.contains(&it.name));
+    Rehearsal::of_fleet(fleet, ours)
 }
 
 /// Adds the risks and memory shortages to the report. A risk that follows from a problem that the
 /// report has already is left out.
 pub(super) fn add_to_report(report: &mut ProblemReport, rehearsal: &Rehearsal, fleet: &Fleet) {
-    let subjects = report
-        .problems
-        .iter()
-        .filter_map(|entry| entry.subject.domu());
+    let subjects = report.findings().filter_map(|it| it.subject.domu());
     let mut domus_with_problems: HashSet<DomuName> = subjects.cloned().collect();
     // A domU also has a problem if a host with its disks has not answered.
-    let with_silent_host = report
-        .domus
-        .iter()
-        .filter(|domu| domu.has_unanswered_disk_host);
+    let with_silent_host = report.domus.iter().filter(|it| it.has_unanswered_disk_host);
     domus_with_problems.extend(with_silent_host.map(|domu| domu.name.clone()));
     for risk in rehearsal.risks_not_yet_reported(&domus_with_problems, &fleet.others) {
         let note = risk.note(&fleet.here.host);

@@ -4,19 +4,19 @@
 //! advice is read: a command for any other host has to name that host.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use crate::cli::status::StatusArgs;
 use crate::core::fleet::{
     Cause, CausedProblem, Domu, DomuProblem, DomuState, DrbdHealth, Trait, Verdict, join_by_cause,
 };
+use crate::core::inventory::ProblemKind;
 use crate::core::inventory::notifier::Notifier;
-use crate::core::inventory::{HostProblem, ProblemKind};
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::exit::Exit;
 use crate::core::report::finding::{Finding, Severity, Subject};
 use crate::core::report::message::Message;
-use crate::core::report::names::{DomuName, HostName, ResourceName};
+use crate::core::report::names::{DomuName, HostName};
 use crate::core::report::table_cell::Color;
 use crate::host::context::Context;
 use crate::msg;
@@ -33,9 +33,7 @@ pub(super) const HOST_CUT_OFF: &str = "host-cut-off";
 #[derive(Default)]
 pub(super) struct ProblemReport {
     /// The problems that are printed below the table.
-    pub problems: Vec<Finding>,
-    /// The causes of the entries that have one, by their indexes.
-    causes: BTreeMap<usize, (Cause, Option<ResourceName>)>,
+    pub problems: Vec<CausedProblem>,
     /// The domUs of which a problem has a command.
     domus_with_command: BTreeSet<DomuName>,
     /// `None` until the problems of domUs have been added.
@@ -63,7 +61,6 @@ pub(super) struct DomuSummary {
     pub has_unanswered_disk_host: bool,
     /// `false`: only the records of a missing host have it, so the table has no line for it.
     pub is_listed: bool,
-
     /// One of its problems says that it is down.
     is_outage_told: bool,
 }
@@ -71,31 +68,46 @@ pub(super) struct DomuSummary {
 impl ProblemReport {
     /// Adds a problem as a warning, which is the severity for one that keeps no domU down.
     pub(super) fn add(&mut self, subject: impl Into<Subject>, code: &'static str, note: Note) {
-        self.problems.push(Finding::warning(subject, code, note));
+        self.extend([Finding::warning(subject, code, note)]);
+    }
+
+    /// Adds problems that have no cause in common with others.
+    pub(super) fn extend(&mut self, findings: impl IntoIterator<Item = Finding>) {
+        for finding in findings {
+            self.problems.push(CausedProblem {
+                finding,
+                cause: None,
+            });
+        }
+    }
+
+    pub(super) fn findings(&self) -> impl Iterator<Item = &Finding> + Clone {
+        self.problems.iter().map(|problem| &problem.finding)
     }
 
     /// Like `add`, for a risk whose cause other domUs may have too. It comes after the domU's
     /// problems, so it gets no command if one of those has one.
     pub(super) fn add_with_cause(&mut self, domu: &DomuName, mut note: Note, cause: Cause) {
+        let mut cause = Some((cause, None));
         if self.domus_with_command.contains(domu) && note.advice.iter().any(Advice::is_action) {
             note.advice.clear();
-        } else {
-            self.causes.insert(self.problems.len(), (cause, None));
+            cause = None;
         }
-        self.add(domu, "failover-risk", note);
+        let finding = Finding::warning(domu, "failover-risk", note);
+        self.problems.push(CausedProblem { finding, cause });
     }
 
     /// Like `add`, for a host that has lost its replicas.
     pub(super) fn add_blank_host(&mut self, host: &HostName, note: Note) {
-        let cause = Cause::Blank(host.clone());
-        self.causes.insert(self.problems.len(), (cause, None));
-        self.add(host, "host-blank", note);
+        let finding = Finding::warning(host, "host-blank", note);
+        let cause = Some((Cause::Blank(host.clone()), None));
+        self.problems.push(CausedProblem { finding, cause });
     }
 
     /// The hosts that are reported as not having answered.
     pub(super) fn missing_hosts(&self) -> Vec<HostName> {
         let mut hosts = Vec::new();
-        for entry in self.problems.iter().filter(|it| it.code == HOST_MISSING) {
+        for entry in self.findings().filter(|it| it.code == HOST_MISSING) {
             if let Subject::Host(host) = &entry.subject {
                 hosts.push(host.clone());
             }
@@ -103,38 +115,29 @@ impl ProblemReport {
         hosts
     }
 
-    /// The ends of the link whose failure causes the entry with this index, in the order of their
-    /// names. Each end and the other hosts see that failure differently.
-    pub(super) fn failed_link(&self, index: usize) -> Option<[&HostName; 2]> {
-        if let Some((Cause::LostLink([one, other]), _)) = self.causes.get(&index) {
-            return Some([one, other]);
-        }
-        let entry = self
-            .problems
-            .get(index)
-            .filter(|it| it.code == HOST_CUT_OFF)?;
-        let Subject::Host(host) = &entry.subject else {
-            return None;
+    /// The ends of the link whose failure causes this problem, in the order of their names. Each
+    /// end and the other hosts see that failure differently.
+    pub(super) fn failed_link<'a>(
+        &'a self,
+        problem: &'a CausedProblem,
+    ) -> Option<[&'a HostName; 2]> {
+        let mut ends = match (&problem.cause, &problem.finding.subject) {
+            (Some((Cause::LostLink(ends), _)), _) => ends.each_ref(),
+            (_, Subject::Host(host)) if problem.finding.code == HOST_CUT_OFF => {
+                [&self.fleet.as_ref()?.reader, host]
+            }
+            _ => return None,
         };
-        let mut ends = [&self.fleet.as_ref()?.reader, host];
         ends.sort();
         Some(ends)
     }
 
     /// The problems that `is_wanted` accepts. Those with one cause are joined.
-    pub(super) fn by_cause(&self, is_wanted: impl Fn(&Finding) -> bool) -> Vec<CausedProblem> {
-        let mut wanted = Vec::new();
-        for (index, entry) in self.problems.iter().enumerate() {
-            if is_wanted(entry) {
-                wanted.push(CausedProblem {
-                    finding: entry.clone(),
-                    cause: self.causes.get(&index).cloned(),
-                });
-            }
-        }
+    pub(super) fn by_cause(&self, is_wanted: impl Fn(&Finding) -> bool) -> Vec<Finding> {
+        let wanted = self.problems.iter().filter(|it| is_wanted(&it.finding));
         match &self.reader {
-            Some(reader) => join_by_cause(&wanted, reader),
-            None => wanted,
+            Some(reader) => join_by_cause(wanted, reader),
+            None => wanted.map(|problem| problem.finding.clone()).collect(),
         }
     }
 
@@ -144,27 +147,15 @@ impl ProblemReport {
             domu.verdict(),
             Verdict::Running | Verdict::NotAsked | Verdict::Off
         );
-        let has_problem = self
-            .problems
-            .iter()
-            .any(|entry| entry.subject.domu() == Some(&domu.name));
+        let mut subjects = self.findings().map(|found| found.subject.domu());
+        let has_problem = subjects.any(|it| it == Some(&domu.name));
         is_at_rest && !has_problem && domu.drbd_health().cell().color == Color::Green
-    }
-
-    pub(super) fn add_host_problem(
-        &mut self,
-        host: &HostName,
-        problem: &HostProblem,
-        reader: &HostName,
-    ) {
-        self.problems.push(problem.finding(host, reader));
     }
 
     pub(crate) fn add_read_errors(&mut self, host: &HostName, read_errors: &[String]) {
         for what in read_errors {
             let what = Message::plain(what);
-            self.problems
-                .push(Finding::new(host, "read-error", Severity::Unknown, what));
+            self.extend([Finding::new(host, "read-error", Severity::Unknown, what)]);
         }
     }
 
@@ -177,19 +168,17 @@ impl ProblemReport {
                 domu.is_outage_told |= found.problem.has(Trait::Outage);
                 verdict = domu.verdict;
             }
-            let entry = found.finding(verdict, reader);
+            let finding = found.finding(verdict, reader);
             // Several domUs can have the same problem of DRBD. It is reported once.
-            if entry.subject == Subject::Drbd
-                && self.problems.iter().any(|other| other.note == entry.note)
+            if finding.subject == Subject::Drbd && self.findings().any(|it| it.note == finding.note)
             {
                 continue;
             }
             if found.has_command() {
                 self.domus_with_command.insert(found.domu.clone());
             }
-            self.causes
-                .extend(found.cause().map(|cause| (self.problems.len(), cause)));
-            self.problems.push(entry);
+            let cause = found.cause.clone();
+            self.problems.push(CausedProblem { finding, cause });
         }
     }
 
@@ -202,7 +191,6 @@ impl ProblemReport {
                 drbd: domu.drbd_health(),
                 has_unanswered_disk_host: domu.has_unanswered_disk_host(),
                 is_listed: true,
-
                 is_outage_told: false,
             });
         }
@@ -218,7 +206,6 @@ impl ProblemReport {
                 drbd: DrbdHealth::NoDisks,
                 has_unanswered_disk_host: true,
                 is_listed: false,
-
                 is_outage_told: false,
             });
         }
@@ -242,7 +229,7 @@ impl ProblemReport {
     /// a person and `--exit-code` are told too.
     pub(super) fn add_unexplained_alarms(&mut self) {
         if self.problems.is_empty() {
-            self.problems = self.alarms();
+            self.extend(self.alarms());
             for domu in &mut self.domus {
                 domu.is_outage_told = true;
             }
@@ -275,12 +262,10 @@ impl ProblemReport {
         let mut problems = self.by_cause(|_| true);
         // Until a rename is finished, the advice for any other problem may be refused.
         let is_rename = |it: &Finding| it.code == ProblemKind::Rename.code();
-        problems
-            .sort_by_cached_key(|it| Reverse((is_rename(&it.finding), self.urgency(&it.finding))));
-        for (n, problem) in problems.iter().enumerate() {
-            let entry = &problem.finding;
+        problems.sort_by_cached_key(|it| Reverse((is_rename(it), self.urgency(it))));
+        for (n, entry) in problems.iter().enumerate() {
             // The same advice for several problems is printed below the last of them.
-            let next = problems.get(n + 1).map(|it| &it.finding);
+            let next = problems.get(n + 1);
             let is_repeated = next.is_some_and(|next| {
                 next.subject == entry.subject && next.note.advice == entry.note.advice
             });

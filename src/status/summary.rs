@@ -1,12 +1,12 @@
 //! The last lines of `status --fleet`: how many hosts and domUs are in which state.
 
-use super::report::ProblemReport;
+use super::report::{DomuSummary, ProblemReport};
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 
 use crate::cli::status::{StatusArgs, StatusFormat};
 use crate::core::fleet::Fleet;
 use crate::core::report::message::Message;
-use crate::core::report::names::unique;
 use crate::core::report::table_cell::Color;
 use crate::host::context::Context;
 use crate::msg;
@@ -67,20 +67,19 @@ fn hosts(fleet: &Fleet) -> Message {
 }
 
 fn domus_by_state(report: &ProblemReport) -> Message {
-    let count =
-        |cells: &[Message], word: &Message| cells.iter().filter(|cell| *cell == word).count();
-    let states: Vec<Message> = report
-        .listed_domus()
-        .map(|domu| domu.state.cell().text)
-        .collect();
-    let mut words = unique(&states);
-    words.sort_by_key(|word| (Reverse(count(&states, word)), word.english()));
-    let mut parts: Vec<Message> = words
-        .iter()
-        .map(|word| msg!("{} {}", count(&states, word), word))
-        .collect();
+    // Two states may have the same word.
+    let mut counts: BTreeMap<&str, (usize, Message)> = BTreeMap::new();
+    for DomuSummary { state, .. } in report.listed_domus() {
+        counts
+            .entry(state.label())
+            .or_insert((0, state.cell().text))
+            .0 += 1;
+    }
+    let mut counts = Vec::from_iter(counts.into_values());
+    counts.sort_by_key(|(count, _)| Reverse(*count));
+    let mut parts = Vec::from_iter(counts.iter().map(|(n, word)| msg!("{} {}", n, word)));
 
-    let unseen = report.domus.len() - states.len();
+    let unseen = report.domus.len() - report.listed_domus().count();
     if unseen > 0 {
         parts.push(msg!("{} not seen", unseen));
     }

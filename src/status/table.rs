@@ -5,7 +5,7 @@ use crate::cli::status::{StatusArgs, StatusFormat};
 use crate::core::drbd::links::DrbdLink;
 use crate::core::fleet::{Domu, DomuOnHost, Rehearsal, Verdict};
 use crate::core::inventory::{Inventory, UnmanagedDomain};
-use crate::core::report::names::{HostName, join};
+use crate::core::report::names::{HostName, join, unique};
 use crate::core::report::table_cell::{Color, TableCell};
 use crate::host::context::Context;
 use crate::msg;
@@ -51,31 +51,21 @@ impl<'a> StatusLine<'a> {
                 hosts.push(on_host.host);
             }
         }
-        let mut standbys: Vec<&HostName> = Vec::new();
-        for host in hosts {
-            let mut named = self
-                .domu
-                .host_column()
-                .into_iter()
-                .chain(standbys.iter().copied());
-            if !named.any(|other| other.same_host(host)) {
-                standbys.push(host);
-            }
-        }
-        standbys
+        let current = self.domu.host_column();
+        hosts.retain(|host| !current.contains(host));
+        unique(hosts)
     }
 
     /// The MiB that the domU has now, or else would need.
     fn memory(&self) -> Option<u64> {
         let domain = self.domu.current_host().and_then(DomuOnHost::domain);
-        let mut needs = self
-            .domu
-            .hosts
-            .iter()
-            .filter_map(|on| self.domu.start_needs_on(on.host));
-        domain
-            .map(|domain| domain.memory)
-            .or_else(|| needs.find_map(|needs| needs.memory))
+        let hosts = self.domu.hosts.iter();
+        let needed = || {
+            hosts
+                .clone()
+                .find_map(|on| self.domu.start_needs_on(on.host)?.memory)
+        };
+        domain.map(|domain| domain.memory).or_else(needed)
     }
 
     fn cells(&self, args: &StatusArgs) -> Vec<TableCell> {
@@ -88,14 +78,10 @@ impl<'a> StatusLine<'a> {
             self.drbd.clone(),
         ];
         if args.output == Some(StatusFormat::Wide) {
-            cells.push(TableCell::or_dash(
-                domu.state_entry().map(|entry| entry.since),
-            ));
+            let since = domu.state_entry().map(|entry| entry.since);
             let disks = domu.disks_to_display().into_iter();
-            cells.push(list_cell(
-                disks.map(|(_, disk)| disk.replica.describe()),
-                ", ",
-            ));
+            let disks = disks.map(|(_, disk)| disk.replica.describe());
+            cells.extend([TableCell::or_dash(since), list_cell(disks, ", ")]);
             if args.asks_all_hosts() {
                 cells.extend([
                     list_cell(self.standbys(), ","),

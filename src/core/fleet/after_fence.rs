@@ -4,11 +4,11 @@
 use super::cluster::ClusterAdvice;
 use crate::core::cluster::status::ClusterStatus;
 use crate::core::cluster::unattended::{FenceRecord, is_stalled_by_fencing};
-use crate::core::fleet::Fleet;
+use crate::core::fleet::{DomuOnHost, Fleet};
 use crate::core::inventory::Inventory;
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;
-use crate::core::report::names::{DomuName, HostName, ResourceName, has_host, join, unique};
+use crate::core::report::names::{DomuName, HostName, ResourceName, join, unique};
 use crate::core::stored::failover_result::DomuOutcome;
 use crate::msg;
 use std::collections::BTreeMap;
@@ -24,22 +24,17 @@ impl Fleet {
     ) -> ClusterAdvice {
         let mut records = Records::new();
         for (host, report) in self.cluster_reports() {
-            let record = report
-                .fences
-                .iter()
-                .find(|record| record.host.same_host(dead));
+            let record = report.fences.iter().find(|record| record.host == *dead);
             records.extend(record.map(|record| (host, record)));
         }
         let coordinator = status.coordinator();
-        let is_first_attempt = records.iter().any(|(host, record)| {
-            coordinator.is_some_and(|it| it.same_host(host)) && !record.is_incomplete()
-        });
+        let of_coordinator = coordinator.and_then(|host| records.get(host));
+        let is_first_attempt = of_coordinator.is_some_and(|record| !record.is_incomplete());
         let trying = records
             .iter()
             .find(|(_, record)| record.is_incomplete() && !record.obstacles_as_text.is_empty());
 
         let mut advice = Vec::new();
-        let mut needs_typed_failover = false;
         if records.values().any(|record| record.is_done) {
             advice.push(Advice::Do(msg!(
                 "The cluster has fenced it, and the failover is complete."
@@ -49,7 +44,10 @@ impl Fleet {
             advice.push(OwnCommand::Rebalance.as_fix().once_host_is_up(dead));
         } else if let Some((host, record)) = trying.filter(|_| !is_first_attempt) {
             let mut reasons = self.why_domus_are_down(&records, |_| true);
-            reasons.extend(other_obstacles(host, record));
+            // What the record has beside the outcomes of domUs.
+            for problem in record.result.iter().flat_map(|result| &result.problems) {
+                reasons.extend(as_lines(problem.to_note().on(host)));
+            }
             if reasons.is_empty() {
                 reasons.push(Advice::Do(msg!("No domU is left to start.")));
             }
@@ -68,21 +66,19 @@ impl Fleet {
                 host
             )));
         } else {
-            advice.push(Advice::Do(msg!(
-                "The cluster has fenced it, but no host does the failover."
-            )));
-            needs_typed_failover = true;
+            let why = msg!("The cluster has fenced it, but no host does the failover.");
+            return self.advice_without_failover(dead, why);
         }
         advice.extend(self.sentence_of_stalled_domus(dead));
         ClusterAdvice {
             advice,
-            needs_typed_failover,
+            needs_typed_failover: false,
         }
     }
 
     fn advice_to_power_on(&self, dead: &HostName) -> Option<Advice> {
-        let mut reports = self.cluster_reports().into_iter();
-        let (host, _) = reports.find(|(_, it)| has_host(&it.switched_hosts, dead))?;
+        let mut reports = self.cluster_reports();
+        let (host, _) = reports.find(|(_, it)| it.switched_hosts.contains(dead))?;
         let power_on = OwnCommand::PowerOn(dead).as_fix_if(msg!("you have found the cause"));
         Some(power_on.on(host))
     }
@@ -120,22 +116,18 @@ impl Fleet {
         let mut paragraphs = Vec::new();
         for domu in self.domus_named(outcomes.keys().copied()) {
             let (host, outcome) = outcomes[&domu.name];
+            let running = domu.current_host().and_then(DomuOnHost::running_domain);
             if let Some(mut note) = outcome.why_down()
-                && domu
-                    .current_host()
-                    .is_none_or(|there| there.running_domain().is_none())
+                && running.is_none()
                 && !domu.is_kept_off()
             {
                 if let Some(tried_on) = outcome.host() {
                     note.what = msg!("{}: {}", tried_on, note.what);
                 }
                 // The coordinator's advice is for a host that has the disks.
-                let with_disks = domu
-                    .on(host)
-                    .into_iter()
-                    .chain(&domu.hosts)
-                    .find(|there| there.can_start());
-                paragraphs.push(as_lines(note, with_disks.map_or(host, |there| there.host)));
+                let mut candidates = domu.on(host).into_iter().chain(&domu.hosts);
+                let with_disks = candidates.find(|there| there.can_start());
+                paragraphs.push(as_lines(note.on(with_disks.map_or(host, |it| it.host))));
             }
         }
         unique(paragraphs).concat()
@@ -158,21 +150,9 @@ impl Fleet {
     }
 }
 
-/// What the record has beside the outcomes of domUs.
-fn other_obstacles(host: &HostName, record: &FenceRecord) -> Vec<Advice> {
-    let problems = record.result.iter().flat_map(|result| &result.problems);
-    problems
-        .flat_map(|problem| as_lines(problem.to_note(), host))
-        .collect()
-}
-
-/// A note that was written on `host`, as lines below another one.
-fn as_lines(note: Note, host: &HostName) -> Vec<Advice> {
-    let commands = note.advice.into_iter().map(|advice| advice.on(host));
-    [Advice::Do(note.what)]
-        .into_iter()
-        .chain(commands)
-        .collect()
+/// A note as lines below another one.
+fn as_lines(note: Note) -> Vec<Advice> {
+    [vec![Advice::Do(note.what)], note.advice].concat()
 }
 
 impl Inventory {

@@ -8,10 +8,7 @@
 //! have found the host new ([`Fleet::replicas_of_predecessor`]) and the host have saved that,
 //! with the generations on any volumes that it has kept.
 
-use super::domu::Domu;
-use super::hosts::Fleet;
-use super::location::Location;
-use super::verdict::Verdict;
+use super::{Domu, Fleet, Location, Verdict};
 use crate::core::inventory::Inventory;
 use crate::core::placement::Keeper;
 use crate::core::report::advice::{Advice, Note};
@@ -41,7 +38,7 @@ impl Fleet {
     /// The replicas that the hosts which have a list from `host` expect there.
     fn replicas_expected_on(&self, host: &HostName) -> Vec<&ResourceName> {
         let mut others = self.inventories();
-        others.retain(|other| other.received_lists.keys().any(|it| it.same_host(host)));
+        others.retain(|other| other.received_lists.contains_key(host));
         let configured = others.into_iter().flat_map(|other| &other.configured);
         let with_disk = configured.filter(|it| it.peer_on(host).is_some_and(|peer| !peer.diskless));
         unique(with_disk.map(|it| &it.resource))
@@ -54,7 +51,7 @@ impl Fleet {
         let has_no_entries = here.table_entries.is_empty() && here.state_entries.is_empty();
         let mut names = self.replicas_expected_on(&here.host);
         names.retain(|name| {
-            let is_configured = here.configured.iter().any(|it| it.resource == **name);
+            let is_configured = here.resource_config(name).is_some();
             let is_up = here.replica(name).is_some_and(|replica| replica.is_up());
             here.read_errors.is_empty() && !is_up && (has_no_entries || !is_configured)
         });
@@ -98,11 +95,8 @@ impl Fleet {
 impl Domu<'_> {
     /// Whether a blank host has forgotten that the domU is its own.
     pub(super) fn is_forgotten_by_blank_host(&self) -> bool {
-        let Some(fleet) = self.fleet else {
-            return false;
-        };
-        let hosts = fleet.inventories().into_iter();
-        let mut blank = hosts.filter_map(|host| fleet.blank(host));
+        let hosts = self.inventories().into_iter();
+        let mut blank = hosts.filter_map(|host| self.fleet?.blank(host));
         blank.any(|it| it.domus.contains(&self.name))
     }
 

@@ -1,15 +1,18 @@
 //! Joins the problems that have one cause, so that `status` reports each cause once, with one fix.
 
 use super::disk_diagnosis::ChoiceOfSide;
-use super::problem::{DomuProblem, PeerName};
+use super::problem::LinkFix;
+use super::{Domu, DomuOnHost, Problem, Trait};
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;
-use crate::core::report::finding::{Finding, Severity, Subject};
-use crate::core::report::names::{DomuName, HostName, ResourceName, join, unique};
+use crate::core::report::finding::{Finding, Subject};
+use crate::core::report::message::{Message, ToMessage};
+use crate::core::report::names::{DomuName, HostName, ResourceName, join};
 use crate::msg;
+use std::collections::{BTreeSet, HashMap};
 
 /// What several domUs can suffer from, although their problems read differently.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(crate) enum Cause {
     /// Disks of this host have failed, and good ones are connected.
     FailedDisks(HostName),
@@ -24,20 +27,8 @@ pub(crate) enum Cause {
     AwayFromHome,
     /// Their records cannot be completed while this host is absent.
     WaitsFor(HostName),
-    /// They would not survive the death of their hosts, for this reason.
-    FailoverObstacle(Note),
-}
-
-/// A [`Cause`] as the host with the problem sees it.
-#[derive(Debug, Clone, Copy)]
-pub(super) enum SeenCause<'a> {
-    FailedDisk,
-    FailedDiskOf(&'a PeerName),
-    DrbdDown,
-    LostLink(&'a PeerName),
-    Blank(&'a HostName, &'a ResourceName),
-    StartedAway,
-    WaitsFor(&'a HostName),
+    /// They would not survive the death of their hosts, for this reason, with its advice.
+    FailoverObstacle(Message, Vec<Advice>),
 }
 
 /// A problem, with its cause if that is one of [`Cause`], and the resource that it concerns.
@@ -47,47 +38,65 @@ pub(crate) struct CausedProblem {
     pub cause: Option<(Cause, Option<ResourceName>)>,
 }
 
-impl DomuProblem {
-    pub(crate) fn cause(&self) -> Option<(Cause, Option<ResourceName>)> {
-        // The usual fix is not safe for this domU, or not yet due.
-        if self.deferred_to.is_some() || self.would_bridge_a_split || self.connect_refusal.is_some()
-        {
-            return None;
-        }
-        if let Some(choice) = &self.choice_of_side {
-            return Some((Cause::SplitBrain(choice.clone()), None));
-        }
-        let host = self.host.clone();
-        let traits = self.problem.traits();
-        let cause = match traits.cause? {
-            SeenCause::FailedDisk => Cause::FailedDisks(host),
-            SeenCause::FailedDiskOf(peer) => Cause::FailedDisks(peer.host.clone()?),
-            SeenCause::DrbdDown => Cause::DrbdDown(host),
-            SeenCause::LostLink(peer) => {
-                let mut ends = [host, peer.host.clone()?];
-                ends.sort();
-                Cause::LostLink(ends)
+impl Domu<'_> {
+    /// The cause of a problem that is seen on `on`, and the resource that it concerns.
+    pub(super) fn cause_of(
+        &self,
+        on: &DomuOnHost<'_>,
+        problem: &Problem,
+    ) -> Option<(Cause, Option<ResourceName>)> {
+        let here = on.host.clone();
+        let (cause, resource) = match problem {
+            Problem::LocalDiskFailed(name, _) => (Cause::FailedDisks(here), Some(name)),
+            Problem::PeerDiskFailed { resource, peer, .. } => {
+                (Cause::FailedDisks(peer.host.clone()?), Some(resource))
             }
-            SeenCause::Blank(blank, name) => {
-                return Some((Cause::Blank(blank.clone()), Some(name.clone())));
+            Problem::DrbdDown(name) => (Cause::DrbdDown(here), Some(name)),
+            // An outage has no common cause, because the joined text would not tell of it.
+            Problem::NotConnected { peer, fix, .. } if !problem.has(Trait::Outage) => match fix {
+                LinkFix::RepairLink => {
+                    let mut ends = [here, peer.host.clone()?];
+                    ends.sort();
+                    (Cause::LostLink(ends), None)
+                }
+                LinkFix::Rebuild(name, host) => (Cause::Blank(host.clone()), Some(name)),
+                LinkFix::Failover | LinkFix::Nothing => return None,
+            },
+            Problem::StandAlone => (Cause::SplitBrain(self.choice_of_side()?), None),
+            Problem::StartedElsewhere => (Cause::AwayFromHome, None),
+            Problem::CleanupPending { waits_for, .. } => {
+                (Cause::WaitsFor(waits_for.clone()?), None)
             }
-            SeenCause::StartedAway => Cause::AwayFromHome,
-            SeenCause::WaitsFor(absent) => Cause::WaitsFor(absent.clone()),
+            Problem::PeerNotNotified(host) => (Cause::WaitsFor(host.clone()), None),
+            _ => return None,
         };
-        let resource = traits.resource_to_attach.or(traits.resource_to_connect);
         Some((cause, resource.cloned()))
     }
 }
 
 /// One problem for each cause, in the order in which the causes first appear. The problems of
 /// domUs that read the same count as one cause, too. `reader` is the host that prints them.
-pub(crate) fn join_by_cause(problems: &[CausedProblem], reader: &HostName) -> Vec<CausedProblem> {
+pub(crate) fn join_by_cause<'a>(
+    problems: impl Iterator<Item = &'a CausedProblem>,
+    reader: &HostName,
+) -> Vec<Finding> {
+    /// What the problems of a group have in common.
+    #[derive(PartialEq, Eq, Hash)]
+    enum Bond<'a> {
+        Cause(&'a Cause),
+        Text(Message),
+        Nothing(usize),
+    }
     let mut groups: Vec<Vec<&CausedProblem>> = Vec::new();
-    for problem in problems {
-        match groups
-            .iter_mut()
-            .find(|group| have_one_cause(group[0], problem))
-        {
+    let mut positions = HashMap::new();
+    for (index, problem) in problems.enumerate() {
+        let bond = match (&problem.cause, problem.finding.subject.domu()) {
+            (Some((cause, _)), _) => Bond::Cause(cause),
+            (None, Some(_)) => Bond::Text(problem.finding.note.to_message()),
+            (None, None) => Bond::Nothing(index),
+        };
+        let position = *positions.entry(bond).or_insert(groups.len());
+        match groups.get_mut(position) {
             Some(group) => group.push(problem),
             None => groups.push(vec![problem]),
         }
@@ -95,56 +104,33 @@ pub(crate) fn join_by_cause(problems: &[CausedProblem], reader: &HostName) -> Ve
     groups.iter().map(|group| joined(group, reader)).collect()
 }
 
-fn have_one_cause(one: &CausedProblem, other: &CausedProblem) -> bool {
-    match (&one.cause, &other.cause) {
-        (Some((cause, _)), Some((other_cause, _))) => cause == other_cause,
-        (None, None) => {
-            let (one, other) = (&one.finding, &other.finding);
-            one.subject.domu().is_some() && other.subject.domu().is_some() && one.note == other.note
-        }
-        _ => false,
-    }
-}
-
-fn joined(group: &[&CausedProblem], reader: &HostName) -> CausedProblem {
+fn joined(group: &[&CausedProblem], reader: &HostName) -> Finding {
     let first = group[0];
+    let mut joined = first.finding.clone();
     if group.len() == 1 {
-        return first.clone();
+        return joined;
     }
-    let findings = group.iter().map(|problem| &problem.finding);
-    let severity = findings
-        .clone()
-        .map(|it| it.severity)
-        .max()
-        .unwrap_or(Severity::Warning);
-    let mut domus = unique(findings.filter_map(|it| it.subject.domu().cloned()));
-    let mut resources = unique(
-        group
-            .iter()
-            .filter_map(|problem| problem.cause.as_ref()?.1.as_ref()),
-    );
-    // Every host is to print the same.
-    domus.sort();
-    resources.sort();
-    let mut findings = group.iter().map(|problem| &problem.finding);
-    let of_host = findings.find(|it| matches!(it.subject, Subject::Host(_)));
-    // The problem of the host itself says the most.
-    let mut finding = of_host.unwrap_or(&first.finding).clone();
-    finding.severity = severity;
-    match (of_host, &first.cause) {
-        (Some(_), _) => {}
+    // They are sorted, because every host is to print the same.
+    let (mut domus, mut resources) = (BTreeSet::new(), BTreeSet::new());
+    let mut severity = joined.severity;
+    for CausedProblem { finding, cause } in group {
+        domus.extend(finding.subject.domu().cloned());
+        resources.extend(cause.as_ref().and_then(|(_, name)| name.as_ref()));
+        severity = severity.max(finding.severity);
+    }
+    let (domus, resources) = (Vec::from_iter(domus), Vec::from_iter(resources));
+    let is_of_host = |it: &&&CausedProblem| matches!(it.finding.subject, Subject::Host(_));
+    match (group.iter().find(is_of_host), &first.cause) {
+        // The problem of the host itself says the most.
+        (Some(of_host), _) => joined = of_host.finding.clone(),
         (None, Some((cause, _))) => {
-            (finding.subject, finding.note) = cause.describe(domus, &resources)
+            (joined.subject, joined.note) = cause.describe(domus, &resources)
         }
-        (None, None) => finding.subject = Subject::Domus(domus),
+        (None, None) => joined.subject = Subject::Domus(domus),
     }
-    for advice in &mut finding.note.advice {
-        *advice = advice.as_seen_from(reader);
-    }
-    CausedProblem {
-        finding,
-        cause: first.cause.clone(),
-    }
+    joined.severity = severity;
+    joined.note = joined.note.for_reader(reader);
+    joined
 }
 
 impl Cause {
@@ -159,13 +145,8 @@ impl Cause {
                     Advice::If(msg!("all these disks have been replaced"), replace).on(host),
                     Advice::rebuild_disks(resources, host),
                 ];
-                (
-                    host.into(),
-                    Note::new(
-                        msg!("its disks of these domUs have failed: {}", names),
-                        advice,
-                    ),
-                )
+                let what = msg!("its disks of these domUs have failed: {}", names);
+                (host.into(), Note::new(what, advice))
             }
             Cause::DrbdDown(host) => {
                 let up = Advice::Fix(format!("drbdadm up {arguments}"));
@@ -174,10 +155,8 @@ impl Cause {
                     Advice::bring_up_on_new_disks(resources).on(host),
                     Advice::rebuild_disks(resources, host),
                 ];
-                (
-                    host.into(),
-                    Note::new(msg!("DRBD is down for these domUs: {}", names), advice),
-                )
+                let what = msg!("DRBD is down for these domUs: {}", names);
+                (host.into(), Note::new(what, advice))
             }
             Cause::LostLink([one, other]) => {
                 let what = msg!(
@@ -200,21 +179,17 @@ impl Cause {
             }
             Cause::AwayFromHome => {
                 let advice = OwnCommand::Rebalance.as_fix_if(msg!("they should run at home"));
-                (
-                    Subject::Domus(domus),
-                    Note::new(msg!("started away from home, as by a failover"), [advice]),
-                )
+                let what = msg!("started away from home, as by a failover");
+                (Subject::Domus(domus), Note::new(what, [advice]))
             }
             Cause::WaitsFor(host) => {
                 let advice = OwnCommand::Rebalance.as_fix().once_host_is_up(host);
-                (
-                    Subject::Domus(domus),
-                    Note::new(msg!("their cleanup waits for {}", host), [advice]),
-                )
+                let what = msg!("their cleanup waits for {}", host);
+                (Subject::Domus(domus), Note::new(what, [advice]))
             }
-            Cause::FailoverObstacle(why) => {
-                let what = msg!("would not survive the death of their hosts: {}", why.what);
-                (Subject::Domus(domus), Note::new(what, why.advice.clone()))
+            Cause::FailoverObstacle(why, advice) => {
+                let what = msg!("would not survive the death of their hosts: {}", why);
+                (Subject::Domus(domus), Note::new(what, advice.clone()))
             }
         }
     }

@@ -9,8 +9,9 @@ use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;
 use crate::core::report::finding::{Finding, Subject};
 use crate::core::report::message::Message;
-use crate::core::report::names::{HostName, ResourceName, has_host, join};
+use crate::core::report::names::{HostName, join};
 use crate::msg;
+use std::collections::BTreeSet;
 
 /// What the cluster does about a host that does not answer.
 pub(crate) struct ClusterAdvice {
@@ -20,21 +21,21 @@ pub(crate) struct ClusterAdvice {
 }
 
 impl Fleet {
-    pub(super) fn cluster_reports(&self) -> Vec<(&HostName, &ClusterReport)> {
+    pub(super) fn cluster_reports(
+        &self,
+    ) -> impl Iterator<Item = (&HostName, &ClusterReport)> + Clone {
         let inventories = self.inventories().into_iter();
-        inventories
-            .filter_map(|it| Some((&it.host, it.cluster.as_ref()?)))
-            .collect()
+        inventories.filter_map(|it| Some((&it.host, it.cluster.as_ref()?)))
     }
 
     pub(crate) fn has_cluster(&self) -> bool {
-        !self.cluster_reports().is_empty()
+        self.cluster_reports().next().is_some()
     }
 
     /// The cluster as a host with a quorum sees it.
     pub(super) fn cluster_status(&self) -> Option<&ClusterStatus> {
-        let mut reports = self.cluster_reports().into_iter();
-        reports.find_map(|(_, report)| report.status.as_ref().filter(|status| status.has_quorum))
+        let mut statuses = self.cluster_reports().flat_map(|(_, it)| &it.status);
+        statuses.find(|status| status.has_quorum)
     }
 
     /// The conditions of "ready" that are not met, or cannot be checked. Whatever says whether the
@@ -44,34 +45,25 @@ impl Fleet {
             return Vec::new();
         }
         let mut problems = Vec::new();
-        let mut add = |subject: Subject, mut note: Note| {
-            for advice in &mut note.advice {
-                *advice = advice.as_seen_from(&self.here.host);
-            }
-            problems.push(Finding::warning(subject, "cluster", note));
-        };
         for note in self.problems_of_whole_cluster() {
-            add(Subject::Cluster, note);
+            problems.push((Subject::Cluster, note));
         }
         for inventory in self.inventories() {
-            if let Some(note) = self.membership_problem(inventory) {
-                add(Subject::from(&inventory.host), note);
-            }
+            let note = self.membership_problem(inventory);
+            problems.extend(note.map(|note| (Subject::from(&inventory.host), note)));
         }
         for (host, report) in self.cluster_reports() {
             for note in report.installation.problems(&self.cluster_setup_advice()) {
-                add(host.into(), note);
+                problems.push((host.into(), note));
             }
         }
-        let others = [
-            self.daemon_problems(),
-            self.readiness_problems(),
-            self.unchecked_members(),
-        ];
-        for (subject, note) in others.concat() {
-            add(subject, note);
-        }
-        problems
+        problems.extend(self.daemon_problems());
+        problems.extend(self.readiness_problems());
+        problems.extend(self.unchecked_members());
+        let finding = |(subject, note): (Subject, Note)| {
+            Finding::warning(subject, "cluster", note.for_reader(&self.here.host))
+        };
+        problems.into_iter().map(finding).collect()
     }
 
     /// The advice to run the set-up again. That drops a member that has no disk left.
@@ -81,14 +73,13 @@ impl Fleet {
         let is_emptied = |host: &&HostName| {
             let mut others = inventories.iter().filter(|it| it.host != **host);
             let mut former = others.clone().flat_map(|it| &it.former_replicas);
-            let has_no_disk = self
-                .inventory_of(host)
-                .is_some_and(|it| it.configured.is_empty());
-            (has_no_disk || former.any(|it| it.host.same_host(host)))
-                && !others.any(|it| has_host(&it.peers, host))
+            let own = self.inventory_of(host);
+            let has_no_disk = own.is_some_and(|it| it.configured.is_empty());
+            (has_no_disk || former.any(|it| it.host == **host))
+                && !others.any(|it| it.peers.contains(host))
         };
-        let reports = self.cluster_reports().into_iter();
-        if let Some(host) = reports.flat_map(|(_, it)| &it.members).find(is_emptied) {
+        let mut members = self.cluster_reports().flat_map(|(_, it)| &it.members);
+        if let Some(host) = members.find(is_emptied) {
             setup = setup.when(msg!("{} is to leave the cluster", host));
         }
         for (host, report) in self.cluster_reports() {
@@ -97,12 +88,9 @@ impl Fleet {
             }
         }
         // Corosync needs DRBD's network too.
-        let mut replicas = inventories.iter().flat_map(|it| &it.replicas);
-        if replicas.any(|it| {
-            it.peers
-                .iter()
-                .any(|peer| peer.connection == Connection::Connecting)
-        }) {
+        let replicas = inventories.iter().flat_map(|it| &it.replicas);
+        let mut peers = replicas.flat_map(|it| &it.peers);
+        if peers.any(|peer| peer.connection == Connection::Connecting) {
             setup = setup.when(msg!("DRBD is connected again"));
         }
         setup
@@ -123,13 +111,14 @@ impl Fleet {
         let without_vote = self.hosts_without_vote();
         for ClusterNode { name, .. } in &status.nodes {
             // Without `--fleet` no other host is asked, and each reports its own part.
-            let is_silent = self.missing_hosts().any(|(host, _)| host.same_host(name));
+            let is_silent = self.is_missing(name);
             let is_in_doubt = is_silent || !status.is_watching(name);
-            if is_in_doubt && !self.has_answered(name) && !has_host(&without_vote, name) {
+            if is_in_doubt && !self.has_answered(name) && !without_vote.contains(name) {
                 let what = msg!("cannot check whether {} could take over a domU", name);
                 // A set-up was interrupted after it had taken the host out of corosync.conf.
-                let mut reports = self.cluster_reports().into_iter();
-                let is_dropped = reports.any(|(_, it)| !has_host(&it.members, name));
+                let is_dropped = self
+                    .cluster_reports()
+                    .any(|(_, it)| !it.members.contains(name));
                 let advice = is_dropped.then(|| self.cluster_setup_advice());
                 problems.push((Subject::Cluster, Note::new(what, advice)));
             }
@@ -139,17 +128,13 @@ impl Fleet {
 
     /// Their names, sorted, because every host is to print the same.
     fn members_where(&self, is_meant: fn(&ClusterReport) -> bool) -> String {
-        let reports = self.cluster_reports().into_iter();
-        let mut hosts =
-            Vec::from_iter(reports.filter(|(_, it)| is_meant(it)).map(|(host, _)| host));
-        hosts.sort();
-        join(hosts, ", ")
+        let meant = self.cluster_reports().filter(|(_, it)| is_meant(it));
+        join(BTreeSet::from_iter(meant.map(|(host, _)| host)), ", ")
     }
 
     /// What the cluster is, if any host has it in maintenance.
     pub(crate) fn cluster_maintenance(&self) -> Option<Note> {
-        let reports = self.cluster_reports().into_iter();
-        let maintenances = reports.filter_map(|(_, it)| it.maintenance.as_ref());
+        let maintenances = self.cluster_reports().flat_map(|(_, it)| &it.maintenance);
         let last = maintenances.max_by_key(|it| it.until.0)?;
         let end = OwnCommand::EndClusterMaintenance.as_fix_if(msg!("the work is done"));
         let active = self.members_where(|it| it.status.is_some() || it.maintenance.is_none());
@@ -168,7 +153,6 @@ impl Fleet {
 
     fn problems_of_whole_cluster(&self) -> Vec<Note> {
         let mut notes = Vec::from_iter(self.cluster_maintenance());
-        let reports = self.cluster_reports();
         let without_quorum =
             self.members_where(|report| report.status.as_ref().is_some_and(|it| !it.has_quorum));
         if !without_quorum.is_empty() {
@@ -180,34 +164,26 @@ impl Fleet {
             let see = Advice::See("corosync-quorumtool".to_string());
             notes.push(Note::new(what, [joining, see]));
         }
-        if self
-            .cluster_status()
-            .is_some_and(|status| !status.has_fencing || !status.watches_hosts)
-        {
+        let status = self.cluster_status();
+        if status.is_some_and(|it| !it.has_fencing || !it.watches_hosts) {
             let what =
                 msg!("its fencing is disabled or its resource is missing, so nothing fails over");
             notes.push(Note::new(what, [self.cluster_setup_advice()]));
         }
         // Each host counts the votes by its own file, as an interrupted set-up has left it.
-        let mut members = reports.iter().flat_map(|(_, it)| &it.members);
-        let is_disputed = |host: &&HostName| {
-            reports
-                .iter()
-                .any(|(_, it)| !it.members.is_empty() && !has_host(&it.members, host))
-        };
-        if let Some(host) = members.find(is_disputed) {
+        let files = self.cluster_reports().map(|(_, it)| &it.members);
+        let is_disputed =
+            |host: &&HostName| files.clone().any(|it| !it.is_empty() && !it.contains(host));
+        if let Some(host) = files.clone().flatten().find(is_disputed) {
             let what = msg!("only some hosts have {} in corosync.conf", host);
             notes.push(Note::new(what, [self.cluster_setup_advice()]));
         }
         let unprotected_hosts = self.members_where(|report| !report.unprotected.is_empty());
         if !unprotected_hosts.is_empty() {
-            let mut resources: Vec<&ResourceName> =
-                reports.iter().flat_map(|(_, it)| &it.unprotected).collect();
-            resources.sort();
-            resources.dedup();
+            let resources = self.cluster_reports().flat_map(|(_, it)| &it.unprotected);
             let what = msg!(
                 "no unattended failover on DRBD {}: the cluster's handlers or protocol C are not in force on {}",
-                join(resources, ", "),
+                join(BTreeSet::from_iter(resources), ", "),
                 unprotected_hosts
             );
             notes.push(Note::new(what, [OwnCommand::ProposeCluster.as_see()]));
@@ -220,10 +196,8 @@ impl Fleet {
         let host = &inventory.host;
         let Some(report) = &inventory.cluster else {
             // A tiebreaker need not be a member.
-            let has_disks = inventory
-                .configured
-                .iter()
-                .any(|it| !it.has_no_disk_at_all());
+            let mut configured = inventory.configured.iter();
+            let has_disks = configured.any(|it| !it.has_no_disk_at_all());
             let what = msg!("not in the cluster, so its domUs do not fail over by themselves");
             return has_disks.then(|| Note::new(what, [self.cluster_setup_advice()]));
         };
@@ -242,10 +216,8 @@ impl Fleet {
         };
         if status.has_quorum && status.watches_hosts && !status.is_watching(host) {
             let what = msg!("Pacemaker does not run the resource xen-drbd-hosts there");
-            return Some(Note::new(
-                what,
-                [Advice::See("crm_mon -1 -r -f".to_string())],
-            ));
+            let see = Advice::See("crm_mon -1 -r -f".to_string());
+            return Some(Note::new(what, [see]));
         }
         if report.lacks_fence_device {
             let what = msg!("Pacemaker does not list its fence devices there, so a fence may fail");
@@ -265,10 +237,9 @@ impl Fleet {
 
     /// The host in a cluster that is able to fence, and to fail over.
     fn watched_node(&self, host: &HostName) -> Option<(&ClusterStatus, &ClusterNode)> {
-        let status = self
-            .cluster_status()
-            .filter(|status| status.watches_hosts && status.has_fencing)?;
-        Some((status, status.node(host)?))
+        let status = self.cluster_status()?;
+        let node = status.node(host)?;
+        (status.watches_hosts && status.has_fencing).then_some((status, node))
     }
 
     pub(crate) fn cluster_would_fence(&self, host: &HostName) -> bool {
@@ -278,24 +249,21 @@ impl Fleet {
 
     /// What becomes of a silent host and its domUs. `None` without a cluster.
     pub(crate) fn cluster_advice(&self, dead: &HostName) -> Option<ClusterAdvice> {
-        let reports = self.cluster_reports();
-        if !reports
-            .iter()
-            .any(|(_, report)| has_host(&report.members, dead))
-        {
+        let mut reports = self.cluster_reports();
+        if !reports.any(|(_, report)| report.members.contains(dead)) {
             return None;
         }
         let Some((status, node)) = self.watched_node(dead) else {
-            return Some(self.advice_without_fence(dead, msg!("The cluster cannot fence it now.")));
+            return Some(
+                self.advice_without_failover(dead, msg!("The cluster cannot fence it now.")),
+            );
         };
         if status.is_down(dead) {
             return Some(self.advice_after_fence(dead, status));
         }
         if !self.cluster_would_fence(dead) {
-            return Some(self.advice_without_fence(
-                dead,
-                msg!("It was outside the cluster, so it is not fenced."),
-            ));
+            let why = msg!("It was outside the cluster, so it is not fenced.");
+            return Some(self.advice_without_failover(dead, why));
         }
 
         let mut advice = vec![Advice::Do(match node.state {
@@ -319,8 +287,8 @@ impl Fleet {
         })
     }
 
-    /// For a host that nobody is going to fence.
-    fn advice_without_fence(&self, dead: &HostName, why: Message) -> ClusterAdvice {
+    /// For a host that the cluster is not going to fail over.
+    pub(super) fn advice_without_failover(&self, dead: &HostName, why: Message) -> ClusterAdvice {
         let mut advice = vec![Advice::Do(why)];
         advice.extend(self.sentence_of_stalled_domus(dead));
         ClusterAdvice {

@@ -4,10 +4,8 @@
 //! A [`DiskOnHost`] is a DRBD resource as the domU's host shows it. Its *links* are its connections
 //! to the other hosts of the resource, whether they are up or not.
 
-use super::hosts::AnswerStatus;
-use super::location::Domu;
-use super::on_host::{DiskOnHost, DomuOnHost};
 use super::problem::{DomuProblem, PeerName, Problem};
+use super::{AnswerStatus, DiskOnHost, Domu, DomuOnHost};
 use crate::core::drbd::links::DrbdLink;
 use crate::core::drbd::{Disk, Replication};
 use crate::core::report::names::HostName;
@@ -16,8 +14,7 @@ use crate::core::report::names::HostName;
 pub(super) fn replication_problems(disk: &DiskOnHost<'_>) -> Vec<Problem> {
     let name = disk.name();
     let mut problems = Vec::new();
-    // Only drbd.conf tells a failed disk from one that is missing on purpose. `configured` is
-    // `None` if the host has a release that does not send its drbd.conf.
+    // Only drbd.conf tells a failed disk from one that is missing on purpose.
     if disk.configured.is_some() && disk.has_failed() {
         // If no connected host can stand in for the failed disk, nothing else is reported.
         if let Some(problem) = failed_disk_with_absent_peer_problem(disk) {
@@ -26,12 +23,7 @@ pub(super) fn replication_problems(disk: &DiskOnHost<'_>) -> Vec<Problem> {
         let Some(link) = link_to_good_disk(disk) else {
             return vec![no_good_disk_problem(disk)];
         };
-        problems.push(Problem::LocalDiskFailed {
-            resource: name.clone(),
-            peer: PeerName::of(link),
-            // The checks of a migration object to a failed disk of a shared resource.
-            can_migrate: !disk.is_shared(),
-        });
+        problems.push(Problem::LocalDiskFailed(name.clone(), PeerName::of(link)));
     }
     // A host that has no disk on purpose depends on a connected one all the time.
     if disk.reaches_no_disk() {
@@ -183,13 +175,10 @@ impl Domu<'_> {
     /// config.
     pub(super) fn second_writer_problem(&self) -> Option<DomuProblem> {
         let mut users = Vec::new();
-        for inventory in self.fleet?.inventories() {
-            users.extend(
-                inventory
-                    .disk_users
-                    .iter()
-                    .map(|user| (&inventory.host, user)),
-            );
+        for inventory in self.inventories() {
+            for user in &inventory.disk_users {
+                users.push((&inventory.host, user));
+            }
         }
         // `collides_with` is false for two uses by the same domU.
         for (host, own_use) in users.iter().filter(|(_, user)| user.domu == self.name) {

@@ -4,13 +4,12 @@
 //! `location.rs` decides where the domU is. `unseen_hosts.rs` says which of the hosts that have not
 //! answered may have it.
 
-use super::hosts::{AnswerStatus, Fleet};
-use super::location::Location;
-use super::namesakes::Namesake;
-use super::on_host::{Activity, DiskOnHost, DomuOnHost};
+use super::{Activity, AnswerStatus, DiskOnHost, DomuOnHost, Fleet, Location, Namesake};
 use crate::core::drbd::links::DrbdLink;
+use crate::core::inventory::Inventory;
 use crate::core::placement::{DesiredState, HostRecords, Placement};
-use crate::core::report::names::{DomuName, HostName, has_host};
+use crate::core::report::names::{DomuName, HostName, ResourceName};
+use crate::core::report::xen::Domain;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::stored::domu_record::StopMark;
 use crate::core::stored::state_file::{MigrationState, StateEntry};
@@ -79,14 +78,10 @@ impl<'a> Domu<'a> {
         else {
             return None;
         };
-        let fleet = self.fleet?;
-        let mut unanswered = fleet.unanswered_hosts().map(|(host, _)| host);
+        let remembered = &self.fleet?.here.remembered;
+        let mut unanswered = self.unanswered_hosts().map(|(host, _)| host);
         unanswered.find(|host| {
-            has_host(possible_hosts, host)
-                && fleet
-                    .here
-                    .remembered
-                    .has_started_since(host, &self.name, stop)
+            possible_hosts.contains(host) && remembered.has_started_since(host, &self.name, stop)
         })
     }
 
@@ -124,9 +119,7 @@ impl<'a> Domu<'a> {
 
     /// The domU on the given host, if that has answered.
     pub fn on(&self, host: &HostName) -> Option<&DomuOnHost<'a>> {
-        self.hosts
-            .iter()
-            .find(|on_host| on_host.host.same_host(host))
+        self.hosts.iter().find(|on_host| on_host.host == host)
     }
 
     /// The name under which a host that has answered was reached.
@@ -141,6 +134,34 @@ impl<'a> Domu<'a> {
             None if self.on(host).is_some() => AnswerStatus::Answered,
             None => AnswerStatus::NotAsked,
         }
+    }
+
+    pub(super) fn has_answered(&self, host: &HostName) -> bool {
+        self.answer_status(host) == AnswerStatus::Answered
+    }
+
+    pub(super) fn was_asked(&self, host: &HostName) -> bool {
+        self.answer_status(host) != AnswerStatus::NotAsked
+    }
+
+    /// The inventories of its fleet.
+    pub(super) fn inventories(&self) -> Vec<&'a Inventory> {
+        self.fleet.map_or(Vec::new(), Fleet::inventories)
+    }
+
+    pub(super) fn snapshots(&self) -> impl Iterator<Item = &'a DomuSnapshot> {
+        self.hosts.iter().filter_map(|on_host| on_host.snapshot)
+    }
+
+    /// The hosts with a domain under any of its names.
+    pub(super) fn hosts_with_domain(&self) -> impl Iterator<Item = &DomuOnHost<'a>> {
+        self.hosts.iter().filter(|on| !on.domains.is_empty())
+    }
+
+    /// The hosts on which it runs, each with that domain.
+    pub(super) fn runners(&self) -> impl Iterator<Item = (&DomuOnHost<'a>, &'a Domain)> {
+        let hosts = self.hosts.iter();
+        hosts.filter_map(|on_host| Some((on_host, on_host.running_domain()?)))
     }
 
     /// The host that has its domain, or is between two domains of a reboot.
@@ -159,6 +180,15 @@ impl<'a> Domu<'a> {
     /// The domU's disks on all hosts.
     pub fn disks(&self) -> impl Iterator<Item = &DiskOnHost<'a>> {
         self.hosts.iter().flat_map(|on_host| &on_host.disks)
+    }
+
+    /// One resource on all hosts.
+    pub(super) fn replicas_of(&self, name: &ResourceName) -> impl Iterator<Item = &DiskOnHost<'a>> {
+        self.disks().filter(move |disk| disk.name() == name)
+    }
+
+    pub(super) fn disk_on(&self, host: &HostName, name: &ResourceName) -> Option<&DiskOnHost<'a>> {
+        self.on(host)?.disk(name)
     }
 
     /// Whether the domU is on a shared resource, and has no disk that is for it alone. Then no role
@@ -192,6 +222,11 @@ impl<'a> Domu<'a> {
         self.placement.home_name(self.here().host)
     }
 
+    /// The domU on its home. `None` if the home is unknown, or has not answered.
+    pub(super) fn home_if_answered(&self) -> Option<&DomuOnHost<'a>> {
+        self.on(self.home()?)
+    }
+
     /// What the files of each host say about it, this host first.
     pub(crate) fn records(&self) -> Vec<HostRecords<'a>> {
         self.hosts.iter().map(DomuOnHost::records).collect()
@@ -200,19 +235,13 @@ impl<'a> Domu<'a> {
     /// Whether a host or DRBD shows the domU on its home. A state file alone does not count.
     pub(super) fn is_seen_on_home(&self) -> bool {
         let is_seen = matches!(self.location, Location::On(..) | Location::PrimaryOn(_));
-        match (self.location.host(), self.home()) {
-            (Some(host), Some(home)) => is_seen && host.same_host(home),
-            _ => false,
-        }
+        is_seen && self.home().is_some() && self.location.host() == self.home()
     }
 
     /// The hosts whose tables have the domU as their own.
     pub(super) fn hosts_with_own_entry(&self) -> Vec<&'a HostName> {
-        self.hosts
-            .iter()
-            .filter(|on_host| on_host.has_own_entry())
-            .map(|on_host| on_host.host)
-            .collect()
+        let with_entry = self.hosts.iter().filter(|on_host| on_host.has_own_entry());
+        with_entry.map(|on_host| on_host.host).collect()
     }
 
     pub(crate) fn is_taken_over(&self) -> bool {

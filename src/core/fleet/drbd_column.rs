@@ -2,9 +2,7 @@
 //!
 //! That word is shown in the column DRBD of `status`, and as the label `drbd` of the metrics.
 
-use super::location::{Domu, Location};
-use super::on_host::{DiskOnHost, DomuOnHost};
-use super::resync::is_resyncing;
+use super::{DiskOnHost, Domu, DomuOnHost, Location, is_resyncing};
 use crate::core::drbd::{Disk, Role};
 use crate::core::replication::write_reach::WriteReach;
 use crate::core::report::table_cell::{Color, TableCell};
@@ -56,16 +54,11 @@ impl<'a> Domu<'a> {
         let mut shown: Vec<(&DomuOnHost<'a>, &DiskOnHost<'a>)> = Vec::new();
         for on_host in its_host.into_iter().chain(&self.hosts) {
             for disk in &on_host.disks {
-                match shown
-                    .iter_mut()
-                    .find(|(_, other)| other.name() == disk.name())
-                {
-                    Some((shown_host, shown_disk)) => {
-                        if !shown_disk.replica.is_up() && disk.replica.is_up() {
-                            *shown_host = on_host;
-                            *shown_disk = disk;
-                        }
+                match shown.iter_mut().find(|(_, it)| it.name() == disk.name()) {
+                    Some(known) if !known.1.replica.is_up() && disk.replica.is_up() => {
+                        *known = (on_host, disk)
                     }
+                    Some(_) => {}
                     None => shown.push((on_host, disk)),
                 }
             }
@@ -189,47 +182,36 @@ fn do_two_hosts_get_every_write(disk: &DiskOnHost<'_>) -> bool {
 }
 
 impl DrbdHealth {
-    pub(crate) fn cell(self) -> TableCell {
-        match self {
-            DrbdHealth::NoDisks => TableCell::plain("-"),
-            DrbdHealth::Ok => Color::Green.cell(msg!("ok")),
-            DrbdHealth::Outdated => Color::Yellow.cell(msg!("outdated")),
-            DrbdHealth::DualPrimary => Color::Yellow.cell(msg!("dual-primary")),
-            DrbdHealth::Resync => Color::Yellow.cell(msg!("resync")),
-            DrbdHealth::Degraded => Color::Yellow.cell(msg!("degraded")),
-            DrbdHealth::ResyncStalled => Color::Red.cell(msg!("resync stalled")),
-            DrbdHealth::Suspended => Color::Red.cell(msg!("suspended")),
-            DrbdHealth::NoQuorum => Color::Red.cell(msg!("no quorum")),
-            DrbdHealth::NotConnected => Color::Red.cell(msg!("not connected")),
-            DrbdHealth::Secondary => Color::Red.cell("Secondary"),
-            DrbdHealth::DiskFailed => Color::Red.cell(msg!("disk failed")),
-            DrbdHealth::DiskLate => Color::Red.cell(msg!("disk late")),
-            DrbdHealth::Down => Color::Red.cell(msg!("down")),
-            DrbdHealth::StandAlone => Color::Red.cell("StandAlone"),
-            DrbdHealth::SplitBrain => Color::Red.cell(msg!("split brain")),
-            DrbdHealth::Unknown => Color::Red.cell(msg!("unknown")),
-        }
+    pub(crate) fn cell(&self) -> TableCell {
+        self.label_and_cell().1
     }
 
     /// The label in the metrics. It stays the same if the table is worded differently one day.
-    pub(crate) fn label(self) -> &'static str {
+    pub(crate) fn label(&self) -> &'static str {
+        self.label_and_cell().0
+    }
+
+    fn label_and_cell(&self) -> (&'static str, TableCell) {
         match self {
-            DrbdHealth::NoDisks => "-",
-            DrbdHealth::Ok => "ok",
-            DrbdHealth::Outdated => "outdated",
-            DrbdHealth::DualPrimary => "dual-primary",
-            DrbdHealth::Resync => "resync",
-            DrbdHealth::Degraded => "degraded",
-            DrbdHealth::ResyncStalled => "resync stalled",
-            DrbdHealth::Suspended => "suspended",
-            DrbdHealth::NoQuorum => "no quorum",
-            DrbdHealth::NotConnected => "not connected",
-            DrbdHealth::Secondary => "Secondary",
-            DrbdHealth::DiskFailed | DrbdHealth::DiskLate => "disk failed",
-            DrbdHealth::Down => "down",
-            DrbdHealth::StandAlone => "StandAlone",
-            DrbdHealth::SplitBrain => "split brain",
-            DrbdHealth::Unknown => "unknown",
+            DrbdHealth::NoDisks => ("-", TableCell::plain("-")),
+            DrbdHealth::Ok => ("ok", Color::Green.cell(msg!("ok"))),
+            DrbdHealth::Outdated => ("outdated", Color::Yellow.cell(msg!("outdated"))),
+            DrbdHealth::DualPrimary => ("dual-primary", Color::Yellow.cell(msg!("dual-primary"))),
+            DrbdHealth::Resync => ("resync", Color::Yellow.cell(msg!("resync"))),
+            DrbdHealth::Degraded => ("degraded", Color::Yellow.cell(msg!("degraded"))),
+            DrbdHealth::ResyncStalled => {
+                ("resync stalled", Color::Red.cell(msg!("resync stalled")))
+            }
+            DrbdHealth::Suspended => ("suspended", Color::Red.cell(msg!("suspended"))),
+            DrbdHealth::NoQuorum => ("no quorum", Color::Red.cell(msg!("no quorum"))),
+            DrbdHealth::NotConnected => ("not connected", Color::Red.cell(msg!("not connected"))),
+            DrbdHealth::Secondary => ("Secondary", Color::Red.cell("Secondary")),
+            DrbdHealth::DiskFailed => ("disk failed", Color::Red.cell(msg!("disk failed"))),
+            DrbdHealth::DiskLate => ("disk failed", Color::Red.cell(msg!("disk late"))),
+            DrbdHealth::Down => ("down", Color::Red.cell(msg!("down"))),
+            DrbdHealth::StandAlone => ("StandAlone", Color::Red.cell("StandAlone")),
+            DrbdHealth::SplitBrain => ("split brain", Color::Red.cell(msg!("split brain"))),
+            DrbdHealth::Unknown => ("unknown", Color::Red.cell(msg!("unknown"))),
         }
     }
 }

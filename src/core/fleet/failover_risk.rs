@@ -11,7 +11,7 @@ use crate::core::host_facts::network::LostUplink;
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;
 use crate::core::report::message::Message;
-use crate::core::report::names::{DomuName, HostName, ResourceName, has_host, join};
+use crate::core::report::names::{DomuName, HostName, ResourceName, join};
 use crate::core::standby::selection::SkipReason;
 use crate::core::storage::DiskSnapshot;
 use crate::msg;
@@ -135,9 +135,9 @@ impl FailoverObstacle {
     pub(super) fn is_absence_of(&self, absent_host: &HostName) -> bool {
         match self {
             FailoverObstacle::NoAnswer(host) | FailoverObstacle::NotReplicated(host) => {
-                host.same_host(absent_host)
+                host == absent_host
             }
-            FailoverObstacle::NoQuorum { absent, .. } => has_host(absent, absent_host),
+            FailoverObstacle::NoQuorum { absent, .. } => absent.contains(absent_host),
             _ => false,
         }
     }
@@ -215,8 +215,9 @@ impl FailoverObstacle {
                 msg!("its config on {} differs in the volume {}", host, path)
             }
             FailoverObstacle::LocalDisk(why) => why.clone(),
-            FailoverObstacle::CutOff(host, why) => msg!("on {}, {}", host, why),
-            FailoverObstacle::CannotBoot(host, why) => msg!("on {}, {}", host, why),
+            FailoverObstacle::CutOff(host, why) | FailoverObstacle::CannotBoot(host, why) => {
+                msg!("on {}, {}", host, why)
+            }
             FailoverObstacle::NoBridge(host, bridge) => msg!("{} has no bridge {}", host, bridge),
             FailoverObstacle::NoUplink(host, lost) => lost.describe(host),
         }
@@ -226,7 +227,7 @@ impl FailoverObstacle {
 impl FailoverRisk {
     /// The cause, which other domUs can have too. `note` is that of this risk.
     pub(crate) fn cause(&self, note: &Note) -> Cause {
-        Cause::FailoverObstacle(Note::new(self.obstacle.describe(), note.advice.clone()))
+        Cause::FailoverObstacle(self.obstacle.describe(), note.advice.clone())
     }
 
     /// The warning, with advice for a person on the host `reader`. The caller puts the domU's name
@@ -243,10 +244,7 @@ impl FailoverRisk {
                 why
             ),
         };
-        Note::new(
-            what,
-            self.advice().map(|advice| advice.as_seen_from(reader)),
-        )
+        Note::new(what, self.advice()).for_reader(reader)
     }
 
     fn advice(&self) -> Option<Advice> {
@@ -271,13 +269,10 @@ impl FailoverRisk {
             FailoverObstacle::NoDiskOfItsOwn(..) => {
                 Advice::Do(msg!("Give it a second disk in drbd.conf."))
             }
-            FailoverObstacle::IgnoreDisksUnknown {
-                sender: Some(sender),
-                ..
-            } => OwnCommand::CheckSync.as_fix().on(sender),
-            FailoverObstacle::IgnoreDisksUnknown { sender: None, .. } => {
-                Advice::Do(msg!("With xm, only a failover by name starts it."))
-            }
+            FailoverObstacle::IgnoreDisksUnknown { sender, .. } => match sender {
+                Some(sender) => OwnCommand::CheckSync.as_fix().on(sender),
+                None => Advice::Do(msg!("With xm, only a failover by name starts it.")),
+            },
             // Whether it is safe to attach a disk depends on the other replicas.
             FailoverObstacle::DiskFailed(..) => OwnCommand::StatusOfFleet.as_see(),
             FailoverObstacle::TakenForStoppedAtHome(_) => {
@@ -287,14 +282,10 @@ impl FailoverRisk {
             FailoverObstacle::LocalDisk(_) => Advice::Do(msg!(
                 "Give it a DRBD resource. If both hosts share the disk, add --ignore disks to the domU's entry."
             )),
-            FailoverObstacle::NoConfig {
-                sender: Some(sender),
-                ..
-            } => OwnCommand::CheckSync.as_fix().on(sender),
-            FailoverObstacle::NoConfig {
-                standby,
-                sender: None,
-            } => Advice::Do(msg!("Put its config into /etc/xen on {}.", standby)),
+            FailoverObstacle::NoConfig { standby, sender } => match sender {
+                Some(sender) => OwnCommand::CheckSync.as_fix().on(sender),
+                None => Advice::Do(msg!("Put its config into /etc/xen on {}.", standby)),
+            },
             FailoverObstacle::ConfigLacksResources(host, _)
             | FailoverObstacle::ConfigVolumeDiffers(host, _) => {
                 Advice::Do(msg!("Correct it on {}.", host))
@@ -320,10 +311,7 @@ impl MemoryShortage {
         });
         (!left_out.is_empty()).then(|| MemoryShortage {
             dying_host: dying_host.clone(),
-            domus: left_out
-                .iter()
-                .map(|request| request.domu.clone())
-                .collect(),
+            domus: left_out.iter().map(|it| it.domu.clone()).collect(),
             needed_mib: needed.fold(0, u64::saturating_add),
             remaining_mib,
             new_standby: None,

@@ -33,13 +33,11 @@ impl Fleet {
                 }
                 let mut volumes = link.peer.into_iter().flat_map(|peer| &peer.volumes);
                 let has_lost_disk = !link.is_diskless && volumes.any(|it| it.disk.is_lost());
+                let peer = link.display_name();
                 if link.is_trying_to_connect() {
-                    unconnected
-                        .entry(link.display_name())
-                        .or_default()
-                        .push(name);
+                    unconnected.entry(peer).or_default().push(name);
                 } else if link.is_connected() && has_lost_disk {
-                    diskless.entry(link.display_name()).or_default().push(name);
+                    diskless.entry(peer).or_default().push(name);
                 }
             }
         }

@@ -8,9 +8,6 @@
 //!   answered can be asked as witnesses whether they reach it.
 //! * It *may be dead* if it is silent or its name is mistyped, and neither DRBD nor a witness
 //!   reaches it.
-//!
-//! A host may be asked under another name than its own, so a name from elsewhere is compared with
-//! `same_host`. `==` is only for the name that a host gives itself in its inventory.
 
 use super::WitnessedGuests;
 use crate::core::drbd::Replica;
@@ -21,7 +18,7 @@ use crate::core::report::names::{DomuName, HostName, join};
 use crate::core::report::similar::did_you_mean;
 use crate::msg;
 use std::collections::HashSet;
-use std::fmt;
+use std::{fmt, iter};
 
 /// The inventory of this host, and the answers of the other hosts that were asked.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -111,12 +108,12 @@ impl Fleet {
         let mut others = Vec::new();
         for HostAnswer { host, answer } in answers {
             match answer.map(with_down_replicas) {
-                Ok(inventory) if inventory.host.same_host(&here.host) => {
+                Ok(inventory) if inventory.host == here.host => {
                     let text = "this name leads to this host";
                     others.push(HostAnswer::missing(&host, NoAnswerKind::Responded, text));
                 }
                 // An address cannot be compared with the name in the answer.
-                Ok(inventory) if !host.is_address() && !inventory.host.same_host(&host) => {
+                Ok(inventory) if !host.is_address() && inventory.host != host => {
                     let text = format!(
                         "it answers that it is {}; is the name right in the table and in /etc/hosts?",
                         inventory.host
@@ -154,8 +151,10 @@ impl Fleet {
 
     /// The inventory of the host that gives this as its own name. `None` if it has not answered.
     pub(crate) fn inventory_of(&self, host: &HostName) -> Option<&Inventory> {
-        let mut inventories = self.inventories().into_iter();
-        inventories.find(|inventory| inventory.host == *host)
+        let others = self.others.iter().flat_map(|other| &other.answer);
+        iter::once(&self.here)
+            .chain(others)
+            .find(|it| it.host == *host)
     }
 
     /// The hosts that were asked and have not answered, under this name or another.
@@ -174,6 +173,10 @@ impl Fleet {
     pub(crate) fn missing_hosts(&self) -> impl Iterator<Item = (&HostName, &NoAnswer)> {
         self.unanswered_hosts()
             .chain(self.unanswered_unrelated_hosts())
+    }
+
+    pub(super) fn is_missing(&self, host: &HostName) -> bool {
+        self.missing_hosts().any(|(missing, _)| missing == host)
     }
 
     /// For a `Fix` that a missing host would make fail.
@@ -219,13 +222,10 @@ impl Fleet {
     }
 
     pub(crate) fn hosts_that_deny_the_key(&self) -> Vec<HostName> {
+        let is_denied = |why: &NoAnswer| why.kind == NoAnswerKind::KeyDenied;
         let asked = self.others.iter().chain(&self.unrelated_hosts);
-        asked
-            .filter(
-                |other| matches!(&other.answer, Err(why) if why.kind == NoAnswerKind::KeyDenied),
-            )
-            .map(|other| other.host.clone())
-            .collect()
+        let denying = asked.filter(|other| other.answer.as_ref().is_err_and(is_denied));
+        denying.map(|other| other.host.clone()).collect()
     }
 
     pub(crate) fn have_all_answered(&self) -> bool {
@@ -233,32 +233,21 @@ impl Fleet {
     }
 
     pub(crate) fn has_answered(&self, host: &HostName) -> bool {
-        self.here.host.same_host(host)
-            || self.others.iter().any(|other| match &other.answer {
-                Ok(inventory) => inventory.host.same_host(host) || other.host.same_host(host),
-                Err(_) => false,
-            })
+        let mut others = self.others.iter();
+        self.inventory_of(host).is_some() || others.any(|it| it.host == *host && it.answer.is_ok())
     }
 
     /// The name under which a host that has answered was reached. The table may have its address.
     pub(crate) fn contact_name_of<'a>(&'a self, host: &'a HostName) -> &'a HostName {
-        let is_that_host = |other: &&HostAnswer| {
-            other
-                .answer
-                .as_ref()
-                .is_ok_and(|answer| answer.host == *host)
-        };
-        self.others
-            .iter()
-            .find(is_that_host)
-            .map_or(host, |other| &other.host)
+        let mut others = self.others.iter();
+        let reached = others.find(|other| matches!(&other.answer, Ok(it) if it.host == *host));
+        reached.map_or(host, |other| &other.host)
     }
 
     /// Why the host has not answered. `None` if it has answered, or was not asked.
     pub(crate) fn no_answer(&self, host: &HostName) -> Option<&NoAnswer> {
-        self.unanswered_hosts()
-            .find(|(missing, _)| missing.same_host(host))
-            .map(|(_, no_answer)| no_answer)
+        let (_, why) = self.unanswered_hosts().find(|(it, _)| *it == host)?;
+        Some(why)
     }
 
     pub fn answer_status(&self, host: &HostName) -> AnswerStatus<'_> {
@@ -287,7 +276,7 @@ impl Fleet {
     pub(crate) fn has_been_absent_since_declared(&self, host: &HostName) -> bool {
         let inventories = self.inventories();
         let mut declarations = inventories.iter().flat_map(|it| &it.dead_hosts);
-        declarations.any(|dead| dead.host.same_host(host) && !dead.disks.is_empty())
+        declarations.any(|dead| dead.host == *host && !dead.disks.is_empty())
     }
 
     /// A warning for each of these hosts to which no request could even be sent under its name. Its
@@ -325,7 +314,7 @@ impl Fleet {
 
     /// Fails with the message about its version, if that is what the host has answered.
     pub(crate) fn check_is_supported(&self, host: &HostName) -> Result<(), Message> {
-        match self.unsupported_hosts().find(|(it, _)| it.same_host(host)) {
+        match self.unsupported_hosts().find(|(it, _)| *it == host) {
             Some((host, why)) => Err(why.describe_with_host(host)),
             None => Ok(()),
         }
@@ -335,12 +324,13 @@ impl Fleet {
     pub(crate) fn take_for_probed(&mut self, hosts: &[HostName]) {
         let witnesses: Vec<HostName> = self.witnesses().into_iter().cloned().collect();
         for witness in witnesses {
-            self.probe_results
-                .extend(hosts.iter().map(|host| ProbeResult {
+            for host in hosts {
+                self.probe_results.push(ProbeResult {
                     witness: witness.clone(),
                     host: host.clone(),
                     reachability: Reachability::Silent,
-                }));
+                });
+            }
         }
     }
 
@@ -351,7 +341,7 @@ impl Fleet {
         let host = host.clone();
         self.probe_results
             .iter()
-            .filter(move |result| result.host.same_host(&host))
+            .filter(move |result| result.host == host)
     }
 
     /// A witness that can reach `host`, and how it knows that.
@@ -367,17 +357,9 @@ impl Fleet {
 /// Adds the resources that are down to an inventory, which has only those that are up. DRBD shows
 /// nothing of them, so their state is unknown.
 fn with_down_replicas(mut inventory: Inventory) -> Inventory {
-    let up: HashSet<_> = inventory
-        .replicas
-        .iter()
-        .map(|replica| &replica.resource)
-        .collect();
-    let down: Vec<Replica> = inventory
-        .configured
-        .iter()
-        .filter(|config| !up.contains(&config.resource))
-        .map(|config| Replica::unknown(&config.resource))
-        .collect();
+    let up: HashSet<_> = inventory.replicas.iter().map(|it| &it.resource).collect();
+    let names = inventory.configured.iter().map(|config| &config.resource);
+    let down = Vec::from_iter(names.filter(|it| !up.contains(it)).map(Replica::unknown));
     inventory.replicas.extend(down);
     inventory
 }
@@ -502,7 +484,7 @@ pub(crate) fn mark_mistyped_hosts(here: &Inventory, answers: &mut [HostAnswer]) 
     }
     for HostAnswer { host, answer } in answers {
         if let Err(no_answer) = answer
-            && !known.iter().any(|known| known.same_host(host))
+            && !known.contains(host)
             && let Some(advice) = did_you_mean(host.as_str(), &known)
         {
             no_answer.advice = Some(advice);

@@ -1,8 +1,7 @@
 //! Chooses the advice for a domU that needs `recover`, which can do little without the other host.
 
-use super::hosts::{AnswerStatus, NoAnswerKind};
-use super::problem::Problem;
-use super::{DiskOnHost, Domu, DomuOnHost};
+use super::{AnswerStatus, DiskOnHost, Domu, DomuOnHost, NoAnswerKind, Problem};
+use crate::core::drbd::Replica;
 use crate::core::report::advice::Advice;
 use crate::core::report::names::{DomuName, HostName};
 
@@ -14,9 +13,8 @@ impl DomuOnHost<'_> {
     /// The other host of an unfinished migration, if DRBD has lost it.
     fn unconnected_partner(&self) -> Option<&HostName> {
         let entry = self.state_entry.filter(|it| it.is_unfinished())?;
-        let is_connected = self
-            .links()
-            .any(|link| link.may_lead_to(&entry.host) && link.is_connected());
+        let mut links = self.links();
+        let is_connected = links.any(|it| it.may_lead_to(&entry.host) && it.is_connected());
         (!self.disks.is_empty() && !is_connected).then_some(&entry.host)
     }
 
@@ -42,11 +40,8 @@ impl DomuOnHost<'_> {
 
     /// How the domU gets started here if `host` is dead, once no domain is in the way.
     pub(crate) fn how_to_fail_over(&self, name: &DomuName, host: &HostName) -> Advice {
-        if self
-            .disks
-            .iter()
-            .any(|it| it.replica.reaches_no_usable_disk())
-        {
+        let mut replicas = self.disks.iter().map(|disk| disk.replica);
+        if replicas.any(Replica::reaches_no_usable_disk) {
             return Advice::bring_back(host);
         }
         Advice::failover_without(host, &self.absent_hosts_not_declared_dead(), name)
@@ -69,7 +64,7 @@ impl Domu<'_> {
         // The domU runs here, and the cleanup fails without the other host.
         if let Problem::Interrupted(host, _) = problem
             && partner.is_none()
-            && self.answer_status(host) != AnswerStatus::Answered
+            && !self.has_answered(host)
         {
             return vec![on.how_to_end_migration(name)];
         }
@@ -78,8 +73,8 @@ impl Domu<'_> {
         };
         // A new machine cannot be asked until a person has accepted its host key.
         let no_answer = self.fleet.and_then(|fleet| fleet.no_answer(host));
-        if no_answer.is_some_and(|it| it.kind == NoAnswerKind::OtherMachine) {
-            return Vec::from_iter(no_answer.and_then(|it| it.advice.clone()));
+        if let Some(why) = no_answer.filter(|it| it.kind == NoAnswerKind::OtherMachine) {
+            return Vec::from_iter(why.advice.clone());
         }
         let later = Advice::recover_once_reachable(name, host);
         let mut links = on.links();
@@ -125,7 +120,7 @@ impl Problem {
                 _ => {
                     let standalone = on.links().filter(|link| link.is_standalone());
                     let hosts = standalone.filter_map(|link| link.host());
-                    hosts.min_by_key(|host| domu.answer_status(host) != AnswerStatus::Answered)
+                    hosts.min_by_key(|host| !domu.has_answered(host))
                 }
             },
             _ => None,
@@ -135,7 +130,6 @@ impl Problem {
 
 /// In the middle of a move, the kernel still has a link that drbd.conf has not.
 fn has_one_peer(disk: &DiskOnHost<'_>) -> bool {
-    disk.configured
-        .map_or(disk.links.len(), |it| it.peers.len())
-        == 1
+    let configured = disk.configured.map(|it| it.peers.len());
+    configured.unwrap_or(disk.links.len()) == 1
 }

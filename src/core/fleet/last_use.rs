@@ -4,15 +4,14 @@
 //! A resource is *unclaimed* if a missing host was using it, nobody uses it now, and neither a config
 //! nor a list names it. A guest that nobody knows was on it.
 
-use super::domu::Domu;
-use super::hosts::{AnswerStatus, Fleet};
+use super::{Domu, Fleet};
 use crate::core::drbd::{Replica, ResourceConfig, Role};
 use crate::core::inventory::Inventory;
 use crate::core::replication::connect;
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;
 use crate::core::report::finding::{Finding, Severity, Subject};
-use crate::core::report::names::{DomuName, HostName, ResourceName, has_host, join};
+use crate::core::report::names::{DomuName, HostName, ResourceName, join};
 use crate::core::stored::domu_list::DomuList;
 use crate::core::stored::last_primary::LastPrimary;
 use crate::msg;
@@ -30,20 +29,10 @@ impl Fleet {
         for inventory in self.inventories() {
             for (name, host) in self.unclaimed_on(inventory) {
                 let subject = Subject::DomainOrResource(name.to_string());
-                let is_reported = reported
-                    .iter()
-                    .any(|domu| was_disk_of(inventory, name, domu));
-                if counts(host)
-                    && !is_reported
-                    && problems.iter().all(|known| known.subject != subject)
-                {
+                let is_reported = reported.iter().any(|it| was_disk_of(inventory, name, it));
+                if counts(host) && !is_reported && problems.iter().all(|it| it.subject != subject) {
                     let note = self.note_of_unclaimed(name, host, &inventory.host);
-                    problems.push(Finding::new(
-                        subject,
-                        "unclaimed-disk",
-                        Severity::Critical,
-                        note,
-                    ));
+                    problems.push(Finding::critical(subject, "unclaimed-disk", note));
                 }
             }
         }
@@ -67,12 +56,7 @@ impl Fleet {
                         Advice::Fix(connect::command_to_bring_up(name, Some(configured)));
                     let advice = connect::guard_adjust_advice(bring_up, Some(configured), None);
                     let note = Note::new(what, [advice.on(host).as_seen_from(&self.here.host)]);
-                    problems.push(Finding::new(
-                        domu,
-                        "down-with-its-replica",
-                        Severity::Critical,
-                        note,
-                    ));
+                    problems.push(Finding::critical(domu, "down-with-its-replica", note));
                 }
             }
         }
@@ -97,8 +81,8 @@ impl Fleet {
         let judged = BTreeSet::from_iter(disks.filter(|it| !it.is_shared()).map(|it| it.name()));
         let mut problems = Vec::new();
         for (host, _) in self.missing_hosts() {
-            let mut senders = inventories.iter().flat_map(|it| it.received_lists.keys());
-            let is_known = senders.any(|sender| sender.same_host(host));
+            let mut lists = inventories.iter().map(|it| &it.received_lists);
+            let is_known = lists.any(|it| it.contains_key(host));
             if is_known || !counts(host) || !self.may_be_dead(host) {
                 continue;
             }
@@ -119,12 +103,12 @@ impl Fleet {
                 let advice = msg!(
                     "Fail each of them over. If no domU needs a resource, take it out of drbd.conf."
                 );
-                let subject = Subject::Host(host.clone());
+                let note = Note::new(what, [Advice::Do(advice)]);
                 problems.push(Finding::new(
-                    subject,
+                    host,
                     "unknown-guests",
                     Severity::Unknown,
-                    Note::new(what, [Advice::Do(advice)]),
+                    note,
                 ));
             }
         }
@@ -162,7 +146,7 @@ impl Fleet {
                 continue;
             }
             // Another pair of hosts may have a resource of the same name.
-            let configured = standby.configured.iter().find(|it| it.resource == *name);
+            let configured = standby.resource_config(name);
             let mut with_replica = self.inventories().into_iter().filter(|other| {
                 other.host == standby.host || configured.is_some_and(|it| it.has_host(&other.host))
             });
@@ -185,10 +169,8 @@ fn may_have_used(host: &HostName, configured: &ResourceConfig, standby: &Invento
         return false;
     }
     let is_primary_here = replica.is_some_and(|it| it.role == Role::Primary);
-    match (
-        is_primary_here,
-        replica.is_some_and(Replica::peer_is_primary),
-    ) {
+    let is_primary_on_peer = replica.is_some_and(Replica::peer_is_primary);
+    match (is_primary_here, is_primary_on_peer) {
         (true, true) => false,
         (false, false) => !standby.last_primaries.contains_key(name),
         // On a shared resource, the failover has named each volume that it had to leave.
@@ -224,7 +206,7 @@ impl<'a> Domu<'a> {
         let exclusive = self.disks().filter(|disk| disk.is_exclusive());
         exclusive
             .filter_map(|disk| disk.last_primary)
-            .filter(|last| self.answer_status(&last.host) != AnswerStatus::Answered)
+            .filter(|last| !self.has_answered(&last.host))
     }
 
     /// Why its config on `standby` may be out of date: the `dead` hosts were not using one of its
@@ -242,7 +224,7 @@ impl<'a> Domu<'a> {
         let mut disks = on_standby.exclusive_disks();
         let idle = disks.find(|disk| disk.last_primary.is_none_or(LastPrimary::has_let_go))?;
         let mut unclaimed = fleet.unclaimed_on(fleet.inventory_of(standby)?);
-        unclaimed.retain(|(_, host)| has_host(dead, host));
+        unclaimed.retain(|(_, host)| dead.contains(host));
         let (_, host) = unclaimed.first()?;
         let what = msg!(
             "its config may be out of date: {} was not using DRBD {}, but was using {}, which no config names",

@@ -15,13 +15,12 @@
 
 pub(super) use super::domu::Domu;
 
-use super::hosts::AnswerStatus;
 use super::on_host::{DiskOnHost, DomuOnHost};
 use crate::core::drbd::Role;
 use crate::core::drbd::links::DrbdLink;
 use crate::core::report::names::{HostName, sole};
 use crate::core::report::xen::Domain;
-use crate::core::stored::state_file::MigrationState;
+use crate::core::stored::state_file::{MigrationState, StateEntry};
 
 /// Where a domU is, as far as the answers show.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -69,11 +68,7 @@ impl Location<'_> {
 impl<'a> Domu<'a> {
     /// Where the domU is, by the list at the top.
     pub(super) fn locate(&self) -> Location<'a> {
-        let running: Vec<_> = self
-            .hosts
-            .iter()
-            .filter_map(|on_host| Some((on_host.host, on_host.running_domain()?)))
-            .collect();
+        let running = Vec::from_iter(self.runners().map(|(on, domain)| (on.host, domain)));
         match running[..] {
             [] => {}
             [(host, domain)] => return Location::On(host, domain),
@@ -95,9 +90,7 @@ impl<'a> Domu<'a> {
         let recorded = self.recorded_host(&possible_links);
         // Of the hosts with a domain that a migration has left, the source is preferred.
         let host_with_leftover = self
-            .hosts
-            .iter()
-            .filter(|on_host| !on_host.domains.is_empty())
+            .hosts_with_domain()
             .min_by_key(|on_host| (!on_host.has_state(MigrationState::Leaving), on_host.host));
         let primary = self.link_to_unseen_primary();
         // An unseen host that is Primary has the domU, unless a migration has left a domain on
@@ -105,10 +98,8 @@ impl<'a> Domu<'a> {
         if let (Some(link), None) = (primary, host_with_leftover) {
             // The link has no certain host if drbd.conf names none for it, or several. Then a state
             // file may name the host, or only one host is left that has not answered.
-            let host = link
-                .host()
-                .or(recorded)
-                .or_else(|| self.only_unanswered_host());
+            let unanswered = Vec::from_iter(self.unanswered_hosts().map(|(host, _)| host));
+            let host = link.host().or(recorded).or(sole(&unanswered).copied());
             return Location::PrimaryOn(host.cloned());
         }
         if let Some(host) = recorded {
@@ -131,9 +122,9 @@ impl<'a> Domu<'a> {
     /// Where a domU is if no disk with a link tells which hosts could have it.
     fn locate_without_links(&self) -> Location<'a> {
         // Any host could have it, so it is unknown as long as one has not answered.
-        let unanswered = self.all_unanswered_hosts();
+        let unanswered = Vec::from_iter(self.unanswered_hosts().map(|(host, _)| host.clone()));
         if !unanswered.is_empty() {
-            return Location::Unknown(unanswered.into_iter().cloned().collect());
+            return Location::Unknown(unanswered);
         }
         // The domU may be on DRBD after all, with a disk that this host fails to show. If no other
         // host shows the domU either, nothing names the hosts that could have it.
@@ -151,16 +142,14 @@ impl<'a> Domu<'a> {
     /// The unseen host on which a state file has the domU, unless DRBD contradicts that.
     fn recorded_host(&self, possible_links: &[&DrbdLink<'_>]) -> Option<&'a HostName> {
         // `Visiting` and `Cleanup` put the domU on the entry's own host, not on the one that it names.
-        let host = self
+        let is_away = |it: &&StateEntry| {
+            !matches!(it.state, MigrationState::Visiting | MigrationState::Cleanup)
+        };
+        let mut recorded = self
             .state_entries()
-            .filter(|entry| {
-                !matches!(
-                    entry.state,
-                    MigrationState::Visiting | MigrationState::Cleanup
-                )
-            })
-            .map(|entry| &entry.host)
-            .find(|host| self.answer_status(host) != AnswerStatus::Answered)?;
+            .filter(is_away)
+            .map(|entry| &entry.host);
+        let host = recorded.find(|host| !self.has_answered(host))?;
         self.does_drbd_allow(host, possible_links).then_some(host)
     }
 
@@ -184,14 +173,8 @@ impl<'a> Domu<'a> {
         }
         // The possible links lead to other hosts. That alone proves nothing: the domU may have been
         // forwarded to a host that DRBD here does not know.
-        let is_seen_secondary = self
-            .disks()
-            .any(|disk| disk.link_to(host).is_some_and(DrbdLink::is_secondary));
-        !is_seen_secondary
-    }
-
-    fn only_unanswered_host(&self) -> Option<&'a HostName> {
-        sole(&self.all_unanswered_hosts()).copied()
+        let mut links = self.disks().filter_map(|disk| disk.link_to(host));
+        !links.any(DrbdLink::is_secondary)
     }
 }
 

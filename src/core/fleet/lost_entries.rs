@@ -55,8 +55,7 @@ impl Fleet {
     /// The note that `home_name` has lost its entry of this domU, if it has. That explains why a
     /// command about the domU fails.
     pub(crate) fn lost_entry_note(&self, home_name: &HostName, domu: &DomuName) -> Option<Note> {
-        let mut inventories = self.inventories().into_iter();
-        let home = inventories.find(|inventory| inventory.host.same_host(home_name))?;
+        let home = self.inventory_of(home_name)?;
         if !self.domus_with_lost_entry(home).contains(domu) {
             return None;
         }
@@ -71,7 +70,7 @@ impl Fleet {
         &'a self,
         home: &'a Inventory,
     ) -> BTreeSet<&'a DomuName> {
-        let mut lost = self.candidates_by_own_list(home, &home.listed_domus);
+        let mut lost = self.candidates_by_own_list(home);
         // The candidates are the domUs that seem to belong to `home`, and not to have been removed
         // on purpose. This second filter checks that the entry is really gone. Nothing is lost if
         // `home` still has the domU in its state file or table, or another host is its home now.
@@ -85,11 +84,7 @@ impl Fleet {
 
     /// The domUs whose entry may be lost: another host takes `home` for their home, but its own
     /// list has no record of them, not even that they were removed.
-    fn candidates_by_own_list<'a>(
-        &'a self,
-        home: &'a Inventory,
-        own_list: &BTreeSet<DomuName>,
-    ) -> BTreeSet<&'a DomuName> {
+    fn candidates_by_own_list<'a>(&'a self, home: &'a Inventory) -> BTreeSet<&'a DomuName> {
         let mut domus = BTreeSet::new();
         // What the hosts that have answered know of `home`.
         for other in self.inventories() {
@@ -100,7 +95,7 @@ impl Fleet {
         domus.extend(home.domus_that_others_keep_for_it());
         // Any record in the own list, even a removed one, shows that `home` has not forgotten the
         // domU.
-        domus.retain(|domu| !own_list.contains(*domu));
+        domus.retain(|domu| !home.listed_domus.contains(*domu));
         domus
     }
 
@@ -146,17 +141,12 @@ impl Inventory {
     pub(crate) fn domus_kept_for(&self, home: &HostName) -> Vec<&DomuName> {
         let mut domus = Vec::new();
         for entry in &self.state_entries {
-            if entry.state == MigrationState::Visiting && entry.home_for(&self.host).same_host(home)
-            {
+            if entry.state == MigrationState::Visiting && entry.home_for(&self.host) == home {
                 domus.push(&entry.domu);
             }
         }
         for (domu, takeover) in &self.taken_over {
-            if takeover
-                .home
-                .as_ref()
-                .is_some_and(|their_home| their_home.same_host(home))
-            {
+            if takeover.home.as_ref() == Some(home) {
                 domus.push(domu);
             }
         }
@@ -168,8 +158,7 @@ impl Inventory {
         let lists = || self.received_lists.values();
         let mut domus = Vec::new();
         for (domu, listed) in lists().flat_map(DomuList::current_records) {
-            let home = listed.home.as_ref();
-            let is_kept_for_this_host = home.is_some_and(|home| home.same_host(&self.host));
+            let is_kept_for_this_host = listed.home.as_ref() == Some(&self.host);
             // A host whose list has a table entry for the domU is its home now.
             if is_kept_for_this_host && !lists().any(|list| list.has_entry(domu)) {
                 domus.push(domu);

@@ -7,9 +7,7 @@
 //! 9 can show all disks as connected and in order, although one has an older *data generation* (its
 //! current UUID). That shows only when the generations that the hosts report are compared.
 
-use super::location::Domu;
-use super::on_host::{DiskOnHost, DomuOnHost};
-use super::problem::{DomuProblem, Problem};
+use super::{DiskOnHost, Domu, DomuOnHost, DomuProblem, Problem};
 use crate::core::drbd::links::DrbdLink;
 use crate::core::drbd::{Peer, ResourceConfig};
 use crate::core::replication::mismatch::{self, HostReplica, ReplicaMismatch};
@@ -21,11 +19,10 @@ use crate::msg;
 impl<'a> Domu<'a> {
     /// The disagreements between the replicas of the hosts that have answered.
     pub(crate) fn mismatches(&self) -> Vec<ReplicaMismatch<'a>> {
-        let resources = self.replicas_by_resource();
-        let found = resources
-            .iter()
-            .flat_map(|it| mismatch::find_mismatches(it));
-        found.collect()
+        let resources = self.replicas_by_resource().into_iter();
+        resources
+            .flat_map(|it| mismatch::find_mismatches(&it))
+            .collect()
     }
 
     /// Why the domU must not start on `host`, if another replica may have writes that its own lacks.
@@ -70,12 +67,10 @@ impl<'a> Domu<'a> {
             if !may_have_hidden_mismatch(disk) {
                 continue;
             }
-            let links_in_sync = disk
-                .links
-                .iter()
-                .filter(|link| link.peer.is_some_and(Peer::is_in_sync));
+            let links = disk.links.iter();
+            let links_in_sync = links.filter(|link| link.peer.is_some_and(Peer::is_in_sync));
             for host in links_in_sync.filter_map(DrbdLink::host) {
-                let peer_disk = self.on(host).and_then(|on_host| on_host.disk(disk.name()));
+                let peer_disk = self.disk_on(host, disk.name());
                 if lacks_generation(disk) || peer_disk.is_none_or(lacks_generation) {
                     found.push((disk.name(), host.clone()));
                 }
@@ -86,23 +81,17 @@ impl<'a> Domu<'a> {
 
     /// Whether a host has failed to read a data generation that is needed for a comparison.
     pub(crate) fn has_unread_generation(&self) -> bool {
-        self.hosts
-            .iter()
-            .flat_map(|on_host| &on_host.disks)
+        self.disks()
             .any(|disk| lacks_generation(disk) && may_have_hidden_mismatch(disk))
     }
 
     /// Where `recover` is best run for a mismatch: where the domU runs, else at its home, else on a
     /// host with its config. The source comes last, because it may not know the domU.
     pub(crate) fn host_to_repair_on(&self, mismatch: &ReplicaMismatch<'a>) -> &'a HostName {
-        let home = self.home().and_then(|home| self.on(home));
         let with_config = self.hosts.iter().find(|on_host| on_host.has_config);
         // A host without a key sees only the mismatches of its own disk.
-        let best = self
-            .current_host()
-            .filter(|on_host| on_host.can_ask_others())
-            .or(home)
-            .or(with_config);
+        let current = self.current_host().filter(|it| it.can_ask_others());
+        let best = current.or(self.home_if_answered()).or(with_config);
         best.map_or(mismatch.source.host, |on_host| on_host.host)
     }
 
@@ -117,9 +106,8 @@ impl<'a> Domu<'a> {
                 continue;
             }
             reported.push(target);
-            let Note { what, advice } = mismatch.note(&self.name);
             let host = self.host_to_repair_on(&mismatch);
-            let note = Note::new(what, advice.into_iter().map(|advice| advice.on(host)));
+            let note = mismatch.note(&self.name).on(host);
             let problem = if mismatch.generations_differ() {
                 Problem::GenerationsDiffer(note)
             } else {
@@ -165,10 +153,8 @@ impl<'a> Domu<'a> {
                     "not replicated to {}, whose disk is only Consistent",
                     link.display_name()
                 );
-                problems.push(Problem::OutOfSync(Note::new(
-                    what,
-                    [Advice::recover(&self.name)],
-                )));
+                let recover = Advice::recover(&self.name);
+                problems.push(Problem::OutOfSync(Note::new(what, [recover])));
             }
         }
         problems

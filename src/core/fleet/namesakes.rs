@@ -55,11 +55,8 @@ impl Namesake {
 
 /// Takes the namesakes out of `hosts`, and returns them.
 pub(super) fn separate(hosts: &mut [DomuOnHost<'_>], fleet: Option<&Fleet>) -> Vec<Namesake> {
-    let Some(first) = hosts
-        .iter()
-        .find(|on| !resources_of(on).is_empty())
-        .cloned()
-    else {
+    let first = hosts.iter().find(|on| !resources_of(on).is_empty());
+    let Some(first) = first.cloned() else {
         return Vec::new();
     };
     let is_other = |on: &DomuOnHost<'_>| {
@@ -107,7 +104,7 @@ fn has_other_home(other: &DomuOnHost<'_>, own: &[DomuOnHost<'_>]) -> bool {
     let both_exist = !other.domains.is_empty() && own.iter().any(|on| !on.domains.is_empty());
     let home_of = if both_exist { home_by_files } else { home_by };
     match (home_of(own), home_of(std::slice::from_ref(other))) {
-        (Some(home), Some(other_home)) => !home.same_host(&other_home),
+        (Some(home), Some(other_home)) => home != other_home,
         _ => false,
     }
 }
@@ -202,22 +199,18 @@ impl Domu<'_> {
             resources: resources_of(on).into_iter().cloned().collect(),
             disk_hosts: on.links().flat_map(|link| link.hosts.clone()).collect(),
         };
-        let host = fleet
-            .here
-            .remembered
-            .host_with_new_namesake(on.host, &guest, |_| false)?;
-        let mut missing = fleet.missing_hosts();
-        missing.any(|(it, _)| it.same_host(host)).then_some(host)
+        let remembered = &fleet.here.remembered;
+        let host = remembered.host_with_new_namesake(on.host, &guest, |_| false)?;
+        fleet.is_missing(host).then_some(host)
     }
 
     /// Whether the record in the list of `sender` is that of a namesake.
     pub(super) fn is_namesake_in_list(&self, sender: &HostName, listed: &ListedDomu) -> bool {
         let resources: Vec<_> = self.disks().map(DiskOnHost::name).collect();
         // A guest that runs on other disks does not stand in for the listed one, whoever its home is.
-        let is_other = self
-            .current_host()
-            .is_some_and(|runner| !runner.host.same_host(sender) && !runner.disks.is_empty())
-            || home_by(&self.hosts).is_some_and(|home| !home.same_host(sender));
+        let runner = self.current_host();
+        let is_other = runner.is_some_and(|it| it.host != sender && !it.disks.is_empty())
+            || home_by(&self.hosts).is_some_and(|home| home != *sender);
         listed.is_from_home() && !listed.has_any_of(&resources) && is_other
     }
 }

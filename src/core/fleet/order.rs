@@ -4,19 +4,10 @@
 //! A disk job or a missing host has its place in that order too, but its command is on the line of
 //! a host.
 
-use super::problem::{DomuProblem, Problem};
-use super::{Domu, DomuOnHost, Location};
+use super::{Domu, DomuOnHost, DomuProblem, Location, Problem};
 use crate::core::drbd::Role;
 use crate::core::report::advice::Advice;
 use std::mem::discriminant;
-
-/// What comes before a problem, and has the command in its place.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Precedent {
-    OtherProblem,
-    DiskJob,
-    MissingHost,
-}
 
 /// The most urgent comes first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -33,7 +24,7 @@ pub(super) enum Urgency {
 
 impl DomuProblem {
     pub(crate) fn has_command(&self) -> bool {
-        self.advice().iter().any(Advice::is_action)
+        self.note.advice.iter().any(Advice::is_action)
     }
 }
 
@@ -47,35 +38,34 @@ impl Domu<'_> {
         for found in problems.iter_mut().filter(|found| found.has_command()) {
             let kind = (found.problem.traits().urgency, discriminant(&found.problem));
             if *first.get_or_insert(kind) != kind {
-                found.deferred_to = Some(Precedent::OtherProblem);
+                found.note.advice.clear();
+                found.cause = None;
             }
         }
         problems
     }
 
-    /// The disk job or the missing host for which the command of a problem would be refused.
-    pub(super) fn precedent_of(&self, on: &DomuOnHost<'_>, problem: &Problem) -> Option<Precedent> {
-        let is_unseen = matches!(
-            self.location,
-            Location::Unknown(_) | Location::ByStateFile(_)
-        );
+    /// Whether a disk job, a migration or a missing host is in the way of a problem's command.
+    pub(super) fn has_to_wait(&self, on: &DomuOnHost<'_>, problem: &Problem) -> bool {
         match problem {
-            Problem::StandAlone if self.is_disconnected_by_move(on) => Some(Precedent::DiskJob),
-            Problem::DrbdDown(_) | Problem::NotConnected { .. } if self.is_being_removed() => {
-                Some(Precedent::DiskJob)
+            Problem::StandAlone => {
+                // DRBD connects no third host beside two Primaries.
+                self.is_disconnected_by_move(on)
+                    || (self.is_third(on) && self.has_migration_with_two_primaries())
             }
-            // DRBD connects no third host beside two Primaries.
-            Problem::StandAlone if self.is_third(on) && self.has_migration_with_two_primaries() => {
-                Some(Precedent::OtherProblem)
-            }
+            Problem::DrbdDown(_) | Problem::NotConnected { .. } => self
+                .inventories()
+                .iter()
+                .any(|it| it.is_removing(&self.name)),
             // A host without its disks takes no mark.
-            Problem::MissedStop(_) if on.disks.is_empty() && self.has_unfinished_disk_job() => {
-                Some(Precedent::DiskJob)
+            Problem::MissedStop if on.disks.is_empty() && self.has_unfinished_disk_job() => true,
+            Problem::MissedStop => {
+                matches!(
+                    self.location,
+                    Location::Unknown(_) | Location::ByStateFile(_)
+                ) && !self.may_only_be_on_dead_hosts()
             }
-            Problem::MissedStop(_) if is_unseen && !self.may_only_be_on_dead_hosts() => {
-                Some(Precedent::MissingHost)
-            }
-            _ => None,
+            _ => false,
         }
     }
 
@@ -91,8 +81,8 @@ impl Domu<'_> {
             && replicas.any(|it| it.role == Role::Primary && it.peer_is_primary())
     }
 
-    fn is_disconnected_by_move(&self, on: &DomuOnHost<'_>) -> bool {
-        let hosts = self.fleet.map_or(Vec::new(), |it| it.inventories());
+    pub(super) fn is_disconnected_by_move(&self, on: &DomuOnHost<'_>) -> bool {
+        let hosts = self.inventories();
         let Some(own) = hosts.iter().find(|it| it.host == *on.host) else {
             return false;
         };
@@ -100,13 +90,8 @@ impl Domu<'_> {
         disks.all(|disk| own.awaits_new_replica(disk.name(), &hosts))
     }
 
-    fn is_being_removed(&self) -> bool {
-        let hosts = self.fleet.map_or(Vec::new(), |it| it.inventories());
-        hosts.iter().any(|it| it.is_removing(&self.name))
-    }
-
-    pub(super) fn has_unfinished_disk_job(&self) -> bool {
-        let hosts = self.fleet.map_or(Vec::new(), |it| it.inventories());
+    fn has_unfinished_disk_job(&self) -> bool {
+        let hosts = self.inventories();
         let mut disks = self.disks();
         disks.any(|disk| hosts.iter().any(|it| it.has_unfinished_job(disk.name())))
     }

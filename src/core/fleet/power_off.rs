@@ -2,7 +2,7 @@
 
 use crate::core::cluster::attributes::NodeAttributes;
 use crate::core::drbd::Replica;
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 
 use super::{DependencyFacts, Fleet, HostAnswer};
 use crate::core::inventory::{ANSWERS_PING, Inventory, Reachability};
@@ -10,14 +10,13 @@ use crate::core::report::advice::Advice;
 use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::{Exit, Failure};
 use crate::core::report::message::Message;
-use crate::core::report::names::{HostName, ResourceName, has_host, join, unique};
+use crate::core::report::names::{HostName, ResourceName, join, unique};
 use crate::msg;
 
 impl Fleet {
     /// Refuses unless the host has shown that it runs no guest, and no guest elsewhere needs it.
     pub(crate) fn check_may_lose_power(&self, host: &HostName) -> Result<(), Failure> {
-        let mut inventories = self.inventories().into_iter();
-        let Some(there) = inventories.find(|it| it.host.same_host(host)) else {
+        let Some(there) = self.inventory_of(host) else {
             let text = msg!("{} does not answer, so it may run domUs.", host);
             let failover = OwnCommand::FailoverByPower(host).as_fix_if(msg!("{} is dead", host));
             return Err(Failure::new(Exit::Unreachable, text).with_advice(failover));
@@ -41,10 +40,8 @@ impl Fleet {
         }
 
         if self.needs_vote_of(host) {
-            return refusal(
-                msg!("The cluster needs {} for its quorum.", host),
-                see_status,
-            );
+            let text = msg!("The cluster needs {} for its quorum.", host);
+            return refusal(text, see_status);
         }
 
         let seen_there = self.seen_from(there);
@@ -81,13 +78,7 @@ impl Fleet {
             host: self.here.host.clone(),
             answer: Ok(self.here.clone()),
         });
-        Fleet {
-            here: there.clone(),
-            others,
-            unrelated_hosts: Vec::new(),
-            probe_results: Vec::new(),
-            behind_witnesses: Vec::new(),
-        }
+        Fleet::new(there.clone(), others)
     }
 
     /// Refuses to switch off a host that is said to be dead, but answers this host or a witness.
@@ -105,10 +96,8 @@ impl Fleet {
                 host,
                 probe.witness
             );
-            (
-                text,
-                Advice::Do(msg!("Check the link from {}.", self.here.host)),
-            )
+            let check = msg!("Check the link from {}.", self.here.host);
+            (text, Advice::Do(check))
         } else {
             return Ok(());
         };
@@ -118,14 +107,7 @@ impl Fleet {
     /// Refuses if this host may be the one that is cut off: it reaches nobody, although there are
     /// other hosts than the dead ones.
     pub(crate) fn check_is_not_isolated(&self, dead: &[HostName]) -> Result<(), Failure> {
-        let counts_as_dead = |host: &HostName| {
-            has_host(dead, host)
-                || self
-                    .here
-                    .dead_hosts
-                    .iter()
-                    .any(|it| it.host.same_host(host))
-        };
+        let counts_as_dead = |host| dead.contains(host) || self.here.has_declared_dead(host);
         // DRBD shows nothing here: after a cut, it stays connected until its ping times out.
         let silent: Vec<&HostName> = self
             .unanswered_hosts()
@@ -160,24 +142,22 @@ impl Fleet {
         host: &HostName,
         notes: &NodeAttributes,
     ) -> Vec<&ResourceName> {
-        let mut has_good_disk = BTreeMap::new();
+        let (mut resources, mut good) = (BTreeSet::new(), BTreeSet::new());
         for inventory in self.inventories() {
-            for configured in inventory
-                .configured
-                .iter()
+            let configured = inventory.configured.iter();
+            for name in configured
                 .filter(|it| it.may_have_host(host))
+                .map(|it| &it.resource)
             {
-                let is_good = inventory
-                    .replica(&configured.resource)
-                    .is_some_and(Replica::is_up_to_date)
-                    && notes
-                        .why_old(&inventory.host, &configured.resource)
-                        .is_none();
-                *has_good_disk.entry(&configured.resource).or_default() |= is_good;
+                resources.insert(name);
+                if inventory.replica(name).is_some_and(Replica::is_up_to_date)
+                    && notes.why_old(&inventory.host, name).is_none()
+                {
+                    good.insert(name);
+                }
             }
         }
-        has_good_disk.retain(|_, is_good: &mut bool| !*is_good);
-        has_good_disk.into_keys().collect()
+        resources.difference(&good).copied().collect()
     }
 
     /// What still comes from a host that does not answer, as from a hung one.

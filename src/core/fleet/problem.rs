@@ -5,22 +5,21 @@
 //! A [`DomuProblem`] ties a problem to a domU and to the host on which it is seen. In this file
 //! *here* and *this host* mean that host, which need not be the one where the command is typed.
 
-use super::Namesake;
-use super::causes::SeenCause;
-use super::disk_diagnosis::ChoiceOfSide;
-use super::order::{Precedent, Urgency};
+use super::order::Urgency;
+use super::{Cause, Namesake};
+use crate::core::drbd::Suspension;
 use crate::core::drbd::links::DrbdLink;
-use crate::core::drbd::{Connection, Suspension};
 use crate::core::host_facts::lock_holder::LockHolder;
 use crate::core::host_facts::network::LostUplink;
-use crate::core::replication::connect::ConnectRefusal;
 use crate::core::replication::shared::SharedSplitBrain;
-use crate::core::report::advice::{Advice, Note};
+use crate::core::report::advice::Note;
 use crate::core::report::finding::Severity::{self, Critical, Unknown, Warning};
+use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, HostName, ResourceName};
-use crate::core::report::xen::{Domain, Toolstack};
+use crate::core::report::xen::Domain;
 use crate::core::stored::stale_generations::OldGeneration;
 use crate::core::stored::state_file::{Moment, StateEntry};
+use std::fmt;
 use std::net::IpAddr;
 use strum::{IntoStaticStr, VariantNames};
 
@@ -29,25 +28,12 @@ use strum::{IntoStaticStr, VariantNames};
 pub struct DomuProblem {
     pub domu: DomuName,
     pub host: HostName,
-    pub toolstack: Toolstack,
     pub problem: Problem,
-    /// How the domU gets started on that host.
-    pub(super) how_to_start: Advice,
-    pub(super) is_in_maintenance: bool,
-    /// What has to be solved before this problem gets a command.
-    pub(super) deferred_to: Option<Precedent>,
-    /// What stands for `recover`, which may have to wait for another host.
-    pub(super) how_to_recover: Vec<Advice>,
-    /// Why the usual advice, which connects DRBD, must not be followed.
-    pub(super) connect_refusal: Option<ConnectRefusal>,
-    /// The usual advice attaches a disk between two others that are disconnected from each other.
-    /// DRBD could pass the data of one side on to the other.
-    pub(super) would_bridge_a_split: bool,
-    /// Two hosts have written without each other.
-    pub(super) has_writers_apart: bool,
-    /// The host that may have the only good disk has answered.
-    pub(super) is_peer_up: bool,
-    pub(super) choice_of_side: Option<ChoiceOfSide>,
+    /// Its words and advice, for a reader on `host`.
+    pub(super) note: Note,
+    /// The cause that other domUs may have too, and the resource that it concerns here. `None` also
+    /// if the usual fix for that cause is not safe for this domU, or not yet due.
+    pub(crate) cause: Option<(Cause, Option<ResourceName>)>,
 }
 
 /// Something that is wrong with a domU on one host. The name of a variant is its code in JSON.
@@ -55,9 +41,9 @@ pub struct DomuProblem {
 #[strum(serialize_all = "kebab-case")]
 pub enum Problem {
     // Where the domU is.
-    RunningTwice(Vec<DuplicateDomain>),
+    RunningTwice,
     /// The domU was seen on two hosts, but a migration may have ended between their answers.
-    SeenTwiceWhileMigrating(Vec<DuplicateDomain>),
+    SeenTwiceWhileMigrating,
     /// The domU runs here, where it should not, and a host that was not seen uses its disks.
     ProbablyRunningTwice(PeerName),
     /// The domU runs here, and DRBD is StandAlone towards a host that was not seen.
@@ -76,14 +62,9 @@ pub enum Problem {
     /// No domU, config or DRBD resource has this name.
     NotFound,
     Stopped,
-    /// The domU is stopped, and its best replicas are Outdated: they may lack its last writes.
-    StoppedWithOlderDisk {
-        resource: ResourceName,
-        /// The hosts on which the resource is Outdated.
-        outdated: Vec<HostName>,
-        /// How to attach a failed disk again, which may have those writes.
-        attach: Option<Advice>,
-    },
+    /// The domU is stopped, and its best replicas are Outdated: they may lack its last writes. They
+    /// are on the given hosts.
+    StoppedWithOlderDisk(ResourceName, Vec<HostName>),
     /// The domU's disks have gone back to what a dead host had.
     StoppedOnOldData(OldGeneration),
     /// The domU has not shut down after `stop`, or was created by hand since.
@@ -100,22 +81,16 @@ pub enum Problem {
     NotRunningHere,
 
     // The stop mark.
-    /// This host was not told of the domU's stop, and may start it. `stop` has to be repeated on
-    /// the given host.
-    MissedStop(HostName),
+    /// This host was not told of the domU's stop, and may start it.
+    MissedStop,
     /// This host was not told of the domU's start, and would keep it off in a failover.
-    MissedStart {
-        /// The host on which `start` has to be repeated.
-        repeat_on: HostName,
-        is_running: bool,
-    },
-    /// The stop mark on this host cannot be read. The string says why. A `stop` or `start` on the
-    /// given host would write it anew.
-    DamagedStopMark(String, HostName),
+    MissedStart,
+    /// The stop mark on this host cannot be read. The string says why.
+    DamagedStopMark(String),
 
     // The state file.
-    /// A migration to or from the given host was interrupted.
-    Interrupted(HostName, Interruption),
+    /// A migration to or from the given host was interrupted. The message says what it has left.
+    Interrupted(HostName, Message),
     /// A migration has not been cleaned up: these resources are still in dual-primary mode.
     CleanupPending {
         dual_primary_resources: Vec<ResourceName>,
@@ -198,15 +173,14 @@ pub enum Problem {
     CannotStart(Note),
     NotConnected {
         peer: PeerName,
-        effect: LinkEffect,
+        /// What the lost connection means on this host.
+        effect: Message,
+        /// The domU is not running here, although this is its home and no migration took it away.
+        is_missing_from_home: bool,
         fix: LinkFix,
     },
-    LocalDiskFailed {
-        resource: ResourceName,
-        /// The peer whose disk is used instead.
-        peer: PeerName,
-        can_migrate: bool,
-    },
+    /// The disk here has failed, and that of the given peer is used instead.
+    LocalDiskFailed(ResourceName, PeerName),
     /// The domU reaches no usable disk, not even one with older data.
     NoDiskLeft(ResourceName),
     /// The disk here is Inconsistent, and reaches no good one.
@@ -262,14 +236,6 @@ pub enum Problem {
     },
 }
 
-/// One of the domains of a domU that runs twice.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct DuplicateDomain {
-    pub host: HostName,
-    pub toolstack: Toolstack,
-    pub id: u32,
-}
-
 /// The other end of a DRBD connection.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PeerName {
@@ -286,16 +252,10 @@ impl PeerName {
     }
 }
 
-/// What an interrupted migration has left on one of its hosts.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Interruption {
-    RunningOnSource,
-    FrozenOnSource,
-    /// The source has no domain that runs, and the target is Primary.
-    HandedOver,
-    NotOnSource,
-    RunningOnTarget,
-    NotOnTarget,
+impl fmt::Display for PeerName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.display_name)
+    }
 }
 
 /// How to fix a resource that is Primary on a host where it should not be.
@@ -308,24 +268,6 @@ pub enum PrimaryFix {
     AwaitNamelessDomain,
     /// The domU is here, and may be running on this peer as well.
     Inspect(PeerName),
-}
-
-/// What a lost connection means on one of its hosts.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum LinkEffect {
-    /// The domU runs here, and has one copy.
-    NotReplicated {
-        state: Connection,
-        /// `None` if that is not known.
-        since: Option<Moment>,
-        /// The other host answers that its replica is Outdated.
-        is_peer_outdated: bool,
-    },
-    /// The domU runs here, and a third host gets its writes. The string is its name for messages.
-    StillReplicatedTo(String),
-    /// The domU is not running here, although this is its home and no migration took it away.
-    NotAtHome,
-    Other,
 }
 
 /// How to fix a lost connection.
@@ -347,7 +289,6 @@ pub(super) struct Traits<'a> {
     pub urgency: Urgency,
     /// `None`: critical if the domU is down, and else a warning.
     pub severity: Option<Severity>,
-    pub cause: Option<SeenCause<'a>>,
     /// The resource that its advice connects. `Domu::problem_on` asks whether that is safe.
     pub resource_to_connect: Option<&'a ResourceName>,
     /// The resource whose failed disk its advice attaches, which may not be safe either.
@@ -414,9 +355,9 @@ impl Problem {
 
     /// The arms are grouped by their [`Urgency`].
     pub(super) fn traits(&self) -> Traits<'_> {
-        use {InCheck::*, SeenCause::*, Trait::*, Urgency::*};
+        use {InCheck::*, Trait::*, Urgency::*};
         match self {
-            Self::RunningTwice(_) => DataInDanger.with(&[NeedsPerson, SameEverywhere]),
+            Self::RunningTwice => DataInDanger.with(&[NeedsPerson, SameEverywhere]),
             Self::SharedSplit(_) => DataInDanger.with(&[Recover, SameEverywhere]),
             Self::ProbablyRunningTwice(_) | Self::MayRunTwice(_) => {
                 DataInDanger.with(&[Recover, SuspectedTwice])
@@ -428,11 +369,13 @@ impl Problem {
             | Self::SecondWriter(..)
             | Self::GenerationsDiffer(_) => DataInDanger.with(&[]),
             Self::RunningOnSecondary(_) => DataInDanger.with(&[]).check(LastFault("drbd")),
-            Self::NoDiskLeft(resource) => DataInDanger.with(&[Outage]).attaches(resource),
-            Self::OnlyOlderDisk { resource, .. } => DataInDanger.with(&[Outage]).attaches(resource),
+            Self::NoDiskLeft(resource) | Self::OnlyOlderDisk { resource, .. } => {
+                DataInDanger.with(&[Outage]).attaches(resource)
+            }
             Self::NoDiskReached(..) => DataInDanger.with(&[Outage, Hang]),
-            Self::ResyncSourceLost(_) => DataInDanger.with(&[Outage]),
-            Self::OnlyDiskDisconnected(..) => DataInDanger.with(&[Outage]),
+            Self::ResyncSourceLost(_) | Self::OnlyDiskDisconnected(..) => {
+                DataInDanger.with(&[Outage])
+            }
 
             Self::Interrupted(..) => UnfinishedMigration.with(&[Recover, Outage]),
             Self::SecondDomain(_) => UnfinishedMigration.with(&[Recover, SameEverywhere]),
@@ -447,11 +390,12 @@ impl Problem {
             Self::LockHolderSuspended(..) => UnfinishedMigration.with(&[]),
             Self::CleanupPending { waits_for, .. } => match waits_for {
                 None => UnfinishedMigration.with(&[Recover]),
-                Some(host) => StateEntry.with(&[Recover]).cause(WaitsFor(host)),
+                Some(_) => StateEntry.with(&[Recover]),
             },
 
-            Self::DrbdDown(name) => DiskNotFree.with(&[]).connects(name).cause(DrbdDown),
-            Self::AddressMissing(name, ..) => DiskNotFree.with(&[]).connects(name),
+            Self::DrbdDown(name) | Self::AddressMissing(name, ..) => {
+                DiskNotFree.with(&[]).connects(name)
+            }
             Self::DiskLate(name, _) => DiskNotFree.with(&[]).attaches(name),
             Self::DiskUsedBy(..) | Self::PrimaryWithoutDomu(_, PrimaryFix::AwaitNamelessDomain) => {
                 DiskNotFree.with(&[DiskHeld])
@@ -465,7 +409,7 @@ impl Problem {
             | Self::NotRunningHere
             | Self::StoppedOrRebootingAway(_)
             | Self::CannotStart(_) => Down.with(&[Outage, OnlyAStop]),
-            Self::StoppedWithOlderDisk { .. } => Down.with(&[Outage, SameEverywhere]),
+            Self::StoppedWithOlderDisk(..) => Down.with(&[Outage, SameEverywhere]),
             Self::StoppedOnOldData(_) => Down.with(&[Outage, SameEverywhere]),
             Self::Crashed(_)
             | Self::Paused
@@ -479,26 +423,30 @@ impl Problem {
             } => Down
                 .with(&[Outage, Recover, Hang, SameEverywhere])
                 .always(Critical),
-            Self::NotConnected { peer, effect, fix } => {
-                // An outage has no common cause, because the joined text would not tell of it.
-                let is_not_at_home = *effect == LinkEffect::NotAtHome;
-                let others: &[Trait] = if is_not_at_home { &[Outage] } else { &[] };
-                match fix {
-                    LinkFix::Failover => Down.with(others),
-                    _ if is_not_at_home => Other.with(others),
-                    LinkFix::RepairLink => Other.with(others).cause(LostLink(peer)),
-                    LinkFix::Rebuild(name, host) => Other.with(others).cause(Blank(host, name)),
-                    LinkFix::Nothing => Other.with(others),
-                }
+            Self::NotConnected {
+                is_missing_from_home,
+                fix,
+                ..
+            } => {
+                let urgency = if *fix == LinkFix::Failover {
+                    Down
+                } else {
+                    Other
+                };
+                urgency.with(if *is_missing_from_home {
+                    &[Outage]
+                } else {
+                    &[]
+                })
             }
 
             Self::VisitorGone(_) => StateEntry.with(&[Recover, Outage, OnlyAStop]),
 
-            Self::MissedStop(_) | Self::MissedStart { .. } => StopMark.with(&[SameEverywhere]),
+            Self::MissedStop | Self::MissedStart => StopMark.with(&[SameEverywhere]),
             Self::DamagedStopMark(..) | Self::RunningButKeptOff => StopMark.with(&[]),
 
             // The next check tells whether it really runs twice.
-            Self::SeenTwiceWhileMigrating(_) => {
+            Self::SeenTwiceWhileMigrating => {
                 Other.with(&[NeedsPerson, SameEverywhere]).always(Warning)
             }
             Self::TwoHomes(..) => Other
@@ -506,7 +454,7 @@ impl Problem {
                 .check(Warn("table")),
             Self::Namesake(_) => Other.with(&[SameEverywhere]).check(LastFault("name")),
             Self::SharedNotPromoted(..) => Other.with(&[SameEverywhere]),
-            Self::PeerNotNotified(host) => Other.with(&[Recover]).cause(WaitsFor(host)),
+            Self::PeerNotNotified(_) => Other.with(&[Recover]),
             Self::NoUplink { is_cut_off, .. } => Traits {
                 severity: is_cut_off.then_some(Critical),
                 ..Other.with(&[SameEverywhere]).check(Fault("bridges"))
@@ -514,14 +462,10 @@ impl Problem {
             Self::TiebreakerStandAlone(name, _)
             | Self::DualPrimaryLeftEnabled(name)
             | Self::NotAdjusted(name, _) => Other.with(&[]).connects(name),
-            Self::LocalDiskFailed { resource, .. } => Other
-                .with(&[])
-                .attaches(resource)
-                .cause(FailedDisk)
-                .check(OwnFault("drbd")),
-            Self::PeerDiskFailed { resource, peer, .. } => {
-                Other.with(&[]).attaches(resource).cause(FailedDiskOf(peer))
+            Self::LocalDiskFailed(resource, _) => {
+                Other.with(&[]).attaches(resource).check(OwnFault("drbd"))
             }
+            Self::PeerDiskFailed { resource, .. } => Other.with(&[]).attaches(resource),
             Self::ResyncStuck { .. } => Other.with(&[Recover, Hang, SameEverywhere]),
             Self::ResyncStalled(..) => Other.with(&[Hang]),
             Self::ReadError(_) => Other.with(&[]).always(Unknown),
@@ -531,7 +475,7 @@ impl Problem {
             | Self::OutOfSync(_)
             | Self::UnreadableConfig { .. } => Other.with(&[]),
 
-            Self::StartedElsewhere => AwayFromHome.with(&[SameEverywhere]).cause(StartedAway),
+            Self::StartedElsewhere => AwayFromHome.with(&[SameEverywhere]),
             Self::RehomedWhileAway { .. } => AwayFromHome
                 .with(&[Recover, SameEverywhere])
                 .check(Warn("table")),
@@ -545,7 +489,6 @@ impl Urgency {
         Traits {
             urgency: self,
             severity: (self == Urgency::DataInDanger).then_some(Critical),
-            cause: None,
             resource_to_connect: None,
             resource_to_attach: None,
             in_check: None,
@@ -557,11 +500,6 @@ impl Urgency {
 impl<'a> Traits<'a> {
     fn always(mut self, severity: Severity) -> Self {
         self.severity = Some(severity);
-        self
-    }
-
-    fn cause(mut self, cause: SeenCause<'a>) -> Self {
-        self.cause = Some(cause);
         self
     }
 

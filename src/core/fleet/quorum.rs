@@ -47,11 +47,8 @@ impl DiskOnHost<'_> {
         // Absent disks lose their votes if all of them are Outdated. So the quorum is only at risk
         // if one of them is not.
         let mut has_absent_voter = false;
-        for link in self
-            .links
-            .iter()
-            .filter(|link| file.is_helped_to_quorum_by(&link.hosts))
-        {
+        let links = self.links.iter();
+        for link in links.filter(|link| file.is_helped_to_quorum_by(&link.hosts)) {
             let stays = link.is_connected() && !link.leads_to(dead);
             votes.add(link.is_diskless, stays);
             has_absent_voter |= !stays && !link.is_diskless && !link.is_outdated();

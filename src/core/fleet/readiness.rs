@@ -8,18 +8,15 @@ use crate::core::power::POWER_TAB;
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;
 use crate::core::report::finding::Subject;
-use crate::core::report::names::{HostName, has_host, join, unique};
+use crate::core::report::names::{HostName, join, unique};
 use crate::msg;
+use std::collections::BTreeMap;
 
 impl Fleet {
     /// Sorted, so that every host prints the same.
-    fn readiness_reports(&self) -> Vec<(&HostName, &Readiness)> {
-        let mut reports = Vec::new();
-        for (host, report) in self.cluster_reports() {
-            reports.push((host, &report.readiness));
-        }
-        reports.sort_by_key(|(host, _)| *host);
-        reports
+    fn readiness_reports(&self) -> BTreeMap<&HostName, &Readiness> {
+        let reports = self.cluster_reports();
+        reports.map(|(host, it)| (host, &it.readiness)).collect()
     }
 
     /// Whether the cluster would fence a host that crashed now, and begin its failover.
@@ -28,8 +25,8 @@ impl Fleet {
     }
 
     pub(crate) fn layout_limit(&self) -> Option<LayoutLimit> {
-        let (_, first) = *self.cluster_reports().first()?;
-        let reports = Vec::from_iter(self.readiness_reports().into_iter().map(|(_, it)| it));
+        let (_, first) = self.cluster_reports().next()?;
+        let reports = Vec::from_iter(self.readiness_reports().into_values());
         let layout = Layout {
             host_count: first.members.len(),
             has_watchdog: first.has_watchdog,
@@ -49,11 +46,9 @@ impl Fleet {
             ];
             problems.extend(notes.into_iter().flatten().map(|note| (host.into(), note)));
         }
-        problems.extend(
-            self.switch_faults()
-                .into_iter()
-                .map(|note| (Subject::Cluster, note)),
-        );
+        for note in self.switch_faults() {
+            problems.push((Subject::Cluster, note));
+        }
         problems
     }
 
@@ -66,23 +61,16 @@ impl Fleet {
     /// One note for all hosts that have found the same.
     fn switch_faults(&self) -> Vec<Note> {
         let reports = self.readiness_reports();
-        let mut seen = Vec::new();
-        let tables = Vec::from_iter(reports.iter().map(|(_, it)| *it));
+        let tables = Vec::from_iter(reports.values().copied());
         let mut notes = Vec::from_iter(swapped_lines(&tables));
-        for fault in reports.iter().flat_map(|(_, it)| &it.switch_faults) {
-            if seen.contains(&fault) || !self.is_online(&fault.host) {
-                continue;
-            }
-            seen.push(fault);
-            let finders = reports
-                .iter()
-                .filter(|(_, it)| it.switch_faults.contains(fault));
-            let askers = Vec::from_iter(finders.map(|(host, _)| *host));
+        let faults = unique(tables.iter().flat_map(|it| &it.switch_faults));
+        for fault in faults.into_iter().filter(|it| self.is_online(&it.host)) {
+            let mut finders = reports.clone();
+            finders.retain(|_, it| it.switch_faults.contains(fault));
+            let askers = Vec::from_iter(finders.into_keys());
+            let what = fault.describe(&join(&askers, ", "));
             let ask_again = OwnCommand::Check.as_fix_if(msg!("that is corrected"));
-            notes.push(Note::new(
-                fault.describe(&join(&askers, ", ")),
-                [ask_again.on(askers[0])],
-            ));
+            notes.push(Note::new(what, [ask_again.on(askers[0])]));
         }
         notes
     }
@@ -101,8 +89,8 @@ impl Fleet {
         let us = &self.here.host;
         let mut narrow = Vec::from_iter(&report.readiness.narrow_keys);
         // For our own key, its answer counts: its sshd may read another file.
-        if host != us && has_host(&report.members, us) {
-            narrow.retain(|other| !other.same_host(us));
+        if host != us && report.members.contains(us) {
+            narrow.retain(|other| *other != us);
             narrow.extend((!self.accepts_commands(host)).then_some(us));
         }
         narrow.sort();
@@ -115,29 +103,20 @@ impl Fleet {
 
     /// What the fence agents have said, each reason once.
     pub(super) fn why_fence_has_failed(&self, node: &ClusterNode) -> Vec<Advice> {
-        let mut reasons = Vec::new();
-        for (_, readiness) in self.readiness_reports() {
-            for failed in &readiness.failed_fences {
-                let is_meant =
-                    node.state == NodeState::Unclean && failed.host.same_host(&node.name);
-                let reason = Advice::Do(failed.why.to_message());
-                if is_meant && !reasons.contains(&reason) {
-                    reasons.push(reason);
-                }
-            }
-        }
-        reasons
+        let reports = self.readiness_reports().into_values();
+        let failed = reports.flat_map(|it| &it.failed_fences);
+        let meant = failed.filter(|it| node.state == NodeState::Unclean && it.host == node.name);
+        unique(meant.map(|it| Advice::Do(it.why.to_message())))
     }
 
     pub(super) fn table_problem(&self, host: &HostName, report: &ClusterReport) -> Option<Note> {
         // A watchdog needs no switches. But a table that only the others have was forgotten here.
         let is_forgotten = |other: &HostName| {
-            let mut reports = self.cluster_reports().into_iter();
-            report.switched_hosts.is_empty()
-                && reports.any(|(_, it)| has_host(&it.switched_hosts, other))
+            let mut tables = self.cluster_reports().map(|(_, it)| &it.switched_hosts);
+            report.switched_hosts.is_empty() && tables.any(|it| it.contains(other))
         };
         let mut lacking = report.members.clone();
-        lacking.retain(|other| other != host && !has_host(&report.switched_hosts, other));
+        lacking.retain(|other| other != host && !report.switched_hosts.contains(other));
         lacking.retain(|other| !report.has_watchdog || is_forgotten(other));
         let what = match &report.readiness.table_fault {
             Some(fault) => fault.to_note().what,

@@ -4,8 +4,7 @@
 //! * [`Domu::state_entry_correction`] corrects a state entry that names the wrong host. For
 //!   example, the entry says "away on beta", but the domU has since been started on gamma.
 
-use super::location::{Domu, Location};
-use super::on_host::DomuOnHost;
+use super::{Domu, DomuOnHost, Location};
 use crate::core::drbd::links::DrbdLink;
 use crate::core::report::names::{HostName, sole};
 use crate::core::stored::state_file::{MigrationState, StateEntry};
@@ -48,8 +47,7 @@ impl Domu<'_> {
     pub(crate) fn host_of_onward_migration(&self) -> Option<&HostName> {
         let here = self.here();
         here.sent_to()?;
-        let is_onward =
-            |entry: &StateEntry| entry.state.is_in_flight() && !entry.host.same_host(here.host);
+        let is_onward = |entry: &StateEntry| entry.state.is_in_flight() && entry.host != *here.host;
         let others = self.on_other_answering_hosts().iter();
         let ends = others.filter(|on_host| on_host.state_entry.is_some_and(is_onward));
         let end = ends.min_by_key(|on_host| !on_host.has_state(MigrationState::Leaving))?;
@@ -69,26 +67,19 @@ impl Domu<'_> {
             return None;
         }
         let host = self.location.host()?;
-        if !self.is_location_certain() {
-            return None;
-        }
         // The entry is right if the host that it names has the domU, or has forwarded it.
-        if !self.is_entry_outdated(here, entry) {
+        if !self.is_location_certain() || !self.is_entry_outdated(here, entry) {
             return None;
         }
-        let former_hosts = self
-            .hosts
-            .iter()
-            .filter(|on_host| {
-                on_host.has_state(MigrationState::Visiting) && on_host.domains.is_empty()
-            })
-            .map(|on_host| on_host.host.clone());
+        let is_former =
+            |it: &&DomuOnHost<'_>| it.has_state(MigrationState::Visiting) && it.domains.is_empty();
+        let former_hosts = self.hosts.iter().filter(is_former);
         Some(EntryCorrection {
             state_entry: StateEntry {
                 host: host.clone(),
                 ..entry.clone()
             },
-            former_hosts: former_hosts.collect(),
+            former_hosts: former_hosts.map(|it| it.host.clone()).collect(),
         })
     }
 
@@ -119,7 +110,7 @@ fn host_of_second_domain<'a>(domu: &'a Domu<'_>) -> Option<&'a HostName> {
 /// A host whose state file has an unfinished migration with this host.
 fn host_waiting_for_this_one<'a>(domu: &'a Domu<'_>) -> Option<&'a HostName> {
     let us = domu.here().host;
-    let is_waiting = |entry: &StateEntry| entry.is_unfinished() && entry.host.same_host(us);
+    let is_waiting = |entry: &StateEntry| entry.is_unfinished() && entry.host == *us;
     let mut others = domu.on_other_answering_hosts().iter();
     let waiting = others.find(|on_host| on_host.state_entry.is_some_and(is_waiting))?;
     Some(waiting.host)

@@ -3,12 +3,9 @@
 //! The tables then name the new home, but the state files still name the former one. `recover` ends
 //! that visit where the domU is.
 
-use super::location::Domu;
-use super::problem::{DomuProblem, Problem};
-use super::{DomuOnHost, Fleet};
+use super::{Domu, DomuOnHost, DomuProblem, Fleet, Problem};
 use crate::core::placement::is_own_entry;
-use crate::core::report::names::DomuName;
-use crate::core::report::names::HostName;
+use crate::core::report::names::{DomuName, HostName};
 use crate::core::stored::state_file::MigrationState;
 
 impl<'a> Domu<'a> {
@@ -47,9 +44,7 @@ impl<'a> Domu<'a> {
         if let Some(on_host) = self.on(home) {
             return on_host.has_state(MigrationState::Away) && on_host.table_hosts.is_none();
         }
-        let list = self
-            .fleet
-            .and_then(|fleet| fleet.here.received_lists.get(home));
+        let list = self.fleet.and_then(|it| it.here.received_lists.get(home));
         let listed = list.and_then(|list| list.current_record(&self.name));
         listed.is_some_and(|listed| !listed.is_from_home() && !listed.is_visitor)
     }

@@ -131,11 +131,8 @@ pub(crate) fn stalled_resyncs(
 /// For how many seconds the resyncs have not moved that may be stuck, by resource and peer.
 pub(crate) fn still_resyncs(progress: &[ResyncProgress], now: Moment) -> StillResyncs {
     let mut found = StillResyncs::new();
-    for ResyncProgress {
-        position, since, ..
-    } in progress
-    {
-        let seconds = now.0.saturating_sub(since.0);
+    for resync in progress {
+        let (position, seconds) = (&resync.position, now.0.saturating_sub(resync.since.0));
         if seconds >= LONGEST_DISPUTE.as_secs() {
             let of_resource = found.entry(position.resource.clone()).or_default();
             of_resource.insert(position.peer.clone(), seconds);

@@ -1,10 +1,7 @@
 //! Turns the problems of a domU into [`Finding`]s for monitoring, and decides how urgent each
 //! one is: a warning, critical, or unknown.
 
-use super::location::Domu;
-use super::problem::{DomuProblem, Problem};
-use super::state_column::DomuState;
-use super::verdict::Verdict;
+use super::{Domu, DomuProblem, DomuState, Problem, Verdict};
 use crate::core::report::advice::Note;
 use crate::core::report::command::OwnCommand;
 use crate::core::report::finding::{Finding, Severity, Subject};
@@ -44,7 +41,7 @@ impl DomuState {
             DomuState::Halted(state) => Note::from(msg!("not running ({})", state.to_message())),
             _ => Note::from(msg!("may be down ({})", self.cell().text)),
         };
-        Finding::new(domu, "down", Severity::Critical, note)
+        Finding::critical(domu, "down", note)
     }
 }
 

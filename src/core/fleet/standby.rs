@@ -29,9 +29,8 @@ impl<'a> Domu<'a> {
         // Both ends of a link may have been found. The backup is rather the one that gets no writes
         // from a Primary, and after that the one that is not the home. `false` sorts first.
         found.sort_by_key(|(standby, _, gets_writes)| (*gets_writes, standby.is_home()));
-        found
-            .first()
-            .map(|(standby, name, _)| (standby.host, *name))
+        let (standby, name, _) = found.first()?;
+        Some((standby.host, name))
     }
 }
 
@@ -49,14 +48,9 @@ fn may_be_kept_disconnected(
     let (Some(standby_disk), Some(other_disk)) = (standby.disk(name), other.disk(name)) else {
         return false;
     };
-    let link_to_other = standby_disk
-        .links
-        .iter()
-        .find(|link| link.may_lead_to(other.host));
-    let link_to_standby = other_disk
-        .links
-        .iter()
-        .find(|link| link.may_lead_to(standby.host));
+    let (mut links_there, mut links_back) = (standby_disk.links.iter(), other_disk.links.iter());
+    let link_to_other = links_there.find(|link| link.may_lead_to(other.host));
+    let link_to_standby = links_back.find(|link| link.may_lead_to(standby.host));
     let is_standalone = link_to_other.is_some_and(|link| link.is_standalone())
         || link_to_standby.is_some_and(|link| link.is_standalone());
     if !is_standalone {

@@ -13,12 +13,12 @@
 //! has gone to a host which was not asked is just away. If that host fails to answer, the domU is
 //! unreachable, unless DRBD shows that it runs.
 
-use super::hosts::AnswerStatus;
-use super::location::{Domu, Location};
-use crate::core::report::names::{HostName, has_host};
+use super::{AnswerStatus, Domu, Location};
+use crate::core::report::names::HostName;
 use crate::core::report::table_cell::{Color, TableCell};
 use crate::core::report::xen::DomainState;
 use crate::msg;
+use std::slice;
 
 /// The state of a domU in one word.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -64,12 +64,9 @@ impl Domu<'_> {
             Location::On(_, domain) if domain.state.is_executing() => DomuState::Running,
             Location::On(_, domain) => DomuState::Halted(domain.state.clone()),
             Location::PrimaryOn(host) => self.state_on_primary(host.as_ref()),
-            Location::ByStateFile(host)
-                if self.is_kept_off() && self.answer_status(host) != AnswerStatus::NotAsked =>
-            {
-                DomuState::Off
-            }
-            Location::ByStateFile(host) => self.state_on_recorded_host(host),
+            Location::ByStateFile(host) if !self.was_asked(host) => DomuState::Away,
+            Location::ByStateFile(_) if self.is_kept_off() => DomuState::Off,
+            Location::ByStateFile(host) => self.state_on_one_of(slice::from_ref(host)),
             // A domU that was stopped on purpose is off, even if not every host has been seen.
             Location::Unknown(_) | Location::Stopped | Location::NotFound if self.is_kept_off() => {
                 DomuState::Off
@@ -112,8 +109,7 @@ impl Domu<'_> {
     /// The state of a domU whose disks are Primary on an unseen host. `host` is `None` if nothing
     /// names that host, which then cannot have been asked.
     fn state_on_primary(&self, host: Option<&HostName>) -> DomuState {
-        let was_asked = host.is_some_and(|host| self.answer_status(host) != AnswerStatus::NotAsked);
-        if was_asked {
+        if host.is_some_and(|host| self.was_asked(host)) {
             // The host has not answered. Its role shows that it runs the domU only as long as DRBD
             // is connected to it.
             if self.is_shown_running_by_drbd() {
@@ -139,16 +135,6 @@ impl Domu<'_> {
         here.is_home() || here.sent_to().is_some()
     }
 
-    /// The state of a domU that is on this unseen host according to a state file.
-    fn state_on_recorded_host(&self, host: &HostName) -> DomuState {
-        match self.answer_status(host) {
-            AnswerStatus::NotAsked => DomuState::Away,
-            AnswerStatus::ReachedBy(_) => DomuState::ReachedOnlyByOthers,
-            // `Answered` does not occur, because the host is unseen.
-            AnswerStatus::Unanswered | AnswerStatus::Answered => DomuState::Unreachable,
-        }
-    }
-
     /// The state of a domU that may be on any of these unseen hosts.
     fn state_on_one_of(&self, hosts: &[HostName]) -> DomuState {
         let statuses: Vec<AnswerStatus<'_>> =
@@ -172,14 +158,11 @@ impl Domu<'_> {
     /// being there.
     pub(crate) fn misses_only_tiebreakers(&self) -> bool {
         // Without the home's table entry, it is not known which hosts the domU may go to.
-        let Some(table_hosts) = self.home().and_then(|home| self.on(home)?.table_hosts) else {
+        let Some(table_hosts) = self.home_if_answered().and_then(|home| home.table_hosts) else {
             return false;
         };
         let is_named = |host: &HostName| {
-            has_host(table_hosts, host)
-                || self
-                    .state_entries()
-                    .any(|state_entry| state_entry.host.same_host(host))
+            table_hosts.contains(host) || self.state_entries().any(|entry| entry.host == *host)
         };
         // The links to the unseen hosts that may be using the domU's disks, and those hosts.
         let links = self.links_to_possible_hosts();
@@ -192,16 +175,10 @@ impl Domu<'_> {
     pub(crate) fn host_column(&self) -> Vec<&HostName> {
         match &self.location {
             Location::RunningTwice(hosts) => hosts.clone(),
-            _ if self.is_rebooting() => self
-                .current_host()
-                .iter()
-                .map(|on_host| on_host.host)
-                .collect(),
+            _ if self.is_rebooting() => Vec::from_iter(self.current_host().map(|it| it.host)),
             // During a migration the state file names the other end, whether or not the domU is
             // there. If that host was not even asked, it is no more than a guess.
-            Location::ByStateFile(host)
-                if self.is_in_migration() && self.answer_status(host) == AnswerStatus::NotAsked =>
-            {
+            Location::ByStateFile(host) if self.is_in_migration() && !self.was_asked(host) => {
                 Vec::new()
             }
             // `likely_host` would give the only host that is not ruled out. But in these two states
@@ -217,42 +194,33 @@ impl Domu<'_> {
 impl DomuState {
     /// The text in the table. Alerts and scripts depend on the English words.
     pub fn cell(&self) -> TableCell {
-        match self {
-            DomuState::Running => Color::Green.cell(msg!("running")),
-            DomuState::RunningAfterInterruption => Color::Yellow.cell(msg!("running")),
-            DomuState::Frozen => Color::Red.cell(msg!("frozen")),
-            DomuState::Halted(state) => Color::Yellow.cell(state.to_message()),
-            DomuState::Rebooting => Color::Yellow.cell(msg!("rebooting")),
-            DomuState::Away => Color::Green.cell(msg!("away")),
-            DomuState::Migrating => Color::Yellow.cell(msg!("migrating")),
-            DomuState::Interrupted => Color::Red.cell(msg!("interrupted")),
-            DomuState::Stopped => Color::Yellow.cell(msg!("stopped")),
-            DomuState::Off => Color::Green.cell(msg!("off")),
-            DomuState::RunningTwice => Color::Red.cell(msg!("RUNNING TWICE")),
-            DomuState::Unreachable => Color::Red.cell(msg!("unreachable")),
-            DomuState::ReachedOnlyByOthers => Color::Yellow.cell(msg!("cut off")),
-            DomuState::Unknown => Color::Red.cell(msg!("unknown")),
-            DomuState::NotFound => Color::Red.cell(msg!("not found")),
-        }
+        self.label_and_cell().1
     }
 
     /// The label in the metrics. It stays the same if the table is worded differently one day.
     pub fn label(&self) -> &'static str {
+        self.label_and_cell().0
+    }
+
+    fn label_and_cell(&self) -> (&'static str, TableCell) {
         match self {
-            DomuState::Running | DomuState::RunningAfterInterruption => "running",
-            DomuState::Frozen => "frozen",
-            DomuState::Halted(state) => state.in_english(),
-            DomuState::Rebooting => "rebooting",
-            DomuState::Away => "away",
-            DomuState::Migrating => "migrating",
-            DomuState::Interrupted => "interrupted",
-            DomuState::Stopped => "stopped",
-            DomuState::Off => "off",
-            DomuState::RunningTwice => "RUNNING TWICE",
-            DomuState::Unreachable => "unreachable",
-            DomuState::ReachedOnlyByOthers => "cut off",
-            DomuState::Unknown => "unknown",
-            DomuState::NotFound => "not found",
+            DomuState::Running => ("running", Color::Green.cell(msg!("running"))),
+            DomuState::RunningAfterInterruption => ("running", Color::Yellow.cell(msg!("running"))),
+            DomuState::Frozen => ("frozen", Color::Red.cell(msg!("frozen"))),
+            DomuState::Halted(state) => {
+                (state.in_english(), Color::Yellow.cell(state.to_message()))
+            }
+            DomuState::Rebooting => ("rebooting", Color::Yellow.cell(msg!("rebooting"))),
+            DomuState::Away => ("away", Color::Green.cell(msg!("away"))),
+            DomuState::Migrating => ("migrating", Color::Yellow.cell(msg!("migrating"))),
+            DomuState::Interrupted => ("interrupted", Color::Red.cell(msg!("interrupted"))),
+            DomuState::Stopped => ("stopped", Color::Yellow.cell(msg!("stopped"))),
+            DomuState::Off => ("off", Color::Green.cell(msg!("off"))),
+            DomuState::RunningTwice => ("RUNNING TWICE", Color::Red.cell(msg!("RUNNING TWICE"))),
+            DomuState::Unreachable => ("unreachable", Color::Red.cell(msg!("unreachable"))),
+            DomuState::ReachedOnlyByOthers => ("cut off", Color::Yellow.cell(msg!("cut off"))),
+            DomuState::Unknown => ("unknown", Color::Red.cell(msg!("unknown"))),
+            DomuState::NotFound => ("not found", Color::Red.cell(msg!("not found"))),
         }
     }
 }

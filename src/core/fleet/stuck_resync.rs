@@ -5,10 +5,8 @@
 //! resync is *stuck* if the same standstill lasts. One that both ends are copying or have paused is
 //! never stuck, however slow it is. A disk that lags behind without any resync counts too.
 
-use super::location::Domu;
-use super::on_host::DiskOnHost;
-use super::problem::{DomuProblem, Problem};
 use super::resync::{Position, is_in_resync};
+use super::{DiskOnHost, Domu, DomuProblem, Problem};
 use crate::core::drbd::links::DrbdLink;
 use crate::core::drbd::{Disk, Peer, PeerVolume, Replica, Replication, Role};
 use crate::core::replication::forgotten_writes::{Behind, behind_after_reconnect};

@@ -5,7 +5,7 @@ use crate::core::host_facts::lock_holder::LockHolder;
 use crate::core::host_facts::lock_holder::LockHolderState::{Running, Suspended};
 use crate::core::inventory::{ConfigSummary, Reachability};
 use crate::core::migration::testing::{end, pair};
-use crate::core::report::advice::Advice;
+use crate::core::report::advice::{Advice, Note};
 use crate::core::snapshot::DomainNameKind;
 use crate::core::stored::state_file::MigrationState::{Arriving, Away, Leaving, Passed, Visiting};
 use crate::msg;
@@ -18,19 +18,18 @@ fn line(fleet: &Fleet) -> String {
     format!("{state} [{hosts}] {drbd}")
 }
 
+fn notes(fleet: &Fleet) -> Vec<Note> {
+    let problems = fleet.domu(&web()).problems().into_iter();
+    problems.map(|found| found.note(&fleet.here.host)).collect()
+}
+
 fn problems(fleet: &Fleet) -> Vec<String> {
-    let problems = fleet.domu(&web()).problems();
-    let notes = problems.iter().map(|found| found.note(&fleet.here.host));
+    let notes = notes(fleet).into_iter();
     notes.map(|note| note.what.english()).collect()
 }
 
 fn advice(fleet: &Fleet) -> String {
-    let problems = fleet.domu(&web()).problems();
-    let notes: Vec<_> = problems
-        .iter()
-        .map(|found| found.note(&fleet.here.host))
-        .collect();
-    serde_json::to_string(&notes).unwrap()
+    serde_json::to_string(&notes(fleet)).unwrap()
 }
 
 #[test]
@@ -124,18 +123,10 @@ fn a_drbd_peer_is_found_by_drbd_conf_whatever_its_connection_is_called() {
     hosts.peer("alpha", "beta").name = "link1".to_string();
     hosts.on("alpha").configured[0].peers[0].name = Some("link1".to_string());
     assert_eq!(line(&hosts.local("alpha")), "away [beta] ok");
-    assert!(
-        hosts
-            .on("alpha")
-            .resource_connected_to(&host("beta.example.org"))
-            .is_some()
-    );
-    assert!(
-        hosts
-            .on("alpha")
-            .resource_connected_to(&host("link1"))
-            .is_none()
-    );
+    let alpha = hosts.on("alpha");
+    let is_connected_to = |name| alpha.resource_connected_to(&host(name)).is_some();
+    assert!(is_connected_to("beta.example.org"));
+    assert!(!is_connected_to("link1"));
 }
 
 #[test]

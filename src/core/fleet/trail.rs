@@ -9,7 +9,7 @@
 //! If neither of two hosts has the domU, [`third_primary`] tells where DRBD shows it instead.
 
 use crate::core::drbd::links::DrbdLink;
-use crate::core::report::names::{HostName, add_host};
+use crate::core::report::names::{HostName, unique};
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 
 /// How many hosts the answers may add to a trail. Without a limit they could name any number.
@@ -40,12 +40,8 @@ pub(crate) struct Trail {
 impl Trail {
     /// A trail that begins with the hosts in `first`, and then those that DRBD here points to.
     pub(crate) fn new(here: &DomuSnapshot, first: &[HostName], sources: TrailSources) -> Trail {
-        let mut hosts = Vec::new();
-        for host in first.iter().chain(&primary_hosts(here, sources)) {
-            if !host.same_host(&here.host) {
-                add_host(&mut hosts, host);
-            }
-        }
+        let mut hosts = unique([first, &primary_hosts(here, sources)].concat());
+        hosts.retain(|host| *host != here.host);
         Trail {
             sources,
             this_host: here.host.clone(),
@@ -66,13 +62,10 @@ impl Trail {
     /// to. Returns those that are new on the trail. They are asked next.
     pub(crate) fn follow(&mut self, there: &DomuSnapshot) -> Vec<HostName> {
         let mut new = Vec::new();
-        for host in there
-            .migrated_to()
-            .into_iter()
-            .chain(&primary_hosts(there, self.sources))
-        {
-            let is_known = self.hosts.iter().any(|known| known.same_host(host));
-            if !is_known && !host.same_host(&self.this_host) && self.hosts.len() < self.limit {
+        let primaries = primary_hosts(there, self.sources);
+        for host in there.migrated_to().into_iter().chain(&primaries) {
+            let is_known = self.hosts.contains(host) || *host == self.this_host;
+            if !is_known && self.hosts.len() < self.limit {
                 self.hosts
                     .insert(self.asked_count + new.len(), host.clone());
                 new.push(host.clone());

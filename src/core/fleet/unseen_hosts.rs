@@ -5,24 +5,16 @@
 //! shows it as Secondary, or if the host counts as dead. Every other unseen host to which a link
 //! leads is a *possible* host of the domU.
 
-use super::domu::Domu;
-use super::hosts::{AnswerStatus, Fleet, NoAnswer};
-use super::location::Location;
-use super::on_host::{DiskOnHost, DomuOnHost};
+use super::{DiskOnHost, Domu, DomuOnHost, Fleet, Location, NoAnswer};
 use crate::core::drbd::links::DrbdLink;
-use crate::core::report::names::{HostName, add_host, has_host};
+use crate::core::report::names::{HostName, unique};
 
 // The possible hosts.
 impl<'a> Domu<'a> {
     /// The unseen hosts that may run the domU, as far as the links to them have names.
     pub(crate) fn possible_unseen_hosts(&self) -> Vec<HostName> {
-        let mut hosts = Vec::new();
-        for link in self.links_to_possible_hosts() {
-            for host in &link.hosts {
-                add_host(&mut hosts, host);
-            }
-        }
-        hosts
+        let links = self.links_to_possible_hosts().into_iter();
+        unique(links.flat_map(|link| &link.hosts).cloned())
     }
 
     /// The links to the unseen hosts that may run the domU, from all hosts that have answered.
@@ -50,15 +42,10 @@ impl<'a> Domu<'a> {
         if link.hosts.is_empty() {
             // drbd.conf does not name this peer, so count instead. A disk with N links has N + 1
             // replicas. If no more than N hosts have answered with it, one is unseen.
-            let answered = self
-                .hosts
-                .iter()
-                .filter_map(|on_host| on_host.disk(disk.name()));
+            let answered = self.hosts.iter().filter_map(|on| on.disk(disk.name()));
             return answered.count() <= disk.links.len();
         }
-        link.hosts
-            .iter()
-            .all(|host| self.answer_status(host) != AnswerStatus::Answered)
+        link.hosts.iter().all(|host| !self.has_answered(host))
     }
 
     /// Whether some host that has answered sees the other end of the link as Secondary. A role is
@@ -74,15 +61,15 @@ impl<'a> Domu<'a> {
         let Some(host) = link.host() else {
             return false;
         };
-        self.disks()
-            .filter(|other| other.name() == disk.name() && other.is_state_fully_known())
+        self.replicas_of(disk.name())
+            .filter(|other| other.is_state_fully_known())
             .any(|other| other.link_to(host).is_some_and(DrbdLink::is_secondary))
     }
 
     /// Whether DRBD is trying to connect the link, and some host counts its other end as dead for
     /// this disk.
     pub(super) fn leads_to_dead_host(&self, disk: &DiskOnHost<'_>, link: &DrbdLink<'_>) -> bool {
-        let replicas = self.disks().filter(|other| other.name() == disk.name());
+        let replicas = self.replicas_of(disk.name());
         let mut dead = replicas.flat_map(|other| &other.dead_hosts);
         link.is_trying_to_connect() && dead.any(|host| link.leads_only_to(host))
     }
@@ -125,9 +112,8 @@ impl<'a> Domu<'a> {
         for link in here.links().filter(|link| !link.is_diskless) {
             named.extend(link.hosts.iter().cloned());
         }
-        let unanswered = self.fleet.into_iter().flat_map(Fleet::unanswered_hosts);
-        unanswered
-            .filter(|(host, _)| here.disks.is_empty() || has_host(&named, host))
+        self.unanswered_hosts()
+            .filter(|(host, _)| here.disks.is_empty() || named.contains(host))
             .collect()
     }
 
@@ -156,19 +142,13 @@ impl<'a> Domu<'a> {
     pub(crate) fn has_unanswered_disk_host(&self) -> bool {
         let links = self.hosts.iter().flat_map(DomuOnHost::links);
         let mut hosts = links
-            .filter(|link| !link.is_diskless)
+            .filter(|it| !it.is_diskless)
             .filter_map(DrbdLink::host);
-        hosts.any(|host| {
-            matches!(
-                self.answer_status(host),
-                AnswerStatus::Unanswered | AnswerStatus::ReachedBy(_)
-            )
-        })
+        hosts.any(|host| self.was_asked(host) && !self.has_answered(host))
     }
 
     /// All unanswered hosts of the fleet, whatever disks they have.
-    pub(super) fn all_unanswered_hosts(&self) -> Vec<&'a HostName> {
-        let unanswered = self.fleet.into_iter().flat_map(Fleet::unanswered_hosts);
-        unanswered.map(|(host, _)| host).collect()
+    pub(super) fn unanswered_hosts(&self) -> impl Iterator<Item = (&'a HostName, &'a NoAnswer)> {
+        self.fleet.into_iter().flat_map(Fleet::unanswered_hosts)
     }
 }

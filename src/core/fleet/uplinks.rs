@@ -2,9 +2,7 @@
 //!
 //! An *uplink* is the port that connects a bridge to the network outside its host.
 
-use super::location::Domu;
-use super::on_host::DomuOnHost;
-use super::problem::Problem;
+use super::{Domu, DomuOnHost, Problem};
 use crate::core::host_facts::network::{self, Bridges, LostUplink};
 
 impl<'a> Domu<'a> {
@@ -22,19 +20,16 @@ impl<'a> Domu<'a> {
         let hosts_of_domu = self
             .hosts
             .iter()
-            .filter(|other| other.has_more_than_table_entry());
+            .filter(|it| it.has_more_than_table_entry());
         let others: Vec<&Bridges> = hosts_of_domu.filter_map(|other| other.bridges).collect();
         network::lost_uplinks(used, bridges, &others)
     }
 
     /// The problems of a running domU whose bridges have lost their uplink.
     pub(super) fn uplink_problems(&self, on_host: &DomuOnHost<'a>) -> Vec<Problem> {
-        let Some(snapshot) = on_host.snapshot else {
+        let (Some(snapshot), Some(_)) = (on_host.snapshot, on_host.running_domain()) else {
             return Vec::new();
         };
-        if on_host.running_domain().is_none() {
-            return Vec::new();
-        }
         let used = snapshot.bridges_used.iter().as_slice();
         let lost = self.lost_uplinks(on_host, used);
         let is_cut_off = lost.len() == used.len();

@@ -4,10 +4,7 @@
 //! raises an alarm. The problems of a guest only explain its verdict.
 
 use super::disk_in_use::blocked_io_problem;
-use super::domu::Domu;
-use super::hosts::{AnswerStatus, Fleet, NoAnswerKind};
-use super::location::Location;
-use super::state_column::DomuState;
+use super::{Domu, DomuState, Fleet, Location, NoAnswerKind};
 use crate::core::drbd::links::DrbdLink;
 use crate::core::host_facts::lock_holder::LockHolderState;
 use crate::core::report::names::{DomuName, HostName};
@@ -67,8 +64,7 @@ impl Domu<'_> {
 
     /// Whether its domain runs, and its writes wait or fail.
     pub(super) fn cannot_write(&self) -> bool {
-        let runners = self.hosts.iter().filter(|on| on.running_domain().is_some());
-        let mut disks = runners.flat_map(|on| &on.disks);
+        let mut disks = self.runners().flat_map(|(on, _)| &on.disks);
         disks.any(|disk| {
             blocked_io_problem(self, disk).is_some()
                 || (disk.is_primary() && disk.replica.reaches_no_usable_disk())
@@ -77,8 +73,9 @@ impl Domu<'_> {
 
     /// A process that was suspended, as by Ctrl-Z, keeps its lock and does nothing.
     fn is_worked_on(&self) -> bool {
-        let snapshots = self.hosts.iter().filter_map(|on| on.snapshot);
-        let mut holders = snapshots.filter_map(DomuSnapshot::active_lock_holder);
+        let mut holders = self
+            .snapshots()
+            .filter_map(DomuSnapshot::active_lock_holder);
         self.is_busy() && holders.all(|holder| holder.state != LockHolderState::Suspended)
     }
 
@@ -101,15 +98,14 @@ impl Domu<'_> {
     pub(super) fn is_shown_down_by_witness(&self) -> bool {
         let mut seen = self.fleet.into_iter().flat_map(|it| &it.behind_witnesses);
         seen.any(|(host, guests)| {
-            guests.down.contains(&self.name)
-                && self.location.host().is_some_and(|it| it.same_host(host))
+            guests.down.contains(&self.name) && self.location.host() == Some(host)
         })
     }
 
     /// Whether only hosts that were not asked can tell, as on a shared resource. A lost connection
     /// may mean that such a host is dead.
     fn is_left_to_unasked_host(&self) -> bool {
-        let is_unasked = |host: &HostName| self.answer_status(host) == AnswerStatus::NotAsked;
+        let is_unasked = |host: &HostName| !self.was_asked(host);
         let has_left = match &self.location {
             Location::ByStateFile(host) => is_unasked(host),
             Location::Unknown(hosts) => !self.here().is_home() && hosts.iter().all(is_unasked),
@@ -120,10 +116,8 @@ impl Domu<'_> {
     }
 
     fn is_unwanted(&self) -> bool {
-        let is_home_missing = self.home().is_some_and(|home| {
-            let mut missing = self.fleet.into_iter().flat_map(Fleet::missing_hosts);
-            missing.any(|(host, _)| host.same_host(home))
-        });
+        let home = self.fleet.zip(self.home());
+        let is_home_missing = home.is_some_and(|(fleet, home)| fleet.is_missing(home));
         let are_all_records_seen = !is_home_missing && !self.has_unanswered_disk_host();
         self.location == Location::Stopped && are_all_records_seen && !self.is_wanted_by_a_record()
     }
@@ -175,12 +169,11 @@ impl Fleet {
         for inventory in self.inventories() {
             // In the middle of a move, the job may be the only record of a guest.
             for job in &inventory.unfinished_disks {
-                if job.sites.iter().any(|site| site.host.same_host(host)) {
+                if job.sites.iter().any(|site| site.host == *host) {
                     guests.extend_from_slice(&job.domus);
                 }
             }
-            let lists = inventory.received_lists.iter();
-            for (_, list) in lists.filter(|(sender, _)| sender.same_host(host)) {
+            if let Some(list) = inventory.received_lists.get(host) {
                 for (domu, listed) in list.current_records() {
                     if listed.should_run && !listed.mark.as_ref().is_some_and(|mark| mark.off) {
                         guests.push(domu.clone());

@@ -9,7 +9,7 @@ use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;
 use crate::core::report::finding::Subject;
 use crate::core::report::message::Message;
-use crate::core::report::names::{HostName, has_host, join};
+use crate::core::report::names::{HostName, join};
 use crate::msg;
 
 /// What the reboot of this host would do to others.
@@ -29,8 +29,7 @@ fn way_out(condition: Message) -> Advice {
 impl Fleet {
     /// A host whose votes count: it has a quorum, and its Corosync has shown them.
     fn voting_report(&self) -> Option<(&ClusterReport, &[HostName])> {
-        let mut reports = self.cluster_reports().into_iter();
-        reports.find_map(|(_, report)| {
+        self.cluster_reports().find_map(|(_, report)| {
             report.status.as_ref().filter(|status| status.has_quorum)?;
             Some((report, &report.corosync()?.voters[..]))
         })
@@ -41,7 +40,7 @@ impl Fleet {
             return Vec::new();
         };
         let mut missing = report.members.clone();
-        missing.retain(|host| !has_host(voters, host));
+        missing.retain(|host| !voters.contains(host));
         missing
     }
 
@@ -75,7 +74,6 @@ impl Fleet {
         }
         let (names, left) = (join(&missing, ", "), join(voters, ", "));
         let has_vote_to_spare = (voters.len() - 1) * 2 > report.members.len();
-        let mut advice = Vec::new();
         let what = if has_vote_to_spare {
             msg!("no vote from {}", names)
         } else if !report.has_watchdog {
@@ -84,7 +82,6 @@ impl Fleet {
                 names
             )
         } else if let Some(qdevice) = &report.installation.qdevice {
-            advice.push(way_out(msg!("one of them must go down or be upgraded")));
             msg!(
                 "no vote from {}: the watchdog resets {} if the qdevice {} or the network switch fails or reboots",
                 names,
@@ -92,13 +89,16 @@ impl Fleet {
                 qdevice.host
             )
         } else {
-            advice.push(way_out(msg!("one of them must go down or be upgraded")));
             msg!(
                 "no vote from {}: if one of {} dies or reboots, the watchdog resets the rest",
                 names,
                 left
             )
         };
+        let mut advice = Vec::new();
+        if !has_vote_to_spare && report.has_watchdog {
+            advice.push(way_out(msg!("one of them must go down or be upgraded")));
+        }
         let nodes = report.status.iter().flat_map(|status| &status.nodes);
         for node in nodes.filter(|node| node.state == NodeState::Unclean) {
             advice.push(Advice::Do(msg!("{} is not fenced yet.", node.name)));
@@ -117,8 +117,8 @@ impl Fleet {
     }
 
     fn is_leaving(&self, node: &ClusterNode) -> bool {
-        let mut inventories = self.inventories().into_iter();
-        inventories.any(|it| it.host.same_host(&node.name) && it.may_go_down)
+        let inventory = self.inventory_of(&node.name);
+        inventory.is_some_and(|it| it.may_go_down)
     }
 
     /// Whether the cluster would lose its quorum with this host. Others that were emptied may reboot
@@ -128,7 +128,7 @@ impl Fleet {
             return false;
         };
         // Its Corosync can vote while its Pacemaker is stopped, so only the others are counted.
-        let others = status.nodes.iter().filter(|it| !it.name.same_host(host));
+        let others = status.nodes.iter().filter(|it| it.name != *host);
         let mut voters = others.filter(|node| node.has_vote());
         let has_enough = match status.nodes.len() {
             2 => voters.any(|node| self.can_stay_alone(node)),
@@ -138,8 +138,7 @@ impl Fleet {
     }
 
     fn installation_on(&self, node: &ClusterNode) -> Option<&Installation> {
-        let mut reports = self.cluster_reports().into_iter();
-        let (_, report) = reports.find(|(host, _)| host.same_host(&node.name))?;
+        let report = self.inventory_of(&node.name)?.cluster.as_ref()?;
         Some(&report.installation)
     }
 
@@ -150,11 +149,10 @@ impl Fleet {
 
     /// For one of a pair. Only its own word shows that it reaches the qdevice.
     fn can_stay_alone(&self, node: &ClusterNode) -> bool {
-        let mut reports = self.cluster_reports().into_iter();
+        let mut reports = self.cluster_reports();
         if reports.any(|(_, it)| it.installation.qdevice.is_some()) {
-            let qdevice = self
-                .installation_on(node)
-                .and_then(|it| it.qdevice.as_ref());
+            let own = self.installation_on(node);
+            let qdevice = own.and_then(|it| it.qdevice.as_ref());
             return qdevice.is_some_and(|it| it.is_connected);
         }
         !self.has_stray_sbd(node)
@@ -166,11 +164,8 @@ impl Fleet {
         // Corosync may still vote here, for hosts that could not be asked.
         let is_unexplained =
             report.has_watchdog && report.status.is_none() && report.maintenance.is_none();
-        let is_any_unseen = !self.have_all_answered()
-            || self
-                .cluster_reports()
-                .iter()
-                .any(|(_, it)| it.is_unresponsive);
+        let is_any_unseen =
+            !self.have_all_answered() || self.cluster_reports().any(|(_, it)| it.is_unresponsive);
         if is_unexplained && self.cluster_status().is_none() && is_any_unseen {
             let what = msg!("cannot check whether the cluster needs it for its quorum");
             return Some(Resets {
@@ -184,7 +179,7 @@ impl Fleet {
         }
         // sbd stops with Pacemaker.
         let mut armed = Vec::from_iter(&self.cluster_status()?.nodes);
-        armed.retain(|node| node.state == NodeState::Online && !node.name.same_host(us));
+        armed.retain(|node| node.state == NodeState::Online && node.name != *us);
         armed.retain(|node| report.has_watchdog || self.has_stray_sbd(node));
         if armed.is_empty() {
             return None;

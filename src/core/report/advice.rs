@@ -8,7 +8,7 @@ use crate::msg;
 use serde::{Serialize, Serializer};
 
 /// One piece of advice, by what the user has to do with it.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Advice {
     /// A command that can be pasted and needs no judgement.
     Fix(String),
@@ -143,13 +143,6 @@ impl Advice {
         OwnCommand::failover_fleet(host).as_fix_if(msg!("{} is dead", host))
     }
 
-    /// The advice to restart a domU that runs although its disk is Secondary. Promoting the disk
-    /// does not attach it to the domU again.
-    pub(crate) fn restart_with_disks(toolstack: Toolstack, domu: &DomuName) -> Advice {
-        let command = format!("{toolstack} destroy {domu}; {}", OwnCommand::Start(domu));
-        Advice::If(msg!("its memory need not be examined"), command)
-    }
-
     /// Comes before any advice that makes new metadata.
     pub(crate) fn attach_disk(name: &ResourceName) -> Advice {
         Advice::If(
@@ -249,7 +242,7 @@ impl Advice {
 
     /// Whether this advises to type `command` on `host`.
     pub(crate) fn is_command_on(&self, command: OwnCommand<'_>, host: &HostName) -> bool {
-        let is_there = matches!(self, Advice::On(on, _) if on.same_host(host));
+        let is_there = matches!(self, Advice::On(on, _) if on == host);
         is_there && self.command() == Some(&command.to_string())
     }
 
@@ -303,7 +296,7 @@ impl Advice {
     /// its "(on HOST)".
     pub fn as_seen_from(&self, host: &HostName) -> Advice {
         match self {
-            Advice::On(on, advice) if on.same_host(host) => (**advice).clone(),
+            Advice::On(on, advice) if on == host => (**advice).clone(),
             other => other.clone(),
         }
     }
@@ -356,6 +349,17 @@ impl Note {
             what,
             advice: advice.into_iter().collect(),
         }
+    }
+
+    /// The same note, with its commands to be typed on `host`.
+    pub(crate) fn on(self, host: &HostName) -> Note {
+        Note::new(self.what, self.advice.into_iter().map(|it| it.on(host)))
+    }
+
+    /// The note as a person on `reader` should read it: see [`Advice::as_seen_from`].
+    pub(crate) fn for_reader(self, reader: &HostName) -> Note {
+        let advice = self.advice.iter().map(|it| it.as_seen_from(reader));
+        Note::new(self.what, advice)
     }
 }
 

@@ -2,16 +2,20 @@
 
 use crate::core::report::message::Message;
 use crate::msg;
-use std::fmt;
 use std::str::FromStr;
+use strum::{Display, VariantArray};
 
-/// One of the checks before a migration. `--json` and `--ignore` use their names
-/// ([`fmt::Display`]). Each variant says what must be true for it to pass.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+/// One of the checks before a migration. Each variant says what must be true for it to pass.
+///
+/// `Display` gives the name in `--json` and `--ignore`. Programs read it, so it stays as it is even
+/// where the variant has a plainer name.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Display, VariantArray)]
+#[strum(serialize_all = "lowercase")]
 pub enum Check {
     /// The domU is on the source, in a state in which it can leave.
     Domu,
     /// No earlier migration is unfinished: none is in flight, or has left options to restore.
+    #[strum(serialize = "flight")]
     Interrupted,
     /// The target can be reached, is the host that was meant, and accepts domUs.
     Host,
@@ -24,6 +28,7 @@ pub enum Check {
     /// The DRBD resources of its disks are connected and UpToDate.
     Drbd,
     /// DRBD can allow two Primaries.
+    #[strum(serialize = "window")]
     DualPrimary,
     /// The target's Xen can take a domU from the source's.
     Versions,
@@ -43,90 +48,7 @@ pub enum Check {
     Files,
 }
 
-/// Whose snapshots it takes to make a check.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum SnapshotsNeeded {
-    Source,
-    Both,
-}
-
 impl Check {
-    /// Each check, with the text that `--json` calls `expected`, and the snapshots that it needs.
-    const ALL: [(Check, &str, SnapshotsNeeded); 16] = [
-        (
-            Check::Domu,
-            "a running domU with an entry in migrate-tab.txt",
-            SnapshotsNeeded::Source,
-        ),
-        (
-            Check::Interrupted,
-            "no interrupted migration",
-            SnapshotsNeeded::Source,
-        ),
-        (Check::Host, "a reachable peer", SnapshotsNeeded::Both),
-        (
-            Check::Toolstack,
-            "the same toolstack on both hosts",
-            SnapshotsNeeded::Both,
-        ),
-        (
-            Check::Busy,
-            "no other command for the domU",
-            SnapshotsNeeded::Source,
-        ),
-        (
-            Check::Name,
-            "no copy of the domU on the target",
-            SnapshotsNeeded::Both,
-        ),
-        (
-            Check::Drbd,
-            "every disk connected and UpToDate on both hosts",
-            SnapshotsNeeded::Source,
-        ),
-        (
-            Check::DualPrimary,
-            "DRBD options that allow dual-primary mode",
-            SnapshotsNeeded::Source,
-        ),
-        (
-            Check::Versions,
-            "the same Xen on the target, or a newer one",
-            SnapshotsNeeded::Both,
-        ),
-        (
-            Check::Memory,
-            "enough free memory on the target",
-            SnapshotsNeeded::Both,
-        ),
-        (
-            Check::Config,
-            "the same config on both hosts",
-            SnapshotsNeeded::Both,
-        ),
-        (
-            Check::Bridges,
-            "every bridge of the domU on the target",
-            SnapshotsNeeded::Both,
-        ),
-        (Check::Disks, "every disk on DRBD", SnapshotsNeeded::Source),
-        (
-            Check::Cpu,
-            "a CPU with all that the domU booted with",
-            SnapshotsNeeded::Both,
-        ),
-        (
-            Check::Devices,
-            "no tie to the hardware of its host",
-            SnapshotsNeeded::Source,
-        ),
-        (
-            Check::Files,
-            "every image and device on the target",
-            SnapshotsNeeded::Both,
-        ),
-    ];
-
     /// The checks that `--ignore` accepts. Without them the migration may fail, or the domU may
     /// lack something on the target, but there can be no split brain.
     pub(crate) const IGNORABLE: [Check; 6] = [
@@ -138,11 +60,37 @@ impl Check {
         Check::Cpu,
     ];
 
+    /// The checks that can be made without a snapshot of the target.
+    const OF_SOURCE_ALONE: [Check; 7] = [
+        Check::Domu,
+        Check::Interrupted,
+        Check::Busy,
+        Check::Drbd,
+        Check::DualPrimary,
+        Check::Disks,
+        Check::Devices,
+    ];
+
     /// What the check expects, for `--json`.
     pub fn expected(self) -> &'static str {
-        let mut all = Check::ALL.into_iter();
-        all.find(|(check, ..)| *check == self)
-            .map_or("", |(_, expected, _)| expected)
+        match self {
+            Check::Domu => "a running domU with an entry in migrate-tab.txt",
+            Check::Interrupted => "no interrupted migration",
+            Check::Host => "a reachable peer",
+            Check::Toolstack => "the same toolstack on both hosts",
+            Check::Busy => "no other command for the domU",
+            Check::Name => "no copy of the domU on the target",
+            Check::Drbd => "every disk connected and UpToDate on both hosts",
+            Check::DualPrimary => "DRBD options that allow dual-primary mode",
+            Check::Versions => "the same Xen on the target, or a newer one",
+            Check::Memory => "enough free memory on the target",
+            Check::Config => "the same config on both hosts",
+            Check::Bridges => "every bridge of the domU on the target",
+            Check::Disks => "every disk on DRBD",
+            Check::Cpu => "a CPU with all that the domU booted with",
+            Check::Devices => "no tie to the hardware of its host",
+            Check::Files => "every image and device on the target",
+        }
     }
 
     /// The name that is printed for a person. For two checks it differs from that in `--json`.
@@ -151,18 +99,6 @@ impl Check {
             Check::Interrupted => "migration".to_string(),
             Check::DualPrimary => "drbd".to_string(),
             other => other.to_string(),
-        }
-    }
-}
-
-/// The name in `--json` and `--ignore`. Programs read it, so it stays as it is even where the
-/// variant has a plainer name.
-impl fmt::Display for Check {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Check::Interrupted => f.pad("flight"),
-            Check::DualPrimary => f.pad("window"),
-            other => f.pad(&format!("{other:?}").to_ascii_lowercase()),
         }
     }
 }
@@ -183,10 +119,11 @@ impl FromStr for Check {
 /// The checks to report as passed when there is no objection: all that could be made, except the
 /// ignored ones.
 pub(crate) fn passed_checks(has_target_answered: bool, ignored: &[Check]) -> Vec<Check> {
-    let all = Check::ALL.into_iter();
-    let made =
-        all.filter(|(_, _, needed)| has_target_answered || *needed == SnapshotsNeeded::Source);
-    made.map(|(check, ..)| check)
-        .filter(|check| !ignored.contains(check))
-        .collect()
+    let mut made = if has_target_answered {
+        Check::VARIANTS.to_vec()
+    } else {
+        Check::OF_SOURCE_ALONE.to_vec()
+    };
+    made.retain(|check| !ignored.contains(check));
+    made
 }

@@ -176,6 +176,14 @@ mod tests {
     #[test]
     fn a_line_is_read_back() {
         let domu: DomuName = "web".parse().unwrap();
+        let text = |domu, stream: &str, text: &str, is_marked| Event::Text {
+            domu,
+            stream: stream.into(),
+            text: text.into(),
+            warning: is_marked,
+            step: is_marked,
+            cancelled: false,
+        };
         for event in [
             Event::Progress {
                 domu: domu.clone(),
@@ -184,37 +192,13 @@ mod tests {
                 seconds: 0.5,
             },
             Event::HandedOver { domu: domu.clone() },
-            Event::Text {
-                domu: None,
-                stream: "err".into(),
-                text: "a \"b\"\n".into(),
-                warning: false,
-                step: false,
-                cancelled: false,
-            },
-            Event::Text {
-                domu: Some(domu.clone()),
-                stream: "out".into(),
-                text: String::new(),
-                warning: true,
-                step: true,
-                cancelled: false,
-            },
+            text(None, "err", "a \"b\"\n", false),
+            text(Some(domu.clone()), "out", "", true),
         ] {
             assert_eq!(Event::parse_line(&event.to_json_line()), Some(event));
         }
-        assert!(
-            Event::Text {
-                domu: None,
-                stream: "err".into(),
-                text: "x".into(),
-                warning: false,
-                step: false,
-                cancelled: false,
-            }
-            .to_json_line()
-            .starts_with(r#"{"event":"said","#)
-        );
+        let line = text(None, "err", "x", false).to_json_line();
+        assert!(line.starts_with(r#"{"event":"said","#));
         for other in [
             "",
             "web: 10 %",

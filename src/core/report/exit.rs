@@ -5,10 +5,12 @@ use crate::core::report::finding::{Finding, Severity, Subject};
 use crate::core::report::message::{Message, ToMessage};
 use crate::core::report::stored_note::StoredNote;
 use serde::{Deserialize, Serialize};
+use strum::FromRepr;
 
 /// How a command has ended. A command with several steps combines their results with
 /// [`Exit::combined_with`].
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, FromRepr)]
+#[repr(i32)]
 pub enum Exit {
     /// Done, or nothing to do.
     Done = 0,
@@ -42,15 +44,7 @@ impl Exit {
 
     /// Converts the exit code of a peer. An unknown one counts as a failure.
     pub fn from_code(code: i32) -> Exit {
-        match code {
-            0 => Exit::Done,
-            2 => Exit::Usage,
-            3 => Exit::Refused,
-            4 => Exit::Unreachable,
-            5 => Exit::Undecided,
-            6 => Exit::PartlyFailed,
-            _ => Exit::Failed,
-        }
+        Exit::from_repr(code).unwrap_or(Exit::Failed)
     }
 }
 

@@ -93,6 +93,10 @@ impl Finding {
         Finding::new(subject, code, Severity::Warning, note)
     }
 
+    pub(crate) fn critical(subject: impl Into<Subject>, code: &'static str, note: Note) -> Finding {
+        Finding::new(subject, code, Severity::Critical, note)
+    }
+
     /// The subject and what is wrong with it, without the advice.
     pub(crate) fn headline(&self) -> Message {
         match self.subject {

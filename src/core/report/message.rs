@@ -8,6 +8,7 @@
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::borrow::Cow;
 use std::fmt::{self, Display};
+use std::hash::{Hash, Hasher};
 use std::ops::AddAssign;
 
 /// One sentence, or several parts one after the other.
@@ -31,6 +32,12 @@ impl<E: std::error::Error> From<E> for Message {
 impl PartialEq for Message {
     fn eq(&self, other: &Message) -> bool {
         self.english() == other.english()
+    }
+}
+
+impl Hash for Message {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        self.english().hash(state);
     }
 }
 

@@ -3,7 +3,7 @@
 use crate::core::report::message::Message;
 use crate::msg;
 use serde::{Deserialize, Serialize};
-use std::fmt;
+use strum::{Display, IntoStaticStr};
 
 /// The bridge on which libxl puts a network card without `bridge=`.
 pub(crate) const DEFAULT_BRIDGE: &str = "xenbr0";
@@ -14,8 +14,9 @@ pub(crate) fn open_vswitch_bridge(value: &str) -> &str {
 }
 
 /// The program that manages domains.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, Display, IntoStaticStr)]
 #[serde(rename_all = "lowercase")]
+#[strum(serialize_all = "lowercase")]
 pub enum Toolstack {
     /// The client of xend, up to Xen 4.4.
     Xm,
@@ -25,16 +26,7 @@ pub enum Toolstack {
 
 impl Toolstack {
     pub fn program(self) -> &'static str {
-        match self {
-            Toolstack::Xm => "xm",
-            Toolstack::Xl => "xl",
-        }
-    }
-}
-
-impl fmt::Display for Toolstack {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(self.program())
+        self.into()
     }
 }
 
@@ -91,7 +83,6 @@ impl DomainState {
         match self.shutdown {
             Some(ShutdownReason::Suspend) => "suspended",
             Some(ShutdownReason::Crash) => "crashed",
-            Some(ShutdownReason::Poweroff) => "shut down",
             Some(ShutdownReason::Reboot) => "rebooting",
             Some(ShutdownReason::Watchdog) => "stopped by its watchdog",
             Some(_) => "shut down",

@@ -38,7 +38,7 @@ impl DiagnosticsJson {
     /// `reader` is the host for which the advice of the report is worded.
     pub(super) fn of(report: &ProblemReport, reader: &HostName) -> Self {
         let alarms = report.alarms();
-        let all = alarms.iter().chain(&report.problems);
+        let all = alarms.iter().chain(report.findings());
         let worst = all.clone().map(|found| found.severity).max();
         DiagnosticsJson {
             severity: worst.unwrap_or(Severity::Ok),

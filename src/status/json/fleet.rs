@@ -106,11 +106,7 @@ pub(in crate::status) fn print_fleet(
     failover_risks: Vec<FailoverRiskJson<'_>>,
     problems: Option<&ProblemReport>,
 ) -> Result<(), Failure> {
-    let mut hosts: Vec<HostJson<'_>> = fleet
-        .inventories()
-        .into_iter()
-        .map(answering_host)
-        .collect();
+    let mut hosts = Vec::from_iter(fleet.inventories().into_iter().map(answering_host));
     for (host, no_answer) in fleet.unanswered_hosts() {
         hosts.push(HostJson {
             host,
@@ -147,10 +143,7 @@ fn answering_host(inventory: &Inventory) -> HostJson<'_> {
         answered: true,
         why: None,
         version: Some(&inventory.version),
-        running: domains
-            .iter()
-            .filter(|domain| domain.state.is_executing())
-            .count(),
+        running: domains.iter().filter(|it| it.state.is_executing()).count(),
         read_errors: &inventory.read_errors,
         problems: &inventory.problems,
         orphans: Vec::new(),
@@ -199,6 +192,8 @@ fn fleet_domu<'a>(domu: &'a Domu<'a>) -> FleetDomuJson<'a> {
             description: disk.replica.describe(),
             role: &disk.replica.role,
         });
+    let mut notes = Vec::from_iter(missing_host_note(domu));
+    notes.extend(problem_notes(domu));
     FleetDomuJson {
         domu: &domu.name,
         host,
@@ -209,10 +204,7 @@ fn fleet_domu<'a>(domu: &'a Domu<'a>) -> FleetDomuJson<'a> {
         home: domu.home(),
         config: domu.here().config_path,
         since: domu.state_entry().map(|entry| entry.since.to_string()),
-        notes: missing_host_note(domu)
-            .into_iter()
-            .chain(problem_notes(domu))
-            .collect(),
+        notes,
     }
 }
 

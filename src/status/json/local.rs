@@ -4,8 +4,8 @@ use super::diagnostics::DiagnosticsJson;
 use super::{TableLineJson, print, problem_notes, table_line_json};
 use crate::core::config::file_error;
 use crate::core::config::migrate_tab;
-use crate::core::drbd::{Replica, Role};
-use crate::core::fleet::{Domu, DomuState, Location};
+use crate::core::drbd::Role;
+use crate::core::fleet::{DiskOnHost, Domu, DomuState, Location};
 use crate::core::inventory::{HostProblem, UnmanagedDomain};
 use crate::core::report::advice::Note;
 use crate::core::report::exit::Failure;
@@ -125,19 +125,17 @@ fn local_domu<'a>(
     let here = domu.here();
     let (state, host) = local_state_and_host(status, domu);
     let mut notes = problem_notes(domu);
-    for fact in local_facts(status, domu, faulty_lines) {
-        notes.push(Note::new(fact, None));
-    }
+    notes.extend(
+        local_facts(status, domu, faulty_lines)
+            .into_iter()
+            .map(Note::from),
+    );
     LocalDomuJson {
         domu: &domu.name,
         host,
         state,
         table_hosts: here.table_hosts.unwrap_or_default(),
-        resources: here
-            .disks
-            .iter()
-            .map(|disk| resource_json(disk.replica))
-            .collect(),
+        resources: here.disks.iter().map(resource_json).collect(),
         since: here.state_entry.map(|entry| entry.since.to_string()),
         migration_state: here.state_entry.map(|entry| entry.state),
         notes,
@@ -177,11 +175,8 @@ fn local_facts(status: &LocalStatus, domu: &Domu<'_>, faulty_lines: &HashSet<u32
     let here = domu.here();
     let mut facts = Vec::new();
     if let Some(snapshot) = here.snapshot {
-        facts.extend(
-            snapshot
-                .active_lock_holder()
-                .map(|holder| msg!("locked by {}", holder)),
-        );
+        let holder = snapshot.active_lock_holder();
+        facts.extend(holder.map(|holder| msg!("locked by {}", holder)));
         for disk in snapshot.disks.iter().filter(|disk| disk.is_local()) {
             let (vdev, target) = (&disk.vdev, &disk.target);
             facts.push(msg!("disk {} ({}) is not replicated by DRBD", vdev, target));
@@ -214,25 +209,19 @@ fn table_entry_fact(
     needs_entry.then(|| msg!("no entry in {}", path))
 }
 
-fn resource_json(replica: &Replica) -> ResourceJson<'_> {
+fn resource_json<'a>(disk: &DiskOnHost<'a>) -> ResourceJson<'a> {
+    let replica = disk.replica;
     let peers = replica.peers.iter().map(|peer| PeerJson {
         name: &peer.name,
         role: &peer.role,
         connection: peer.connection.to_string(),
-        disks: peer
-            .volumes
-            .iter()
-            .map(|volume| volume.disk.to_string())
-            .collect(),
+        disks: peer.volumes.iter().map(|it| it.disk.to_string()).collect(),
     });
+    let disks = replica.volumes.iter().map(|it| it.disk.to_string());
     ResourceJson {
         name: &replica.resource,
         role: &replica.role,
         peers: peers.collect(),
-        disks: replica
-            .volumes
-            .iter()
-            .map(|volume| volume.disk.to_string())
-            .collect(),
+        disks: disks.collect(),
     }
 }

@@ -8,7 +8,7 @@ use super::MissingHosts;
 use crate::core::fleet::{Orphan, Orphans};
 use crate::core::report::advice::Advice;
 use crate::core::report::command::OwnCommand;
-use crate::core::report::names::{DomuName, HostName, has_host, join, unique};
+use crate::core::report::names::{DomuName, HostName, join, unique};
 use crate::msg;
 use std::slice;
 
@@ -70,10 +70,7 @@ impl MissingHosts<'_> {
     /// One command, unless only some of the orphans need the death of a further host.
     fn commands_that_start(&self, dead: &HostName, orphans: &[&Orphan]) -> Vec<Advice> {
         let are_all_old = orphans.iter().all(|it| it.maybe_old_disk_state.is_some());
-        let needed: Vec<_> = orphans
-            .iter()
-            .map(|it| self.other_silent_hosts(dead, it))
-            .collect();
+        let needed = Vec::from_iter(orphans.iter().map(|it| self.other_silent_hosts(dead, it)));
         let silent = unique(needed.iter().flatten().cloned());
         let mut advice = vec![self.failover_with(dead, &silent, are_all_old)];
         if !silent.is_empty()
@@ -90,7 +87,7 @@ impl MissingHosts<'_> {
         let domu = self.domus.iter().find(|domu| domu.name == orphan.domu);
         let there = domu.and_then(|domu| domu.on(orphan.start_on.as_ref()?));
         let mut hosts = there.map_or(Vec::new(), |it| it.absent_hosts_not_declared_dead());
-        hosts.retain(|host| !host.same_host(dead) && self.fleet.may_be_dead(host));
+        hosts.retain(|host| host != dead && self.fleet.may_be_dead(host));
         hosts
     }
 
@@ -119,7 +116,7 @@ impl MissingHosts<'_> {
         let inventories = self.fleet.inventories();
         let declared = inventories.iter().flat_map(|it| &it.dead_hosts);
         let mut hosts = unique(declared.map(|declared| declared.host.clone()));
-        hosts.retain(|host| !has_host(newly_dead, host) && self.fleet.may_be_dead(host));
+        hosts.retain(|host| !newly_dead.contains(host) && self.fleet.may_be_dead(host));
         hosts
     }
 
@@ -141,7 +138,7 @@ impl MissingHosts<'_> {
             fleet: true,
             reason: None,
         };
-        if others.is_empty() && !takes_old_data && has_host(&self.switched_hosts, dead) {
+        if others.is_empty() && !takes_old_data && self.switched_hosts.contains(dead) {
             return Advice::If(msg!("{} is dead", dead), format!("{command} --power-off"));
         }
 
@@ -160,10 +157,12 @@ impl MissingHosts<'_> {
             );
         }
 
+        let failover = command.as_fix_if(condition);
         if takes_old_data {
-            return Advice::If(condition, format!("{command} --accept-old-data"));
+            failover.accepting_old_data()
+        } else {
+            failover
         }
-        command.as_fix_if(condition)
     }
 }
 

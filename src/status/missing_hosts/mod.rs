@@ -14,7 +14,7 @@ use crate::core::fleet::{
 use crate::core::report::advice::{self, Advice, Note};
 use crate::core::report::command::OwnCommand;
 use crate::core::report::message::Message;
-use crate::core::report::names::{DomuName, HostName, has_host, join};
+use crate::core::report::names::{DomuName, HostName, join};
 use crate::core::standby::selection::SkipReason;
 use crate::host::observe::conflicts::ExternallyManagedDomus;
 use crate::host::store::power_tab;
@@ -77,7 +77,7 @@ impl<'a> MissingHosts<'a> {
             // Corosync can outlive the rest of a host.
             condition = msg!("{} still hangs after that", host);
         }
-        if has_host(&self.switched_hosts, host) {
+        if self.switched_hosts.contains(host) {
             let by_power = OwnCommand::FailoverByPower(host);
             note.advice.push(by_power.as_fix_if(condition));
         }
@@ -87,7 +87,7 @@ impl<'a> MissingHosts<'a> {
     fn note_of_ssh_and_drbd(&self, host: &HostName, no_answer: &NoAnswer) -> Note {
         // The host has responded, or its name is mistyped, or there is no key to ask it with.
         if !no_answer.is_silence() {
-            let mut note = Note::new(no_answer.describe(), no_answer.advice_unless_silent());
+            let mut note = Note::new(no_answer.describe(), no_answer.advice.clone());
             // A host that has got its disks before its key has only DRBD to go by.
             let is_lost = self.fleet.here.resource_connected_to(host).is_none();
             if no_answer.kind == NoAnswerKind::NoKey && is_lost {
@@ -111,6 +111,7 @@ impl<'a> MissingHosts<'a> {
             )
         } else {
             Note::new(no_answer.describe(), self.advice_for_silent_host(host))
+                .for_reader(&self.fleet.here.host)
         }
     }
 
@@ -118,10 +119,7 @@ impl<'a> MissingHosts<'a> {
         let Some(cluster) = self.fleet.cluster_advice(host) else {
             return self.advice_if_dead(host);
         };
-        let lines = cluster.advice.iter();
-        let mut advice: Vec<Advice> = lines
-            .map(|line| line.as_seen_from(&self.fleet.here.host))
-            .collect();
+        let mut advice = cluster.advice;
         if cluster.needs_typed_failover {
             advice.extend(self.advice_if_dead(host));
         }
@@ -202,19 +200,11 @@ impl<'a> MissingHosts<'a> {
 
     /// Names the domUs that may be on the dead host and are left to Pacemaker, if there are any.
     fn what_pacemaker_starts(&self, dead: &HostName) -> Option<Advice> {
-        let domus = self
-            .domus
-            .iter()
-            .filter(|domu| self.cluster_domus.contains(&domu.name) && may_be_on(domu, dead));
-        let names = join(domus.map(|domu| &domu.name), ", ");
-        if names.is_empty() {
-            return None;
-        }
-        Some(Advice::Do(msg!(
-            "Pacemaker starts these when {} is fenced: {}",
-            dead,
-            names
-        )))
+        let domus = self.domus.iter().filter(|domu| may_be_on(domu, dead));
+        let names = domus.map(|domu| &domu.name);
+        let names = join(names.filter(|it| self.cluster_domus.contains(it)), ", ");
+        let text = msg!("Pacemaker starts these when {} is fenced: {}", dead, names);
+        (!names.is_empty()).then_some(Advice::Do(text))
     }
 
     /// The advice for domUs that run on a survivor, and would wait for the dead host at their next
@@ -321,23 +311,20 @@ fn would_wait_for(runner: &DomuOnHost<'_>, dead: &HostName) -> bool {
     in_use
         .disks
         .retain(|disk| disk.is_primary() && !disk.is_diskless());
-    version != Some(DrbdVersion::V83) && has_host(&in_use.absent_hosts_not_declared_dead(), dead)
+    version != Some(DrbdVersion::V83) && in_use.absent_hosts_not_declared_dead().contains(dead)
 }
 
 /// Whether the domU is on that host, or its location is unknown and that host is a candidate.
 fn may_be_on(domu: &Domu<'_>, host: &HostName) -> bool {
     match &domu.location {
-        Location::Unknown(hosts) => hosts.iter().any(|other| other.same_host(host)),
-        location => location.host().is_some_and(|other| other.same_host(host)),
+        Location::Unknown(hosts) => hosts.contains(host),
+        location => location.host() == Some(host),
     }
 }
 
 /// The names of the orphans that `is_included` accepts. `None` if there are none.
 fn orphan_names(orphans: &[Orphan], is_included: impl Fn(&Orphan) -> bool) -> Option<String> {
-    let domus: Vec<&DomuName> = orphans
-        .iter()
-        .filter(|orphan| is_included(orphan))
-        .map(|orphan| &orphan.domu)
-        .collect();
-    (!domus.is_empty()).then(|| join(domus, ", "))
+    let included = orphans.iter().filter(|orphan| is_included(orphan));
+    let names = join(included.map(|orphan| &orphan.domu), ", ");
+    (!names.is_empty()).then_some(names)
 }

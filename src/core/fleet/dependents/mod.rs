@@ -29,7 +29,7 @@ use self::dependent::WhyUnavailable;
 use super::hosts::Fleet;
 use crate::core::drbd::links::{DrbdLink, links};
 use crate::core::drbd::{Replica, ResourceConfig, Role};
-use crate::core::report::names::{HostName, ResourceName, add_host};
+use crate::core::report::names::{HostName, ResourceName, unique};
 
 /// DRBD on this host, and what other hosts have answered.
 pub(crate) struct DependencyFacts<'a> {
@@ -100,11 +100,11 @@ impl DependencyFacts<'_> {
                     && link.is_connected()
                     && let Some(host) = link.host()
                 {
-                    add_host(&mut hosts, host);
+                    hosts.push(host.clone());
                 }
             }
         }
-        hosts
+        unique(hosts)
     }
 
     /// The domUs on other hosts that need this replica, or may.

@@ -85,8 +85,7 @@ impl DependencyFacts<'_> {
     ) -> Option<DrbdLink<'_>> {
         let name = &remote_use.replica.resource;
         let inventory = self.inventory_of(remote_use.user_link)?;
-        let mut resources = inventory.configured.iter();
-        let configured = resources.find(|configured| configured.resource == *name);
+        let configured = inventory.resource_config(name);
         let mut links_of_user = links(inventory.replica(name)?, configured).into_iter();
         links_of_user.find(|link| link.hosts == third.hosts)
     }

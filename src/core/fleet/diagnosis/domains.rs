@@ -5,32 +5,12 @@
 use crate::core::drbd::links::DrbdLink;
 use crate::core::fleet::location::Domu;
 use crate::core::fleet::on_host::{DiskOnHost, DomuDomain, DomuOnHost};
-use crate::core::fleet::problem::{DuplicateDomain, PeerName, Problem};
+use crate::core::fleet::problem::{PeerName, Problem};
 use crate::core::report::advice::Note;
 use crate::core::report::xen::ShutdownReason;
 use crate::core::snapshot::{DomainNameKind, DomuSnapshot};
 
 impl<'a> Domu<'a> {
-    /// The problem of a domU that several hosts have shown as running.
-    pub(super) fn running_twice(&self) -> Problem {
-        let mut domains = Vec::new();
-        for on in &self.hosts {
-            if let Some(domain) = on.running_domain() {
-                domains.push(DuplicateDomain {
-                    host: on.host.clone(),
-                    toolstack: on.toolstack,
-                    id: domain.id,
-                });
-            }
-        }
-        // The hosts have answered at different times, and a migration may have ended in between.
-        if self.is_busy() {
-            Problem::SeenTwiceWhileMigrating(domains)
-        } else {
-            Problem::RunningTwice(domains)
-        }
-    }
-
     /// The problem that somebody has created the domU on `on`, although it runs on an unseen host.
     pub(super) fn probably_running_twice(&self, on: &DomuOnHost<'a>) -> Option<Problem> {
         if on.running_domain().is_none() || on.is_in_migration() {
@@ -113,17 +93,13 @@ impl<'a> Domu<'a> {
             || on.is_only_on_shared_resources() && !self.links_to_possible_hosts().is_empty();
         on.exclusive_disks().all(DiskOnHost::is_secondary_elsewhere)
             && !may_be_on_unseen_host()
-            && self
-                .hosts
-                .iter()
-                .all(|other| other.host == on.host || other.domains.is_empty())
+            && self.hosts_with_domain().all(|other| other.host == on.host)
     }
 
     /// Whether nothing shows the domU on another host than `on`, although a lost connection may
     /// hide it: no other host has shown a domain, and each peer is Secondary or out of reach.
     fn is_only_cut_off(&self, on: &DomuOnHost<'a>) -> bool {
-        let with_domains = self.hosts.iter().filter(|any| !any.domains.is_empty());
-        with_domains.count() == 1
+        self.hosts_with_domain().count() == 1
             && on
                 .exclusive_disk_links()
                 .all(|link| link.is_secondary() || link.is_trying_to_connect())
@@ -135,10 +111,8 @@ impl<'a> Domu<'a> {
 pub(crate) fn running_twice_warning(snapshot: &DomuSnapshot) -> Option<Note> {
     let domu = Domu::of(snapshot);
     let here = domu.here();
-    let problem = here
-        .disks
-        .iter()
-        .find_map(|disk| domu.may_run_twice_problem(here, disk))?;
+    let mut disks = here.disks.iter();
+    let problem = disks.find_map(|disk| domu.may_run_twice_problem(here, disk))?;
     Some(domu.problem_on(here, problem).note(here.host))
 }
 

@@ -25,25 +25,29 @@ mod stop_marks;
 
 pub(crate) use domains::running_twice_warning;
 
-use super::Trait;
 use super::disk_in_use::{blocked_io_problem, replication_problems};
-use super::location::{Domu, Location};
-use super::on_host::{DiskOnHost, DomuOnHost};
 use super::order::Urgency;
-use super::problem::{DomuProblem, Problem};
+use super::{DiskOnHost, Domu, DomuOnHost, DomuProblem, Location, Problem, Trait};
 use crate::core::host_facts::lock_holder::LockHolderState;
 use crate::core::replication::connect;
 use crate::core::replication::shared::SharedSplitBrain;
 use crate::core::report::advice::Advice;
 use crate::core::report::names::{DomuName, ResourceName, add_missing, unique};
 use crate::core::snapshot::DomuSnapshot;
+use crate::msg;
 
 impl<'a> Domu<'a> {
     /// Everything that is wrong, host by host.
     pub fn problems(&self) -> Vec<DomuProblem> {
         // This is reported alone. The other rules assume that the domU is in one place at most.
         if matches!(self.location, Location::RunningTwice(_)) {
-            return vec![self.problem_on(self.here(), self.running_twice())];
+            // The hosts answer at different times, and a migration may have ended in between.
+            let problem = if self.is_busy() {
+                Problem::SeenTwiceWhileMigrating
+            } else {
+                Problem::RunningTwice
+            };
+            return vec![self.problem_on(self.here(), problem)];
         }
         let mut found = Vec::from_iter(self.two_homes_problem());
         let has_two_homes = !found.is_empty();
@@ -60,10 +64,8 @@ impl<'a> Domu<'a> {
             if found.is_empty() {
                 found.extend(self.unexplained_stop());
             }
-            if !found
-                .iter()
-                .any(|it| it.problem.traits().urgency <= Urgency::Down)
-            {
+            let is_urgent = |it: &DomuProblem| it.problem.traits().urgency <= Urgency::Down;
+            if !found.iter().any(is_urgent) {
                 found.extend(self.stop_beside_good_disk());
             }
             self.replace_refused_starts(&mut found);
@@ -211,37 +213,33 @@ impl<'a> Domu<'a> {
         found
     }
 
-    /// Wraps a problem that was found on one host, with the facts that its advice needs.
+    /// Adds its words, advice and cause to a problem that was found on one host.
     pub(crate) fn problem_on(&self, on: &DomuOnHost<'_>, problem: Problem) -> DomuProblem {
         let problem = self.late_disk_behind(on, &problem).unwrap_or(problem);
         let traits = problem.traits();
-        // Some problems advise to connect a resource, or to attach a disk. That may not be safe.
-        let connect_refusal = traits.resource_to_connect.and_then(|name| {
-            let disk = on.disk(name)?;
-            connect::may_adjust(disk.configured?, Some(disk.replica)).err()
-        });
-        let would_bridge_a_split = traits
-            .resource_to_attach
-            .is_some_and(|name| self.has_failed_disk_between_sides(name));
-        let has_writers_apart = problem == Problem::StandAlone && self.has_writers_apart();
+        let (mut note, mut cause) = (self.usual_note(on, &problem), None);
+        // Some problems advise to attach a disk, or to connect a resource. That may not be safe.
+        if self.has_to_wait(on, &problem) {
+            note.advice.clear();
+        } else if let Some(name) = traits.resource_to_attach
+            && self.has_failed_disk_between_sides(name)
+        {
+            let wait = msg!("Attach no disk until the other replicas are connected again.");
+            note.advice = vec![Advice::Do(wait)];
+        } else if let Some(disk) = traits.resource_to_connect.and_then(|name| on.disk(name))
+            && let Some(configured) = disk.configured
+            && let Err(refusal) = connect::may_adjust(configured, Some(disk.replica))
+        {
+            note.advice = connect::guard_connect_advice(note.advice, Some(&refusal));
+        } else {
+            cause = self.cause_of(on, &problem);
+        }
         DomuProblem {
-            how_to_recover: self.how_to_recover(on, &problem),
-            connect_refusal,
-            would_bridge_a_split,
-            has_writers_apart,
-            is_peer_up: matches!(&problem, Problem::OnlyDiskDisconnected(_, peer)
-                if peer.host.as_ref().is_some_and(|host| self.on(host).is_some())),
-            choice_of_side: has_writers_apart.then(|| self.choice_of_side()).flatten(),
             domu: self.name.clone(),
             host: on.host.clone(),
-            toolstack: on.toolstack,
-            is_in_maintenance: on.is_in_maintenance,
-            how_to_start: match self.silent_host_with_its_name(on) {
-                Some(host) => Advice::failover_despite_namesake(host, &self.name),
-                None => on.how_to_start(&self.name),
-            },
-            deferred_to: self.precedent_of(on, &problem),
             problem,
+            note,
+            cause,
         }
     }
 
@@ -252,7 +250,7 @@ impl<'a> Domu<'a> {
             Problem::OnlyDiskDisconnected(name, _) => (name, on.host),
             _ => return None,
         };
-        let is_late = self.on(host)?.disk(name)?.replica.has_late_disk;
+        let is_late = self.disk_on(host, name)?.replica.has_late_disk;
         is_late.then(|| Problem::DiskLate(name.clone(), host.clone()))
     }
 
@@ -264,7 +262,7 @@ impl<'a> Domu<'a> {
     /// The caller knows that a disk has failed. Its host may not have answered, so it counts as
     /// connected to both sides unless its own answer shows otherwise.
     fn has_failed_disk_between_sides(&self, name: &ResourceName) -> bool {
-        let replicas = || self.disks().filter(|disk| disk.name() == name);
+        let replicas = || self.replicas_of(name);
         // It takes three hosts, and so two links, for one host to be between two others.
         let is_split = replicas().any(|disk| disk.links.len() > 1 && disk.replica.is_standalone());
         let is_failed_disk_harmless = replicas().any(|disk| {
@@ -292,13 +290,12 @@ fn read_problems(on: &DomuOnHost<'_>) -> Vec<Problem> {
     let Some(snapshot) = on.snapshot else {
         return Vec::new();
     };
-    let host_errors = on.read_errors;
-    let mut problems: Vec<Problem> = snapshot
-        .read_errors
-        .iter()
-        .filter(|what| !host_errors.contains(what))
-        .map(|what| Problem::ReadError(what.clone()))
-        .collect();
+    let mut problems = Vec::new();
+    for what in &snapshot.read_errors {
+        if !on.read_errors.contains(what) {
+            problems.push(Problem::ReadError(what.clone()));
+        }
+    }
     // The host reports rival configs itself.
     if let Some(config) = snapshot.config.found()
         && config.rivals.is_none()

@@ -11,11 +11,7 @@
 
 use crate::core::drbd::Disk;
 use crate::core::drbd::links::DrbdLink;
-use crate::core::fleet::hosts::AnswerStatus;
-use crate::core::fleet::location::{Domu, Location};
-use crate::core::fleet::on_host::{DiskOnHost, DomuOnHost};
-use crate::core::fleet::problem::{DomuProblem, Problem};
-use crate::core::fleet::problem_note::attach_and_compare;
+use crate::core::fleet::{DiskOnHost, Domu, DomuOnHost, DomuProblem, Location, Problem};
 use crate::core::replication::shared::how_to_prepare;
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;
@@ -37,7 +33,7 @@ impl<'a> Domu<'a> {
             return None;
         }
         // If two hosts take themselves for the home, only the one that the placement names reports.
-        let is_home = on.is_home() && self.home().is_none_or(|home| home.same_host(on.host));
+        let is_home = on.is_home() && self.home().is_none_or(|home| home == on.host);
         if is_home && matches!(self.location, Location::On(..) | Location::PrimaryOn(_)) {
             // Another host has the domU. That is reported only if DRBD on the home confirms it, by
             // showing a peer as Primary. On shared resources the roles can confirm nothing.
@@ -74,11 +70,6 @@ impl<'a> Domu<'a> {
             && !self.may_be_elsewhere()
     }
 
-    /// The domU on its home. `None` if the home is unknown, or has not answered.
-    fn home_if_answered(&self) -> Option<&DomuOnHost<'a>> {
-        self.home().and_then(|home| self.on(home))
-    }
-
     /// Whether a connected Primary that has not answered may run the domU.
     fn may_be_elsewhere(&self) -> bool {
         let mut primaries = self.here().links().filter(|link| link.is_primary());
@@ -93,13 +84,12 @@ impl<'a> Domu<'a> {
         if self.is_in_migration() || self.hosts.iter().any(|any| self.is_stopped_away(any)) {
             return false;
         }
-        let Some(starter) = self
+        let starter = self
             .home_if_answered()
-            .or_else(|| self.first_host_that_wants_it())
-        else {
-            return false;
-        };
-        starter.host == on.host && starter.has_config && self.is_stopped_as_seen_by(starter)
+            .or_else(|| self.first_host_that_wants_it());
+        starter.is_some_and(|it| it.host == on.host)
+            && on.has_config
+            && self.is_stopped_as_seen_by(on)
     }
 
     /// The first host on which something shows that the domU is still wanted. A config alone does
@@ -141,24 +131,15 @@ impl<'a> Domu<'a> {
         };
         let mut found = Vec::new();
         for on in &self.hosts {
-            found.extend(
-                on.exclusive_disks()
-                    .filter(is_in_doubt)
-                    .map(|disk| (disk.name(), on.host)),
-            );
+            for disk in on.exclusive_disks().filter(is_in_doubt) {
+                found.push((disk.name(), on.host));
+            }
         }
         // Only the first such resource is reported, with all hosts on which it is Outdated.
         let (name, _) = *found.first()?;
         found.retain(|(other, _)| *other == name);
-        Some(Problem::StoppedWithOlderDisk {
-            resource: name.clone(),
-            outdated: found.into_iter().map(|(_, host)| host.clone()).collect(),
-            // If a host has a failed disk of the resource, the advice to attach it again.
-            attach: self
-                .hosts
-                .iter()
-                .find_map(|on| attach_and_compare(on, name)),
-        })
+        let outdated = found.into_iter().map(|(_, host)| host.clone()).collect();
+        Some(Problem::StoppedWithOlderDisk(name.clone(), outdated))
     }
 
     /// Whether the state file of `on` has the domU as away, and the domU runs nowhere.
@@ -211,26 +192,31 @@ impl<'a> Domu<'a> {
     /// lacks the notes that another has of old data.
     pub(super) fn replace_refused_starts(&self, found: &mut [DomuProblem]) {
         for each in found {
-            if !matches!(each.problem, Problem::Stopped | Problem::StoppedAway(_)) {
-                continue;
-            }
-            if let Some(older) = self.only_outdated_disks_problem() {
-                each.problem = older;
-            } else if let Some(old) = self.old_data() {
-                each.problem = Problem::StoppedOnOldData(old.clone());
-            } else if let Some(why) = self.start_refusal_on(&each.host) {
-                let what = msg!("stopped, and cannot start: {}", why.what);
-                let sound = self.failover_to_sound_replica(&each.host);
-                let mut advice = sound.map_or(why.advice, |it| vec![it]);
-                let mut peers = self.here().links().filter_map(DrbdLink::host);
-                if advice.is_empty()
-                    && peers.any(|it| self.answer_status(it) == AnswerStatus::NotAsked)
-                {
-                    advice.push(OwnCommand::StatusOfFleet.as_see());
-                }
-                each.problem = Problem::CannotStart(Note::new(what, advice));
+            if matches!(each.problem, Problem::Stopped | Problem::StoppedAway(_))
+                && let Some(refused) = self.refused_start_problem(&each.host)
+                && let Some(on) = self.on(&each.host)
+            {
+                *each = self.problem_on(on, refused);
             }
         }
+    }
+
+    fn refused_start_problem(&self, host: &HostName) -> Option<Problem> {
+        if let Some(older) = self.only_outdated_disks_problem() {
+            return Some(older);
+        }
+        if let Some(old) = self.old_data() {
+            return Some(Problem::StoppedOnOldData(old.clone()));
+        }
+        let why = self.start_refusal_on(host)?;
+        let what = msg!("stopped, and cannot start: {}", why.what);
+        let sound = self.failover_to_sound_replica(host);
+        let mut advice = sound.map_or(why.advice, |it| vec![it]);
+        let mut peers = self.here().links().filter_map(DrbdLink::host);
+        if advice.is_empty() && peers.any(|it| !self.was_asked(it)) {
+            advice.push(OwnCommand::StatusOfFleet.as_see());
+        }
+        Some(Problem::CannotStart(Note::new(what, advice)))
     }
 
     fn start_refusal_on(&self, host: &HostName) -> Option<Note> {
@@ -280,8 +266,7 @@ impl<'a> Domu<'a> {
     /// The record of the old data that a disk of the domU holds, if one does. That is the data
     /// which a host had when it was declared dead, and which the failover has left behind.
     pub(crate) fn old_data(&self) -> Option<&'a OldGeneration> {
-        let mut snapshots = self.hosts.iter().filter_map(|on| on.snapshot);
-        snapshots.find_map(|snapshot| snapshot.old_data.first())
+        self.snapshots().find_map(|it| it.old_data.first())
     }
 }
 

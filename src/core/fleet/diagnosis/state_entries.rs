@@ -7,11 +7,10 @@
 
 use super::other_domu_using_disks;
 use crate::core::drbd::links::DrbdLink;
-use crate::core::fleet::hosts::AnswerStatus;
-use crate::core::fleet::location::{Domu, Location};
-use crate::core::fleet::on_host::DomuOnHost;
-use crate::core::fleet::problem::{Interruption, Problem};
+use crate::core::fleet::{Domu, DomuOnHost, Location, Problem};
+use crate::core::report::message::Message;
 use crate::core::stored::state_file::{MigrationState, StateEntry};
+use crate::msg;
 
 impl<'a> Domu<'a> {
     /// The problem of an unfinished migration in the state file, or of a pending cleanup.
@@ -31,8 +30,8 @@ impl<'a> Domu<'a> {
         }
         if !entry.resources_to_restore.is_empty() {
             // A host that has not answered is up all the same if DRBD is connected.
-            let is_up = self.answer_status(&host) == AnswerStatus::Answered
-                || on.disks.iter().all(|disk| disk.replica.is_connected());
+            let is_up =
+                self.has_answered(&host) || on.disks.iter().all(|disk| disk.replica.is_connected());
             return Some(Problem::CleanupPending {
                 dual_primary_resources: entry.resources_to_restore.clone(),
                 waits_for: (!is_up).then_some(host),
@@ -59,7 +58,7 @@ impl<'a> Domu<'a> {
             }
             MigrationState::Away if self.is_stopped_away(on) => {
                 // DRBD looks the same while the domU reboots there. Only that host could tell.
-                if self.answer_status(&host) == AnswerStatus::NotAsked {
+                if !self.was_asked(&host) {
                     Some(Problem::StoppedOrRebootingAway(host))
                 } else {
                     Some(Problem::StoppedAway(host))
@@ -69,7 +68,7 @@ impl<'a> Domu<'a> {
             // any more. This entry is the last trace of the migration.
             MigrationState::Passed
                 if on.has_forwarded_for_retired_home()
-                    && self.answer_status(&host) == AnswerStatus::Answered
+                    && self.has_answered(&host)
                     && self.state_entries().count() == 1 =>
             {
                 Some(Problem::OutdatedEntry(entry.clone()))
@@ -112,7 +111,7 @@ impl<'a> Domu<'a> {
             _ => return false,
         };
         // The domU is where the entry says, or it is on `on` itself, which other rules report.
-        if actual_host.same_host(&entry.host) || actual_host.same_host(on.host) {
+        if *actual_host == entry.host || actual_host == on.host {
             return false;
         }
         // The domU is on a third host. The entry is still right if `entry.host` has forwarded the
@@ -124,30 +123,31 @@ impl<'a> Domu<'a> {
 }
 
 /// What an interrupted migration has left on `on`.
-fn interruption(on: &DomuOnHost<'_>, entry: &StateEntry) -> Interruption {
+fn interruption(on: &DomuOnHost<'_>, entry: &StateEntry) -> Message {
+    let host = &entry.host;
     let is_running = on.running_domain().is_some();
     if entry.state.is_incoming() {
         return if is_running {
-            Interruption::RunningOnTarget
+            msg!("interrupted migration from {}", host)
         } else {
-            Interruption::NotOnTarget
+            msg!("not running here: interrupted migration from {}", host)
         };
     }
     // `xl` renames the source's domain when it hands the domU over. `domain()` is the one under the
     // domU's own name, so if that is suspended, the migration has stopped before that point.
-    let is_frozen = on
-        .domain()
-        .is_some_and(|domain| domain.state.is_suspended());
-    let is_handed_over = on
-        .exclusive_disk_links()
-        .any(|link| link.is_primary() && link.leads_to(&entry.host));
+    let is_frozen = on.domain().is_some_and(|it| it.state.is_suspended());
+    let mut links = on.exclusive_disk_links();
+    let is_handed_over = links.any(|link| link.is_primary() && link.leads_to(host));
     if is_running {
-        Interruption::RunningOnSource
+        msg!("interrupted migration to {}", host)
     } else if is_frozen {
-        Interruption::FrozenOnSource
+        msg!(
+            "down, frozen (suspended) by an interrupted migration to {}",
+            host
+        )
     } else if is_handed_over {
-        Interruption::HandedOver
+        msg!("interrupted migration to {}, which uses its disks", host)
     } else {
-        Interruption::NotOnSource
+        msg!("not running here: interrupted migration to {}", host)
     }
 }

@@ -4,8 +4,7 @@
 //! The advice is to repeat that command, which tells all hosts again. A domU is *kept off* after
 //! `xen-migrate stop`, until the next `start`.
 
-use crate::core::fleet::location::Domu;
-use crate::core::fleet::problem::{DomuProblem, Problem};
+use crate::core::fleet::{Domu, DomuProblem, Problem};
 use crate::core::placement::{DesiredState, Home};
 use crate::core::report::names::HostName;
 
@@ -15,10 +14,7 @@ impl Domu<'_> {
         let mut found = Vec::new();
         for on in &self.hosts {
             if let Some(why) = on.stop_mark_error {
-                let repeat_on = self.host_to_stop_or_start_on().clone();
-                found.push(
-                    self.problem_on(on, Problem::DamagedStopMark(why.to_string(), repeat_on)),
-                );
+                found.push(self.problem_on(on, Problem::DamagedStopMark(why.to_string())));
             }
         }
         // No host claims a domU that was removed or renamed, and no list makes a failover start it.
@@ -41,26 +37,16 @@ impl Domu<'_> {
         match self.current_host() {
             // The domU runs although it is marked as off. `RunningButKeptOff` reports that.
             Some(current) if current.is_kept_off() || self.is_kept_off() => None,
-            Some(_) => Some(Problem::MissedStart {
-                repeat_on: self.host_to_tell_others_from().clone(),
-                is_running: true,
-            }),
             // A missing host may have started it, but no host has the mark of that.
             None if !self.is_kept_off() && self.stop_mark().is_some_and(|mark| mark.off) => None,
-            None if self.is_kept_off() => {
-                Some(Problem::MissedStop(self.host_to_tell_others_from().clone()))
-            }
-            // Only in this case would the repeated command start the domU.
-            None => Some(Problem::MissedStart {
-                repeat_on: self.host_to_stop_or_start_on().clone(),
-                is_running: false,
-            }),
+            None if self.is_kept_off() => Some(Problem::MissedStop),
+            _ => Some(Problem::MissedStart),
         }
     }
 
     /// Where to repeat a command that may really stop or start the domU: on the host that has it,
     /// else on its home, else on one with its config, else on the host that runs this command.
-    fn host_to_stop_or_start_on(&self) -> &HostName {
+    pub(in crate::core::fleet) fn host_to_stop_or_start_on(&self) -> &HostName {
         let current = self.current_host().map(|on| on.host);
         let with_config = self.hosts.iter().find(|on| on.has_config).map(|on| on.host);
         current
@@ -71,7 +57,7 @@ impl Domu<'_> {
 
     /// Where to repeat a command that has nothing to stop or start, and only tells the other hosts.
     /// The host that runs this command is preferred, because another may have no migration key.
-    fn host_to_tell_others_from(&self) -> &HostName {
+    pub(in crate::core::fleet) fn host_to_tell_others_from(&self) -> &HostName {
         let here = self.here();
         if here.has_config {
             here.host

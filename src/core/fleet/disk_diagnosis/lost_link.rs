@@ -2,14 +2,13 @@
 //! to connect it. There are three questions: whether to report it for this host, what it means for
 //! the domU, and how to fix it.
 
-use crate::core::drbd::Connection;
 use crate::core::drbd::links::DrbdLink;
 use crate::core::drbd::outdating::{can_show_age, may_go_on_alone, objection_to_lost_disk};
-use crate::core::fleet::hosts::AnswerStatus;
-use crate::core::fleet::location::{Domu, Location};
-use crate::core::fleet::on_host::{DiskOnHost, DomuOnHost};
-use crate::core::fleet::problem::{LinkEffect, LinkFix, PeerName, Problem};
+use crate::core::drbd::{Connection, Disk};
+use crate::core::fleet::problem::{LinkFix, PeerName, Problem};
+use crate::core::fleet::{AnswerStatus, DiskOnHost, Domu, DomuOnHost, Location};
 use crate::core::report::advice::Note;
+use crate::core::report::message::Message;
 use crate::core::report::names::HostName;
 use crate::core::stored::state_file::MigrationState;
 use crate::msg;
@@ -24,7 +23,27 @@ impl<'a> Domu<'a> {
     ) -> Vec<Problem> {
         let starts_here = self.host_to_start_without_link() == Some(on.host);
         let mut problems = Vec::from_iter(starts_here.then(|| self.stop_without_link(on)));
-        problems.extend(self.lost_link_problem(on, disk, link));
+        // The kernel shows a state for every lost link, such as `Connecting`.
+        if let Some(connection) = link.connection()
+            && !self.is_lost_link_reported_elsewhere(on, disk, link)
+        {
+            let is_missing_from_home =
+                !link.is_diskless && self.is_missing_from_its_home(on) && on.sent_to().is_none();
+            let effect = if is_missing_from_home {
+                msg!(
+                    "not running here, and DRBD is not connected to {}",
+                    link.display_name()
+                )
+            } else {
+                self.lost_link_effect(on, disk, link, connection)
+            };
+            problems.push(Problem::NotConnected {
+                peer: PeerName::of(link),
+                effect,
+                is_missing_from_home,
+                fix: self.lost_link_fix(on, disk, link),
+            });
+        }
         problems
     }
 
@@ -34,7 +53,7 @@ impl<'a> Domu<'a> {
                 let link = on.disk(disk.name()).and_then(|it| it.link_to(other.host));
                 let record = self.fleet.map(|it| &it.here.left_behind);
                 let mut noted = record.iter().flat_map(|it| it.entries_of(disk.name()));
-                let is_behind = noted.any(|it| it.data.host.same_host(other.host));
+                let is_behind = noted.any(|it| it.data.host == *other.host);
                 if link.is_some_and(|it| !it.is_connected()) && !is_behind {
                     let why = objection_to_lost_disk(&self.name, disk.name(), other.host);
                     let what = msg!("stopped, and cannot start: {}", why.what);
@@ -76,25 +95,6 @@ impl<'a> Domu<'a> {
         Some(best.host)
     }
 
-    /// The problem of a lost link. `None` if it is reported elsewhere.
-    fn lost_link_problem(
-        &self,
-        on: &DomuOnHost<'a>,
-        disk: &DiskOnHost<'a>,
-        link: &DrbdLink<'a>,
-    ) -> Option<Problem> {
-        if self.is_lost_link_reported_elsewhere(on, disk, link) {
-            return None;
-        }
-        // The kernel shows a state for every lost link, such as `Connecting`.
-        let connection = link.connection()?;
-        Some(Problem::NotConnected {
-            peer: PeerName::of(link),
-            effect: self.lost_link_effect(on, disk, link, connection),
-            fix: self.lost_link_fix(on, disk, link),
-        })
-    }
-
     /// Whether the host at the other end is reported instead.
     fn is_lost_link_reported_elsewhere(
         &self,
@@ -114,9 +114,8 @@ impl<'a> Domu<'a> {
             return true;
         }
         // One side of a split brain has left this third replica, and `recover --keep` connects it.
-        let back = self
-            .on(host)
-            .and_then(|it| it.disk(disk.name())?.link_to(on.host));
+        let theirs = self.disk_on(host, disk.name());
+        let back = theirs.and_then(|it| it.link_to(on.host));
         if on.domains.is_empty()
             && disk.links.len() > 1
             && back.is_some_and(DrbdLink::is_standalone)
@@ -136,34 +135,41 @@ impl<'a> Domu<'a> {
         }
     }
 
-    /// What the lost link means for the domU on this host.
+    /// What the lost link means for the writes on this host.
     fn lost_link_effect(
         &self,
         on: &DomuOnHost<'a>,
         disk: &DiskOnHost<'a>,
         link: &DrbdLink<'a>,
         connection: &Connection,
-    ) -> LinkEffect {
-        // That peer has no disk, so no replica misses any writes.
-        if link.is_diskless {
-            return LinkEffect::Other;
+    ) -> Message {
+        let peer = link.display_name();
+        // No replica misses any writes if that peer has no disk, or the guest does not write here.
+        if link.is_diskless || on.running_domain().is_none() {
+            return msg!("DRBD is not connected to {}", peer);
         }
-        // The guest writes here. What matters is whether a second disk still gets the writes.
-        if on.running_domain().is_some() {
-            return match disk.second_up_to_date_link() {
-                Some(other) => LinkEffect::StillReplicatedTo(other.display_name()),
-                None => LinkEffect::NotReplicated {
-                    state: connection.clone(),
-                    since: disk.last_replicated,
-                    is_peer_outdated: self.is_outdated_on(link.host(), disk.name()),
-                },
-            };
+        if let Some(other) = disk.second_up_to_date_link() {
+            return msg!(
+                "DRBD is not connected to {}; still replicated to {}",
+                peer,
+                other.display_name()
+            );
         }
-        let is_away_by_state_file = on.sent_to().is_some();
-        if self.is_missing_from_its_home(on) && !is_away_by_state_file {
-            return LinkEffect::NotAtHome;
+        let what = match disk.last_replicated {
+            Some(since) => msg!(
+                "not replicated since {}, DRBD is {} to {}",
+                since,
+                connection,
+                peer
+            ),
+            None => msg!("not replicated, DRBD is {} to {}", connection, peer),
+        };
+        let theirs = link.host().and_then(|host| self.disk_on(host, disk.name()));
+        let mut volumes = theirs.into_iter().flat_map(|it| &it.replica.volumes);
+        if volumes.any(|volume| volume.disk == Disk::Outdated) {
+            return msg!("{}, whose replica is Outdated", what);
         }
-        LinkEffect::Other
+        what
     }
 
     /// What to advise for a lost link that is reported for this host.
@@ -174,7 +180,7 @@ impl<'a> Domu<'a> {
         link: &DrbdLink<'a>,
     ) -> LinkFix {
         if let Some(host) = link.host()
-            && self.answer_status(host) == AnswerStatus::Answered
+            && self.has_answered(host)
         {
             return match self.on(host) {
                 Some(other) if other.disk(disk.name()).is_none() && !other.has_read_errors() => {
@@ -216,12 +222,7 @@ impl<'a> Domu<'a> {
             }
             Location::Unknown(_) => true,
             // A domain or a Primary shows where the domU is, or it is known to be on no host.
-            Location::On(..)
-            | Location::RunningTwice(_)
-            | Location::PrimaryOn(_)
-            | Location::OnlyLeftoverDomain(_)
-            | Location::Stopped
-            | Location::NotFound => false,
+            _ => false,
         }
     }
 
@@ -246,10 +247,6 @@ fn gives_way(other: &DomuOnHost<'_>, on: &DomuOnHost<'_>, disk: &DiskOnHost<'_>)
 
 /// Whether `other` is trying to connect its replica of `disk` to the host of `on`.
 fn is_trying_to_reach(other: &DomuOnHost<'_>, on: &DomuOnHost<'_>, disk: &DiskOnHost<'_>) -> bool {
-    other.disk(disk.name()).is_some_and(|other_disk| {
-        other_disk
-            .links
-            .iter()
-            .any(|link| link.is_trying_to_connect() && link.may_lead_to(on.host))
-    })
+    let mut links = other.disk(disk.name()).into_iter().flat_map(|it| &it.links);
+    links.any(|link| link.is_trying_to_connect() && link.may_lead_to(on.host))
 }

@@ -17,14 +17,11 @@ pub(super) use split_sides::ChoiceOfSide;
 use super::disk_in_use::{
     failed_disk_with_absent_peer_problem, replication_problems, unpromoted_target_problem,
 };
-use super::location::Domu;
-use super::on_host::{DiskOnHost, DomuOnHost};
 use super::problem::{PeerName, Problem};
-use crate::core::drbd::Disk;
+use super::{DiskOnHost, Domu, DomuOnHost};
 use crate::core::drbd::links::DrbdLink;
 use crate::core::replication::{connect, verify};
 use crate::core::report::advice::Note;
-use crate::core::report::names::{HostName, ResourceName};
 
 impl<'a> Domu<'a> {
     /// The problems of one disk on one host: its state, its role and its connections.
@@ -66,7 +63,7 @@ impl<'a> Domu<'a> {
         let mut problems = replication_problems(disk);
         // DRBD 8 never connects an older disk to a guest that has lost its own.
         if let [Problem::OnlyDiskDisconnected(name, peer)] = &problems[..]
-            && let Some(theirs) = peer.host.as_ref().and_then(|it| self.on(it)?.disk(name))
+            && let Some(theirs) = peer.host.as_ref().and_then(|it| self.disk_on(it, name))
             && (theirs.replica.is_outdated() || theirs.has_outdated_data)
         {
             problems = vec![Problem::OnlyOlderDisk {
@@ -86,13 +83,6 @@ impl<'a> Domu<'a> {
         problems
     }
 
-    /// Whether that host has answered that its replica is Outdated.
-    fn is_outdated_on(&self, host: Option<&HostName>, name: &ResourceName) -> bool {
-        let theirs = host.and_then(|host| self.on(host)?.disk(name));
-        let mut volumes = theirs.into_iter().flat_map(|it| &it.replica.volumes);
-        volumes.any(|volume| volume.disk == Disk::Outdated)
-    }
-
     /// The problem of a failed disk while the domU is down. While the domU runs, its host
     /// reports the disk among its `replication_problems`.
     fn failed_disk_while_down(
@@ -103,8 +93,7 @@ impl<'a> Domu<'a> {
         if self.current_host().is_some() {
             return None;
         }
-        // Only drbd.conf tells a failed disk from one that is missing on purpose, and an older
-        // release does not send it.
+        // Only drbd.conf tells a failed disk from one that is missing on purpose.
         if disk.configured.is_none() || !disk.has_failed() {
             return None;
         }
@@ -175,10 +164,8 @@ impl<'a> Domu<'a> {
         if on.running_domain().is_none() || is_reported_otherwise {
             return None;
         }
-        let link = disk
-            .links
-            .iter()
-            .find(|link| link.is_standalone() && self.leads_to_unseen_host(disk, link))?;
+        let mut links = disk.links.iter();
+        let link = links.find(|it| it.is_standalone() && self.leads_to_unseen_host(disk, it))?;
         Some(Problem::MayRunTwice(PeerName::of(link)))
     }
 }
@@ -191,9 +178,7 @@ fn is_missing_in_kernel(link: &DrbdLink<'_>) -> bool {
 
 /// Whether the disk allows two Primaries, although neither drbd.conf nor a migration calls for it.
 fn is_dual_primary_left_enabled(on: &DomuOnHost<'_>, disk: &DiskOnHost<'_>) -> bool {
-    let resource = on
-        .snapshot
-        .and_then(|snapshot| snapshot.any_replica(disk.name()));
+    let resource = on.snapshot.and_then(|it| it.any_replica(disk.name()));
     resource.is_some_and(|resource| resource.is_temporarily_dual_primary())
         && !is_cleanup_pending(on, disk)
 }

@@ -5,7 +5,6 @@
 //! `web--incoming`. A wrong Primary is then left to `recover`.
 
 use crate::core::fleet::diagnosis::other_domu_using_disks;
-use crate::core::fleet::hosts::AnswerStatus;
 use crate::core::fleet::location::Domu;
 use crate::core::fleet::on_host::{DiskOnHost, DiskSharing, DomuOnHost};
 use crate::core::fleet::problem::{PeerName, PrimaryFix, Problem};
@@ -69,7 +68,7 @@ impl<'a> Domu<'a> {
         };
         let mut primaries = disk.links.iter().filter(|link| link.is_primary());
         on.running_domain().is_some()
-            && self.answer_status(&entry.host) == AnswerStatus::NotAsked
+            && !self.was_asked(&entry.host)
             && primaries.all(|link| link.may_lead_to(&entry.host))
     }
 

@@ -11,7 +11,7 @@ use crate::core::report::size::describe_kib;
 use crate::msg;
 
 /// What a person may decide about a split brain.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(crate) struct ChoiceOfSide {
     keepers: Vec<HostName>,
     /// DomUs that have gone on on different sides must not get one command.
@@ -76,16 +76,13 @@ impl<'a> Domu<'a> {
             !disk.is_shared() && disk.used_by.is_none_or(|user| *user == self.name)
         };
         let keepers = self.possible_keepers().into_iter();
-        let mut kept_disks = keepers
-            .filter_map(|it| self.on(it))
-            .flat_map(|on| &on.disks);
-        let with_domain = self.hosts.iter().filter(|on| !on.domains.is_empty());
+        let mut kept_disks = keepers.flat_map(|it| self.on(it)).flat_map(|on| &on.disks);
         self.has_standalone_disk()
             && self.has_writers_apart()
             && self.disks().all(is_its_own)
             && !self.is_split_below_other_guests()
             && !kept_disks.any(DiskOnHost::has_failed)
-            && with_domain.count() < 2
+            && self.hosts_with_domain().count() < 2
             && !self.is_in_migration()
     }
 
@@ -96,21 +93,21 @@ impl<'a> Domu<'a> {
             .disks()
             .filter(|it| it.replica.is_standalone() && it.links.len() == 1);
         standalone.any(|one| {
-            let mut ends = self.disks().filter(|end| end.name() == one.name());
+            let mut ends = self.replicas_of(one.name());
             ends.any(|end| end.has_failed() || end.replica.is_unrelated_to(one.replica))
         })
     }
 
     /// Whether a disconnected resource has the volumes or images of guests on top of it.
     fn is_split_below_other_guests(&self) -> bool {
-        let mut snapshots = self.hosts.iter().filter_map(|on| on.snapshot);
+        let mut snapshots = self.snapshots();
         self.disks()
             .any(|it| it.guests_while_disconnected.is_some())
             || snapshots.any(|it| !it.guests_while_disconnected.is_empty())
     }
 
     fn has_unfinished_move(&self) -> bool {
-        let hosts = self.fleet.map_or(Vec::new(), |it| it.inventories());
+        let hosts = self.inventories();
         self.disks().any(|disk| {
             let mut jobs = hosts.iter().map(|it| &it.unfinished_disks);
             jobs.any(|jobs| unfinished_move(jobs, disk.name()).is_some())
@@ -121,11 +118,10 @@ impl<'a> Domu<'a> {
     pub(in crate::core::fleet) fn has_writers_apart(&self) -> bool {
         let writers = self.writers();
         writers.iter().filter_map(|host| self.on(host)).any(|on| {
-            let mut lost = on.exclusive_disk_links().filter(|it| !it.is_connected());
-            lost.any(|link| {
-                writers
-                    .iter()
-                    .any(|it| *it != on.host && link.may_lead_to(it))
+            let mut others = writers.iter().filter(|host| **host != on.host);
+            others.any(|host| {
+                let mut links = on.exclusive_disk_links();
+                links.any(|link| !link.is_connected() && link.may_lead_to(host))
             })
         })
     }
@@ -156,18 +152,14 @@ impl<'a> Domu<'a> {
     /// Whether another host has gone on from each of its disks. Its marks are those of a crash then.
     fn is_only_older(&self, on: &DomuOnHost<'a>) -> bool {
         on.exclusive_disks().all(|disk| {
-            let mut others = self.disks().filter(|it| it.name() == disk.name());
+            let mut others = self.replicas_of(disk.name());
             others.any(|other| disk.replica.is_idle_and_older_than(other.replica))
         })
     }
 
     /// One line: `web: dom0-alpha 4 MiB, dom0-beta 1 MiB (runs it)`.
     pub(crate) fn describe_sides(&self) -> Message {
-        let mut hosts: Vec<_> = self
-            .hosts
-            .iter()
-            .filter(|on| !on.disks.is_empty())
-            .collect();
+        let mut hosts = Vec::from_iter(self.hosts.iter().filter(|on| !on.disks.is_empty()));
         hosts.sort_by_key(|on| on.host);
         let mut sides = Vec::new();
         for on in hosts {

@@ -3,13 +3,14 @@
 
 use crate::core::drbd::{Replica, ResourceConfig};
 use crate::core::fleet::on_host::{Activity, DiskOnHost, DomuDomain, DomuOnHost};
-use crate::core::inventory::{ConfigSummary, Inventory, domu_of};
-use crate::core::report::names::{DomuName, HostName, ResourceName};
+use crate::core::inventory::{ConfigSummary, Inventory, InventoryTableEntry, domu_of};
+use crate::core::report::names::{DomuName, ResourceName};
 use crate::core::snapshot::{DomuSnapshot, domain_name_kind};
 use crate::core::storage::own_resources_of;
 use crate::core::stored::domu_list::listed_homes;
 use crate::core::stored::state_file::StateEntry;
 use std::collections::{HashMap, HashSet};
+use std::hash::Hash;
 
 /// Looks up the parts of an inventory by name, so that the time to list the domUs grows only
 /// linearly with their number.
@@ -19,7 +20,7 @@ pub(super) struct InventoryIndex<'a> {
     // By domU.
     pub domains: HashMap<DomuName, Vec<DomuDomain<'a>>>,
     state_entries: HashMap<&'a DomuName, &'a StateEntry>,
-    table_hosts: HashMap<&'a DomuName, &'a [HostName]>,
+    table_entries: HashMap<&'a DomuName, &'a InventoryTableEntry>,
     pub configs: HashMap<&'a DomuName, &'a ConfigSummary>,
     snapshots: HashMap<&'a DomuName, &'a DomuSnapshot>,
     activities: HashMap<&'a DomuName, Activity>,
@@ -42,19 +43,14 @@ impl<'a> InventoryIndex<'a> {
             if let Some(domu) = domu_of(&domain.name)
                 && let Some(name_kind) = domain_name_kind(&domu, &domain.name)
             {
-                domains
-                    .entry(domu)
-                    .or_default()
-                    .push(DomuDomain { name_kind, domain });
+                let of_domu = domains.entry(domu).or_default();
+                of_domu.push(DomuDomain { name_kind, domain });
             }
         }
         let mut activities = HashMap::new();
-        activities.extend(
-            inventory
-                .busy_domus
-                .iter()
-                .map(|domu| (domu, Activity::Working)),
-        );
+        for domu in &inventory.busy_domus {
+            activities.insert(domu, Activity::Working);
+        }
         // A domU that is being received is among the busy ones too. The more exact activity wins.
         for domu in &inventory.receiving {
             activities.insert(domu, Activity::Receiving);
@@ -69,59 +65,28 @@ impl<'a> InventoryIndex<'a> {
             }
         }
         // The config may have been edited since the start, so the disks of a domain count more.
-        for snapshot in snapshots
-            .clone()
-            .filter(|snapshot| !snapshot.domains.is_empty())
-        {
-            users.extend(
-                own_resources_of(&snapshot.disks)
-                    .into_iter()
-                    .map(|name| (name, &snapshot.domu)),
-            );
+        for snapshot in snapshots.clone().filter(|it| !it.domains.is_empty()) {
+            for name in own_resources_of(&snapshot.disks) {
+                users.insert(name, &snapshot.domu);
+            }
         }
         // If the path of a disk does not exist, the host can only guess on which shared resources
         // it may appear. Such a guess does not make a resource count as shared.
-        let configs_with_all_disks = inventory
-            .configs
-            .iter()
-            .filter(|config| config.missing_disk.is_none());
+        let configs = inventory.configs.iter();
+        let with_all_disks = configs.filter(|config| config.missing_disk.is_none());
         InventoryIndex {
             inventory,
             users,
-            shared: configs_with_all_disks
-                .flat_map(|config| &config.shared_resources)
-                .collect(),
+            shared: with_all_disks.flat_map(|it| &it.shared_resources).collect(),
             domains,
-            state_entries: inventory
-                .state_entries
-                .iter()
-                .map(|entry| (&entry.domu, entry))
-                .collect(),
-            table_hosts: inventory
-                .table_entries
-                .iter()
-                .map(|entry| (&entry.domu, &entry.hosts[..]))
-                .collect(),
-            configs: inventory
-                .configs
-                .iter()
-                .map(|config| (&config.domu, config))
-                .collect(),
-            snapshots: snapshots
-                .map(|snapshot| (&snapshot.domu, snapshot))
-                .collect(),
+            state_entries: index_by(&inventory.state_entries, |it| &it.domu),
+            table_entries: index_by(&inventory.table_entries, |it| &it.domu),
+            configs: index_by(&inventory.configs, |it| &it.domu),
+            snapshots: index_by(snapshots, |it| &it.domu),
             activities,
             awaiting_autostart: inventory.awaiting_autostart.iter().collect(),
-            replicas: inventory
-                .replicas
-                .iter()
-                .map(|replica| (&replica.resource, replica))
-                .collect(),
-            resource_configs: inventory
-                .configured
-                .iter()
-                .map(|configured| (&configured.resource, configured))
-                .collect(),
+            replicas: index_by(&inventory.replicas, |it| &it.resource),
+            resource_configs: index_by(&inventory.configured, |it| &it.resource),
         }
     }
 
@@ -132,10 +97,7 @@ impl<'a> InventoryIndex<'a> {
         let awaits_autostart = self.awaiting_autostart.contains(domu);
         let stop_mark_error = inventory.damaged_marks.get(domu).map(String::as_str);
         let config = self.configs.get(domu);
-        let resources: Vec<_> = config
-            .iter()
-            .flat_map(|config| config.all_resources())
-            .collect();
+        let resources = Vec::from_iter(config.iter().flat_map(|it| it.all_resources()));
         let listed_homes = listed_homes(&inventory.received_lists, domu, &resources);
         let was_last_seen_elsewhere = inventory.last_seen_elsewhere.contains(domu);
         if let Some(snapshot) = self.snapshots.get(domu) {
@@ -149,20 +111,20 @@ impl<'a> InventoryIndex<'a> {
                 ..DomuOnHost::of(snapshot)
             };
         }
+        let own = config.iter().flat_map(|config| &config.resources);
+        let shared = config.iter().flat_map(|config| &config.shared_resources);
+        let mut disks = Vec::from_iter(own.filter_map(|name| self.disk(name)));
+        disks.extend(shared.filter_map(|name| Some(self.disk(name)?.into_shared())));
         let mut on_host = DomuOnHost {
             host: &inventory.host,
             toolstack: inventory.toolstack,
             domains: self.domains.get(domu).cloned().unwrap_or_default(),
             state_entry: self.state_entries.get(domu).copied(),
-            table_hosts: self.table_hosts.get(domu).copied(),
+            table_hosts: self.table_entries.get(domu).map(|entry| &entry.hosts[..]),
             has_config: config.is_some(),
             config_path: config.map(|config| config.path.as_str()),
             has_config_for_boot: config.is_some_and(|config| config.is_for_boot()),
-            disks: config
-                .iter()
-                .flat_map(|config| &config.resources)
-                .filter_map(|name| self.disk(name))
-                .collect(),
+            disks,
             missing_disk: config.and_then(|config| config.missing_disk.as_ref()),
             activity: *self.activities.get(domu).unwrap_or(&Activity::Idle),
             awaits_autostart,
@@ -176,10 +138,6 @@ impl<'a> InventoryIndex<'a> {
             was_last_seen_elsewhere,
             snapshot: None,
         };
-        let shared = config.iter().flat_map(|config| &config.shared_resources);
-        on_host
-            .disks
-            .extend(shared.filter_map(|name| Some(self.disk(name)?.into_shared())));
         let read_only: Vec<_> = config.iter().flat_map(|config| &config.read_only).collect();
         on_host.mark_read_only(&read_only);
         on_host
@@ -211,12 +169,10 @@ impl<'a> InventoryIndex<'a> {
         disk.last_replicated = inventory.last_replicated.get(name).copied();
         disk.resync_stalled_since = inventory.stalled_resyncs.get(name).copied();
         disk.resync_still_for = inventory.still_resyncs.get(name);
-        let guests = inventory
-            .guests_while_disconnected
-            .get(name)
-            .map(Vec::as_slice);
         // A disk that comes from a snapshot may have its guests already.
-        disk.guests_while_disconnected = disk.guests_while_disconnected.or(guests);
+        if let Some(guests) = inventory.guests_while_disconnected.get(name) {
+            disk.guests_while_disconnected.get_or_insert(guests);
+        }
         disk.is_consistent_but_newest = inventory.consistent_but_newest.contains(name);
         disk.is_unwatched = inventory.unwatched.contains(name);
         disk.has_outdated_data = inventory.with_outdated_data.contains(name);
@@ -232,4 +188,12 @@ impl<'a> InventoryIndex<'a> {
         let configured = self.resource_configs.get(name).copied();
         Some(DiskOnHost::new(self.replicas.get(name)?, configured))
     }
+}
+
+/// The items by their names. Of two with one name, the later counts.
+fn index_by<'a, T, K: Eq + Hash>(
+    items: impl IntoIterator<Item = &'a T>,
+    name_of: fn(&T) -> &K,
+) -> HashMap<&'a K, &'a T> {
+    items.into_iter().map(|it| (name_of(it), it)).collect()
 }

@@ -11,10 +11,8 @@ mod index;
 mod selection;
 
 use self::index::InventoryIndex;
-use super::Domu;
-use super::hosts::Fleet;
-use super::namesakes;
 use super::on_host::{DiskOnHost, DiskSharing, DomuOnHost};
+use super::{Domu, Fleet, namesakes};
 use crate::core::report::names::{DomuName, ResourceName};
 use std::collections::{BTreeSet, HashSet};
 
@@ -48,11 +46,8 @@ impl Fleet {
 
     /// The domUs with these names, whether or not a host knows them.
     pub fn domus_named<'n>(&self, names: impl IntoIterator<Item = &'n DomuName>) -> Vec<Domu<'_>> {
-        let indexes = self.indexes();
-        names
-            .into_iter()
-            .map(|domu| self.assemble(domu, &indexes))
-            .collect()
+        let (indexes, names) = (self.indexes(), names.into_iter());
+        names.map(|domu| self.assemble(domu, &indexes)).collect()
     }
 
     /// The domU with this name. For several, [`Fleet::domus_named`] is faster.
@@ -62,10 +57,8 @@ impl Fleet {
 
     /// An index for each host that has answered, this one first.
     fn indexes(&self) -> Vec<InventoryIndex<'_>> {
-        self.inventories()
-            .into_iter()
-            .map(InventoryIndex::new)
-            .collect()
+        let inventories = self.inventories().into_iter();
+        inventories.map(InventoryIndex::new).collect()
     }
 
     /// Puts a domU together from what each host has of it. A host without its config learns its
@@ -74,10 +67,7 @@ impl Fleet {
         let mut hosts: Vec<DomuOnHost<'a>> =
             indexes.iter().map(|index| index.on_host(domu)).collect();
         let namesakes = namesakes::separate(&mut hosts, Some(self));
-        let known_disks: Vec<DiskOnHost<'a>> = hosts
-            .iter()
-            .flat_map(|on_host| on_host.disks.clone())
-            .collect();
+        let known_disks = Vec::from_iter(hosts.iter().flat_map(|it| it.disks.clone()));
         let read_only = nowhere_exclusive(&known_disks);
         for (on_host, index) in hosts.iter_mut().zip(indexes) {
             index.add_missing_disks(on_host, &known_disks);
@@ -107,11 +97,9 @@ impl Fleet {
 /// The resources of a domU that count as read-only, on all hosts. Their configs may disagree about
 /// whether the domU only reads a disk, so these are the ones that no host has as exclusive.
 fn nowhere_exclusive<'a>(disks: &[DiskOnHost<'a>]) -> Vec<&'a ResourceName> {
-    let mut names: Vec<&'a ResourceName> = disks.iter().map(DiskOnHost::name).collect();
-    names.retain(|name| {
-        disks
-            .iter()
-            .all(|disk| disk.name() != *name || !disk.is_exclusive())
-    });
+    let mut names = Vec::from_iter(disks.iter().map(DiskOnHost::name));
+    for disk in disks.iter().filter(|disk| disk.is_exclusive()) {
+        names.retain(|name| *name != disk.name());
+    }
     names
 }

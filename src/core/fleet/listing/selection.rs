@@ -17,13 +17,19 @@ pub(super) fn domus_to_list<'i>(
     domus.extend(host.inventory.taken_over.keys());
     domus.extend(&host.inventory.awaiting_autostart);
     // A config or a domain counts if the domU may be on DRBD.
-    let on_drbd = domus_with_resource_up(host).into_iter();
-    domus.extend(on_drbd.filter(|domu| !has_only_local_disks(domu, all)));
+    for config in &host.inventory.configs {
+        // A domU whose resource is up counts even if it is stopped and in no table, because the
+        // table that had it may be lost with its host.
+        let mut replicas = config.all_resources().flat_map(|it| host.replicas.get(it));
+        if replicas.any(|replica| replica.is_up()) && !has_only_local_disks(&config.domu, all) {
+            domus.insert(&config.domu);
+        }
+    }
     for (domu, domains) in &host.domains {
         // A domain of a migration counts even without DRBD.
         let migrates = domains
             .iter()
-            .any(|domain| domain.name_kind != DomainNameKind::Plain);
+            .any(|it| it.name_kind != DomainNameKind::Plain);
         if migrates || !has_only_local_disks(domu, all) {
             domus.insert(domu);
         }
@@ -41,29 +47,10 @@ pub(super) fn domus_with_entry<'a>(
     of_table.chain(of_state_file)
 }
 
-/// The domUs whose config on the host uses a resource that is up there. They are listed even if
-/// they are stopped and in no table, because the table that had them may be lost with its host.
-fn domus_with_resource_up<'a>(host: &InventoryIndex<'a>) -> Vec<&'a DomuName> {
-    let inventory = host.inventory;
-    let mut domus = Vec::new();
-    for config in &inventory.configs {
-        let mut replicas = config
-            .all_resources()
-            .filter_map(|name| host.replicas.get(name));
-        if replicas.any(|replica| replica.is_up()) {
-            domus.push(&config.domu);
-        }
-    }
-    domus
-}
-
 /// Whether the configs of the domU show that none of its disks is on DRBD. If no host has a config,
 /// nothing shows that.
 fn has_only_local_disks(domu: &DomuName, indexes: &[InventoryIndex<'_>]) -> bool {
-    let configs: Vec<_> = indexes
-        .iter()
-        .filter_map(|index| index.configs.get(domu))
-        .collect();
+    let configs = Vec::from_iter(indexes.iter().filter_map(|it| it.configs.get(domu)));
     let is_local = |config: &ConfigSummary| config.all_resources().next().is_none();
     // If the path of a disk does not exist on a host, that host guesses that the disk may lie on a
     // shared resource. For such a config, the guess is the only tie to DRBD.
@@ -71,11 +58,7 @@ fn has_only_local_disks(domu: &DomuName, indexes: &[InventoryIndex<'_>]) -> bool
         |config: &ConfigSummary| config.missing_disk.is_some() && config.resources.is_empty();
     // A host that runs the domU does have the disk. If it finds no DRBD below, the guess is wrong.
     let runs_locally = indexes.iter().any(|index| {
-        index.domains.contains_key(domu)
-            && index
-                .configs
-                .get(domu)
-                .is_some_and(|config| is_local(config))
+        index.domains.contains_key(domu) && index.configs.get(domu).is_some_and(|it| is_local(it))
     });
     !configs.is_empty()
         && configs

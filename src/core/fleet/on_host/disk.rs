@@ -24,8 +24,7 @@ pub enum DiskSharing {
 pub struct DiskOnHost<'a> {
     // What DRBD shows.
     pub replica: &'a Replica,
-    /// The resource as drbd.conf defines it. `None`: the host has a release that does not send its
-    /// drbd.conf.
+    /// The resource as drbd.conf defines it. `None`: drbd.conf lacks it, or could not be read.
     pub configured: Option<&'a ResourceConfig>,
     pub links: Vec<DrbdLink<'a>>,
 

@@ -41,12 +41,7 @@ impl<'a> DomuOnHost<'a> {
     /// Whether the domU runs here because this host has taken it over from `home`. A takeover that
     /// names no home counts for any. With an own entry, the domU is this host's own instead.
     pub(crate) fn runs_in_place_of(&self, home: &HostName) -> bool {
-        let is_from_there = |takeover: &Takeover| {
-            takeover
-                .home
-                .as_ref()
-                .is_none_or(|other| other.same_host(home))
-        };
+        let is_from_there = |it: &Takeover| it.home.as_ref().is_none_or(|other| other == home);
         self.running_domain().is_some()
             && self.takeover.is_some_and(is_from_there)
             && !self.has_own_entry()
@@ -54,9 +49,7 @@ impl<'a> DomuOnHost<'a> {
 
     /// Whether neither the table nor drbd.conf names that other host for the domU any more.
     pub(crate) fn is_retired(&self, host: &HostName) -> bool {
-        let mut table_hosts = self.table_hosts.into_iter().flatten();
-        !host.same_host(self.host)
-            && !table_hosts.any(|other| other.same_host(host))
+        host != self.host && !self.table_hosts.is_some_and(|hosts| hosts.contains(host))
             // Without a disk, nothing shows which hosts drbd.conf names.
             && !self.disks.is_empty()
             && self.disks.iter().all(|disk| !disk.may_be_on(host))

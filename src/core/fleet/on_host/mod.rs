@@ -27,7 +27,7 @@ use crate::core::drbd::links::DrbdLink;
 use crate::core::host_facts::network::Bridges;
 use crate::core::report::names::{HostName, ResourceName};
 use crate::core::report::xen::{Domain, Toolstack};
-use crate::core::snapshot::{DomainNameKind, DomuSnapshot};
+use crate::core::snapshot::{DomainNameKind, DomuSnapshot, ResourceSnapshot};
 use crate::core::storage::{DiskSnapshot, own_resources_of};
 use crate::core::stored::domu_record::{StopMark, Takeover};
 use crate::core::stored::state_file::StateEntry;
@@ -202,10 +202,8 @@ impl<'a> DomuOnHost<'a> {
 
     /// The domain under the domU's own name.
     pub fn domain(&self) -> Option<&'a Domain> {
-        let plain = self
-            .domains
-            .iter()
-            .find(|domain| domain.name_kind == DomainNameKind::Plain)?;
+        let mut domains = self.domains.iter();
+        let plain = domains.find(|it| it.name_kind == DomainNameKind::Plain)?;
         Some(plain.domain)
     }
 
@@ -249,10 +247,7 @@ impl<'a> DomuOnHost<'a> {
 
     /// Whether something could not be found out, so there may be more of the domU than is shown.
     pub(crate) fn has_read_errors(&self) -> bool {
-        !self.read_errors.is_empty()
-            || self
-                .snapshot
-                .is_some_and(|snapshot| !snapshot.read_errors.is_empty())
+        !self.read_errors.is_empty() || self.snapshot.is_some_and(|it| !it.read_errors.is_empty())
     }
 
     /// Whether the host has more of the domU than an entry in its table.
@@ -265,20 +260,13 @@ impl<'a> DomuOnHost<'a> {
 }
 
 /// The resources of a snapshot: first the domU's own, then the shared ones.
-fn disks_of_snapshot(snapshot: &DomuSnapshot) -> Vec<DiskOnHost<'_>> {
-    let mut disks = Vec::new();
-    for resource in &snapshot.replicas {
-        disks.push(DiskOnHost::new(
-            &resource.replica,
-            Some(&resource.configured),
-        ));
-    }
+fn disks_of_snapshot<'a>(snapshot: &'a DomuSnapshot) -> Vec<DiskOnHost<'a>> {
+    let disk_of = |it: &'a ResourceSnapshot| DiskOnHost::new(&it.replica, Some(&it.configured));
+    let mut disks = Vec::from_iter(snapshot.replicas.iter().map(disk_of));
     for resource in &snapshot.shared_replicas {
-        let mut disk = DiskOnHost::new(&resource.replica, Some(&resource.configured)).into_shared();
-        disk.guests_while_disconnected = snapshot
-            .guests_while_disconnected
-            .get(disk.name())
-            .map(Vec::as_slice);
+        let mut disk = disk_of(resource).into_shared();
+        let guests = snapshot.guests_while_disconnected.get(disk.name());
+        disk.guests_while_disconnected = guests.map(Vec::as_slice);
         disks.push(disk);
     }
     disks

@@ -2,8 +2,7 @@
 //! domU, and which of them are absent or declared dead.
 
 use super::{DiskOnHost, DomuOnHost};
-use crate::core::drbd::links::DrbdLink;
-use crate::core::report::names::{HostName, add_host};
+use crate::core::report::names::{HostName, unique};
 use crate::core::stored::dead_host::DeadHost;
 
 impl DomuOnHost<'_> {
@@ -40,17 +39,13 @@ impl DomuOnHost<'_> {
     pub(crate) fn absent_hosts_not_declared_dead(&self) -> Vec<HostName> {
         let mut hosts = Vec::new();
         for disk in &self.disks {
-            let lost = disk
-                .links
-                .iter()
-                .filter(|link| link.is_trying_to_connect() && !link.is_diskless);
-            for host in lost.filter_map(DrbdLink::host) {
-                if !disk.dead_hosts.iter().any(|dead| dead.same_host(host)) {
-                    add_host(&mut hosts, host);
+            for link in &disk.links {
+                if link.is_trying_to_connect() && !link.is_diskless {
+                    hosts.extend(link.host().filter(|it| !disk.dead_hosts.contains(it)));
                 }
             }
         }
-        hosts
+        unique(hosts.into_iter().cloned())
     }
 
     /// Whether `host` has disks of the domU, and is declared dead for all of them. This goes by
@@ -58,15 +53,9 @@ impl DomuOnHost<'_> {
     pub(crate) fn is_declared_dead(&self, host: &HostName, declarations: &[DeadHost]) -> bool {
         let is_declared_dead = |disk: &DiskOnHost<'_>| {
             let mut declarations = declarations.iter();
-            declarations.any(|declaration| {
-                declaration.host.same_host(host) && declaration.disks.contains_key(disk.name())
-            })
+            declarations.any(|it| it.host == *host && it.disks.contains_key(disk.name()))
         };
-        let mut disks = self
-            .disks
-            .iter()
-            .filter(|disk| disk.may_be_on(host))
-            .peekable();
-        disks.peek().is_some() && disks.all(is_declared_dead)
+        let disks = Vec::from_iter(self.disks.iter().filter(|disk| disk.may_be_on(host)));
+        !disks.is_empty() && disks.into_iter().all(is_declared_dead)
     }
 }

@@ -23,15 +23,14 @@ impl DomuSnapshot {
 
     /// Why another host must not start the domU: only this one may have known that its data is old.
     pub(crate) fn objection_by_lost_notes(&self) -> Option<Note> {
-        let why = self.lost_notes.as_ref()?.to_note();
+        let why = self.lost_notes.as_ref()?.to_note().on(&self.host);
         let what = msg!(
             "cannot tell whether its data is from before a failover: {}",
             msg!("{}: {}", self.host, why.what)
         );
-        let mut advice = Vec::from_iter(why.advice.into_iter().map(|it| it.on(&self.host)));
         let condition = msg!("its last writes may be lost");
-        advice.push(Advice::failover_with_consent(&self.domu, condition));
-        Some(Note::new(what, advice))
+        let failover = Advice::failover_with_consent(&self.domu, condition);
+        Some(Note::new(what, why.advice.into_iter().chain([failover])))
     }
 
     pub(crate) fn is_stopped_everywhere(&self) -> bool {
