@@ -33,7 +33,7 @@ use crate::host::start_facts::WantedStart;
 use crate::host::store::{domu_lock, shutdown_list, state_file};
 use crate::msg;
 use crate::start::inquiry::PeerQuery;
-use crate::start::procedure::{StartResult, Starter};
+use crate::start::procedure::Starter;
 use crate::start::single;
 use crate::system::LockGuard;
 use std::time::Duration;
@@ -75,12 +75,8 @@ pub(super) fn disconnect_for_move(
     resources: &[ResourceName],
 ) -> Result<(), Message> {
     for name in resources {
-        act(
-            context,
-            domu,
-            peer,
-            &Action::DisconnectThirdHosts(name.clone()),
-        )?;
+        let disconnect = Action::DisconnectThirdHosts(name.clone());
+        act(context, domu, peer, &disconnect)?;
     }
     Ok(())
 }
@@ -171,20 +167,6 @@ pub(crate) fn write_state_entry(
     })?)
 }
 
-/// Writes `entry` to the state file, with other `resources_to_restore`.
-fn write_resources_to_restore(
-    context: Context<'_>,
-    domu: &DomuName,
-    entry: &StateEntry,
-    resources_to_restore: Vec<ResourceName>,
-) -> Result<(), Message> {
-    let entry = StateEntry {
-        resources_to_restore,
-        ..entry.clone()
-    };
-    write_state_entry(context, domu, Some(entry))
-}
-
 /// Starts the domU unless it has a domain here. Returns its state entry from before the start.
 fn start_unless_here(
     context: Context<'_>,
@@ -237,9 +219,17 @@ fn start_through_gate(
     let inquiry = &mut PeerQuery::new(system, host_state)
         .skipping_disconnected_thirds(host_state, &entry.resources_to_restore);
 
+    let list_in_entry = |resources_to_restore| {
+        let entry = StateEntry {
+            resources_to_restore,
+            ..entry.clone()
+        };
+        write_state_entry(context, domu, Some(entry))
+    };
+
     // Ask the gate. It must refuse a config that lacks a resource which the guest has used. It
     // learns of those from the state entry, which `Starter::check` reads from the file again.
-    write_resources_to_restore(context, domu, entry, used_resources.to_vec())?;
+    list_in_entry(used_resources.to_vec())?;
     let gate_check = starter.check(host_state, wanted, inquiry)?;
     let permit = gate_check.permit.as_ref();
     let permit = permit.map_err(|decision| decision.evidence().to_message())?;
@@ -248,19 +238,15 @@ fn start_through_gate(
     // for `recover` to restore after a crash.
     let claimed = permit.proofs().iter().map(|(name, _)| name);
     let used_or_claimed = unique(used_resources.iter().chain(claimed).cloned());
-    write_resources_to_restore(context, domu, entry, used_or_claimed)?;
+    list_in_entry(used_or_claimed)?;
     let claim = starter.claim(gate_check);
 
     // Create the domain if the claim has succeeded, and save the boot state.
-    let StartResult {
-        outcome,
-        save_error,
-        ..
-    } = starter.finish(wanted, claim);
-    if let Some(why) = save_error {
+    let result = starter.finish(wanted, claim);
+    if let Some(why) = result.save_error {
         system.log(&why.english());
     }
-    match outcome {
+    match result.outcome {
         StartOutcome::Started(_) => Ok(()),
         other => Err(other.evidence().to_message()),
     }

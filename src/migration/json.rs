@@ -52,11 +52,9 @@ pub(crate) fn run(
         print_line(To::Err, &language.text(&failure.text()));
         failure.exit
     });
-    so_far
-        .take()
-        .final_events(selection, exit)
-        .iter()
-        .for_each(print);
+    for event in so_far.take().final_events(selection, exit) {
+        print(&event);
+    }
     Ok(exit)
 }
 
@@ -178,12 +176,9 @@ mod tests {
     use crate::core::report::event::PlannedMove;
 
     fn which(words: &[&str]) -> DomuSelection {
-        let word = |w: &&str| {
-            if *w == "ALL" {
-                DomuArgument::All
-            } else {
-                DomuArgument::Domu(w.parse().unwrap())
-            }
+        let word = |w: &&str| match *w {
+            "ALL" => DomuArgument::All,
+            name => DomuArgument::Domu(name.parse().unwrap()),
         };
         let words = words.iter().map(word).collect();
         DomuSelection {

@@ -28,6 +28,21 @@ pub(super) struct TransportPauseLimit {
 }
 
 impl TransportPauseLimit {
+    /// `None` for `--max-pause 0`, which means no limit, or if the domU has no running domain.
+    pub(super) fn new(
+        context: Context<'_>,
+        here: &DomuSnapshot,
+        max_pause: MaxPause,
+    ) -> Option<Self> {
+        let domain = &here.running_domain()?.domain;
+        max_pause.limit().map(|_| TransportPauseLimit {
+            max_pause,
+            never_cancel: context.migrate_flags.never_cancel,
+            domid: domain.id,
+            vcpus: domain.vcpus.unwrap_or(1),
+        })
+    }
+
     /// The limit as arguments of the transport.
     pub(super) fn arguments(self, domu: &DomuName) -> Vec<String> {
         let mut words = vec![

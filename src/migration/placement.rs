@@ -51,10 +51,7 @@ pub(super) fn record_outcome(
     let host = match outcome {
         Outcome::Arrived(_) => &there.host,
         Outcome::Stayed(_) => &here.host,
-        Outcome::ArrivedWithProblems(_)
-        | Outcome::InProgress(_)
-        | Outcome::RunsNowhere(_)
-        | Outcome::Undecided(_) => return false,
+        _ => return false,
     };
     if *host != here.host && here.notes.is_started_as_standby {
         end_starts_as_standby(session.context.system, |domu| *domu == here.domu);
@@ -85,7 +82,7 @@ pub(super) fn record_unconfirmed_arrival(session: &mut Session<'_>, migration: &
     if !has_takeover(context.system, &domu) || migration.is_reverse {
         return;
     }
-    let why = if session.has_key() {
+    let why = if session.has_key {
         // The target was asked, and should have answered. The takeover here is left as it is.
         msg!("{} does not answer", to)
     } else {
@@ -130,17 +127,11 @@ pub(crate) fn hosts_of_entry_at_home(
     };
     let mut hosts = Vec::new();
     for (sender, list) in domu_lists::all_received(system) {
-        let listed = list
-            .current_record(&visit.domu)
-            .and_then(|listed| listed.entry.as_ref());
-        if let Some(listed) = listed.filter(|_| sender.same_host(visit.home_for(us))) {
-            hosts.extend(
-                listed
-                    .hosts
-                    .iter()
-                    .filter(|host| !host.same_host(us))
-                    .cloned(),
-            );
+        if sender == *visit.home_for(us)
+            && let Some(record) = list.current_record(&visit.domu)
+            && let Some(entry) = &record.entry
+        {
+            hosts.extend(entry.hosts.iter().filter(|host| *host != us).cloned());
         }
     }
     hosts

@@ -5,12 +5,13 @@ use crate::core::pause::millis;
 use crate::core::report::event::Event;
 use crate::core::report::message::Message;
 use crate::core::report::names::DomuName;
+use crate::core::snapshot::DomuSnapshot;
 use crate::core::stored::history::MemoryCopy;
 use crate::host::context::Context;
 use crate::host::store::last_migration;
 use crate::migration::pause;
 use crate::msg;
-use crate::system::progress_bar;
+use crate::system::{To, progress_bar};
 use indicatif::{MultiProgress, ProgressBar};
 use std::time::Duration;
 
@@ -27,6 +28,8 @@ pub(crate) struct Progress<'a> {
     pub wire_mib: Option<u64>,
     /// How many bytes have been sent so far. `None` before the first report.
     sent_bytes: Option<u64>,
+    /// Up to how many tenths of the memory a line was printed.
+    printed_tenths: u64,
     meter: RateMeter,
     bar: ProgressBar,
     /// Draws `bar`, which is added to it at the first report.
@@ -46,9 +49,47 @@ impl<'a> Progress<'a> {
             pause: None,
             wire_mib: None,
             sent_bytes: None,
+            printed_tenths: 0,
             meter: RateMeter::default(),
             bar: progress_bar::migration_bar(domu.as_str(), 0),
             bars,
+        }
+    }
+
+    /// Shows that this host has sent `sent_bytes` so far: on the bar, or else with a line for each
+    /// tenth of the memory.
+    pub(super) fn show_sent(&mut self, here: &DomuSnapshot, sent_bytes: u64) {
+        let (context, domu, memory_bytes) = (self.context, &here.domu, here.memory() << 20);
+        if memory_bytes == 0 {
+            return;
+        }
+        let sent_before = self.sent_bytes.unwrap_or(0);
+        self.note_sent(sent_bytes, memory_bytes);
+
+        let tenths = (sent_bytes * 10 / memory_bytes).min(10);
+        if tenths > self.printed_tenths && self.needs_lines() {
+            self.printed_tenths = tenths;
+            let elapsed = context.system.clock().saturating_sub(self.copying_since);
+            let (percent, mib) = (tenths * 10, here.memory());
+            let rate = format_rate(sent_bytes, elapsed.as_secs_f64());
+            let text = msg!("  {}: {} % of {} MiB, {} MiB/s", domu, percent, mib, rate);
+            let to = To::Progress {
+                sent_bytes,
+                memory_bytes,
+            };
+            context.console.print_message(to, &text);
+        }
+
+        // Pages that the guest changes meanwhile are sent again, which can take long. The operator
+        // is told so when the bytes exceed the memory by 5 %.
+        if (sent_before..sent_bytes).contains(&(memory_bytes / 20 * 21)) {
+            let us = &here.host;
+            let text = msg!(
+                "  {}: sending again what {} has changed meanwhile",
+                us,
+                domu
+            );
+            context.step(text);
         }
     }
 

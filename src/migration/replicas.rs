@@ -13,7 +13,6 @@ use crate::core::migration::by_hand::recover_afterwards;
 use crate::core::replication::mismatch::ReplicaMismatch;
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::exit::{CommandResult, Exit, Failure, failed};
-use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, HostName, ResourceName, unique};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::storage::all_resources_of;
@@ -67,10 +66,12 @@ pub(crate) fn repair(
     domu: &DomuName,
     scope: RepairScope,
 ) -> Exit {
-    try_repair(context, us, domu, scope).unwrap_or_else(|failure| {
-        context.err(failure.text());
-        Exit::Failed
-    })
+    try_repair(context, us, domu, scope).unwrap_or_else(|failure| print_failure(context, &failure))
+}
+
+fn print_failure(context: Context<'_>, failure: &Failure) -> Exit {
+    context.err(failure.text());
+    Exit::Failed
 }
 
 /// Whether a disk of the domU here has blocks marked towards a connected one, which DRBD will not
@@ -129,10 +130,7 @@ pub(crate) fn repair_generations(
     let fleet = match survey_connected_hosts(context, us) {
         Ok(Some(fleet)) => fleet,
         Ok(None) => return Exit::Done,
-        Err(failure) => {
-            context.err(failure.text());
-            return Exit::Failed;
-        }
+        Err(failure) => return print_failure(context, &failure),
     };
     let mut exit = Exit::Done;
     for domu in fleet.domus() {
@@ -172,13 +170,8 @@ pub(super) fn survey_connected_hosts(
     // A request that names no domU is about all. Without a migration key, no host is asked.
     let request = FleetRequest::about(&here, &[], WithoutKey::AskNobody);
     let no_further_hosts = |_: &Inventory| Vec::new();
-    let answers = fleet::ask_transitively(
-        context.system,
-        &here,
-        unique(hosts),
-        &request,
-        no_further_hosts,
-    );
+    let (system, hosts) = (context.system, unique(hosts));
+    let answers = fleet::ask_transitively(system, &here, hosts, &request, no_further_hosts);
     Ok(Some(Fleet::new(here, answers)))
 }
 
@@ -223,13 +216,17 @@ fn try_repair(
         if scope == RepairScope::Generations {
             mismatches.retain(|it| it.generations_differ() || begun.contains(&Resync::of(it)));
         }
-        let Some(mismatch) = next_to_repair(&mismatches, &begun) else {
+        let may_be_tried = |mismatch: &&ReplicaMismatch<'_>| {
+            let attempts = begun.iter().filter(|it| **it == Resync::of(mismatch));
+            mismatch.is_repairable() && attempts.count() < ATTEMPTS
+        };
+        let Some(mismatch) = mismatches.iter().find(may_be_tried) else {
             // A resync may have rewritten what shows that a dead host has not been back.
             renew_absence_proofs(context.system, &here);
             let exit = report_uncompared(context, &on_all_hosts);
             return Ok(exit.combined_with(report_mismatches(context, &here, &mismatches)));
         };
-        let resync = begin_repair(&mut session, &here.domu, mismatch)?;
+        let resync = begin_repair(&mut session, mismatch)?;
         drop(session);
         wait_for_resync(context, &here, &resync.resource, deadline)?;
         begun.push(resync);
@@ -253,7 +250,7 @@ pub(super) fn resync_marked_blocks(
     mismatches.retain(|it| it.is_left_to_migration() && !it.target.is_primary());
     for mismatch in &mismatches {
         context.warn_asker(mismatch.message());
-        let resync = begin_repair(session, &here.domu, mismatch)?;
+        let resync = begin_repair(session, mismatch)?;
         wait_for_resync(context, here, &resync.resource, deadline).map_err(|_| {
             let wait = msg!("Wait until the resync has finished. Reboot neither host before.");
             let what = msg!("The resync of {} is still running.", resync.resource);
@@ -269,29 +266,27 @@ pub(super) fn resync_marked_blocks(
     Ok(!mismatches.is_empty())
 }
 
+/// Has the source of the mismatch begin the resync, whether that is this host or a peer.
 fn begin_repair(
     session: &mut Session<'_>,
-    domu: &DomuName,
     mismatch: &ReplicaMismatch<'_>,
 ) -> CommandResult<Resync> {
-    let resync = Resync::of(mismatch);
-    resync.begin(session).map_err(|why| {
-        failed(msg!("{}: {}\n  {}", domu, mismatch.message(), why))
-            .with_advice(recover_afterwards(domu))
+    let (source, target) = (mismatch.source.host, mismatch.target.host);
+    let name = mismatch.resource();
+    let text = msg!("DRBD {}: resyncing {} from {} ...", name, target, source);
+    session.context.out(text);
+    let action = Action::Resync(name.clone(), target.clone());
+    let step = if *source == session.us {
+        Step::here(action)
+    } else {
+        session.connect_peer(source);
+        Step::there(action)
+    };
+    session.execute(source, &[step]).map_err(|why| {
+        let what = msg!("{}: {}\n  {}", session.domu, mismatch.message(), why);
+        failed(what).with_advice(recover_afterwards(&session.domu))
     })?;
-    Ok(resync)
-}
-
-/// The first mismatch that a resync may repair, and for which one has not been tried too often.
-fn next_to_repair<'m, 'a>(
-    mismatches: &'m [ReplicaMismatch<'a>],
-    begun: &[Resync],
-) -> Option<&'m ReplicaMismatch<'a>> {
-    mismatches.iter().find(|mismatch| {
-        let resync = Resync::of(mismatch);
-        let attempts = begun.iter().filter(|earlier| **earlier == resync).count();
-        mismatch.is_repairable() && attempts < ATTEMPTS
-    })
+    Ok(Resync::of(mismatch))
 }
 
 /// Whether [`repair`] would find something.
@@ -338,24 +333,6 @@ impl Resync {
             target: mismatch.target.host.clone(),
         }
     }
-
-    /// Has the source begin the resync, whether that is this host or a peer.
-    fn begin(&self, session: &mut Session<'_>) -> Result<(), Message> {
-        session.context.out(msg!(
-            "DRBD {}: resyncing {} from {} ...",
-            self.resource,
-            self.target,
-            self.source
-        ));
-        let action = Action::Resync(self.resource.clone(), self.target.clone());
-        let step = if self.source == session.us {
-            Step::here(action)
-        } else {
-            session.connect_peer(&self.source);
-            Step::there(action)
-        };
-        session.execute(&self.source, &[step])
-    }
 }
 
 /// Waits until no connected disk of the resource is being resynced. It fails if the wait is cut
@@ -367,16 +344,12 @@ fn wait_for_resync(
     deadline: Duration,
 ) -> CommandResult<()> {
     let system = context.system;
-    let poll = context.poll(
-        deadline.saturating_sub(system.clock()),
-        Duration::from_secs(2),
-    );
+    let limit = deadline.saturating_sub(system.clock());
+    let poll = context.poll(limit, Duration::from_secs(2));
     while poll.pause() {
         let drbd = inspect::drbd_state(system, &here.host);
-        let Some(replica) = drbd
-            .kernel_replica(resource)
-            .filter(|it| shows_a_resync(it))
-        else {
+        let replica = drbd.kernel_replica(resource);
+        let Some(replica) = replica.filter(|it| shows_a_resync(it)) else {
             return Ok(());
         };
         if stuck::end(context, &here.host, &here.domu, [replica]).is_any_left {

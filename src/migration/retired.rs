@@ -1,9 +1,8 @@
 //! Ends the visit of a domU whose home has been *retired*: neither the table nor drbd.conf names
 //! that host any more. `reverse`, run on the host that the domU visits, makes that host its home.
 
-use crate::core::action::{Action, Step};
 use crate::core::fleet::DomuOnHost;
-use crate::core::report::exit::{CommandResult, failed};
+use crate::core::report::exit::CommandResult;
 use crate::core::snapshot::DomuSnapshot;
 use crate::host::observe::inspect::HostState;
 use crate::migration::session::Session;
@@ -40,8 +39,7 @@ pub(super) fn adopt_visitor(
         return Ok(true);
     }
     // Without a state entry, the domU is at home on the host whose table lists it.
-    let clear = Step::here(Action::RemoveStateEntry);
-    session.execute(former_home, &[clear]).map_err(failed)?;
+    session.set_entry(None)?;
     session.context.out(msg!(
         "{} is now at home on {}, because {} no longer has its disks.",
         here.domu,

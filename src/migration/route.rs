@@ -27,19 +27,10 @@ pub(crate) fn find<'a>(
     here: &'a HostState,
     domu: &DomuName,
 ) -> Option<Route<'a>> {
-    let state_entry = here.state_file.state_entry(domu);
+    let (us, state_entry) = (&here.host, here.state_file.state_entry(domu));
     let mut other_hosts = here.fallback_hosts(system, domu);
-    other_hosts.extend(placement::hosts_of_entry_at_home(
-        system,
-        &here.host,
-        state_entry,
-    ));
-    Route::of(
-        &here.host,
-        here.table.entry(domu),
-        state_entry,
-        &other_hosts,
-    )
+    other_hosts.extend(placement::hosts_of_entry_at_home(system, us, state_entry));
+    Route::of(us, here.table.entry(domu), state_entry, &other_hosts)
 }
 
 /// The hosts that the domU may migrate to by this command, and the options of `xl migrate`.
@@ -116,7 +107,7 @@ fn advice_for_unlisted_target(
     if let Some(spelling) = here.table.suggest_similar_host(to) {
         return spelling;
     }
-    if to.same_host(&here.host) {
+    if *to == here.host {
         return Advice::Do(msg!("{} is this host.", to));
     }
     if is_known_to_lack_disks(context.system, here, domu, to) {

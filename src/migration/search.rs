@@ -92,8 +92,7 @@ pub(crate) fn find<'a>(
             best_answer = Some((peer, there));
             break;
         }
-        let entry = there.state_entry.as_ref();
-        if entry.is_some_and(|entry| entry.state == MigrationState::Passed) {
+        if there.entry_state() == Some(MigrationState::Passed) {
             forwarding_hosts.push(host.clone());
         }
         for next in trail.follow(&there) {

@@ -14,16 +14,15 @@ use crate::core::report::names::{HostName, ResourceName};
 use crate::core::report::xen::{BlockDevice, ShutdownReason};
 use crate::core::snapshot::{DomainNameKind, DomuSnapshot};
 use crate::core::storage::own_resources_of;
-use crate::core::stored::state_file::{MigrationState, StateEntry};
+use crate::core::stored::state_file::MigrationState;
 use crate::msg;
 
 /// The steps on this host after the domU has come from `peer`. Empty: the source decides.
 pub(crate) fn cleanup_steps(here: &DomuSnapshot, peer: &HostName) -> Vec<Action> {
-    let Some(entry) = here.state_entry.as_ref() else {
+    let Some(entry) = here.entry_with(peer) else {
         return vec![];
     };
-    let is_expected = entry.state.is_incoming() && entry.host.same_host(peer);
-    if !is_expected || !has_arrived_cleanly(here) {
+    if !entry.state.is_incoming() || !has_arrived_cleanly(here) {
         return vec![];
     }
     // The options are restored only while every resource is connected. Otherwise they would differ
@@ -42,17 +41,12 @@ pub(crate) fn cleanup_steps(here: &DomuSnapshot, peer: &HostName) -> Vec<Action>
     // Only a visitor's arrival is recorded now. At its home that would remove the entry, which has
     // to stay until the source has restored its own options: if the link is cut before that,
     // the entry tells `recover` that a migration was involved.
-    if is_known_visitor(entry, &here.host) {
+    // An entry that names no home proves nothing, and then that step is left to the source.
+    let has_other_home = entry.home.as_ref().is_some_and(|home| *home != here.host);
+    if entry.state != MigrationState::Returning && has_other_home {
         steps.push(Action::RecordArrival);
     }
     steps
-}
-
-/// Whether the entry of an incoming domU proves that its home is not `us`. One that names no home
-/// proves nothing, and then recording the arrival is left to the source.
-fn is_known_visitor(entry: &StateEntry, us: &HostName) -> bool {
-    entry.state != MigrationState::Returning
-        && entry.home.as_ref().is_some_and(|home| !home.same_host(us))
 }
 
 /// Whether the domU runs here in a single domain, with its disks in order, and everything could be
@@ -126,14 +120,12 @@ mod tests {
     use super::*;
     use crate::core::drbd::Connection;
     use crate::core::migration::testing::*;
-    use crate::core::stored::state_file::StateEntry;
 
     fn arrived() -> DomuSnapshot {
         let (_, mut there) = pair();
         there.state_entry = Some(StateEntry {
-            resources_to_restore: vec!["r0".parse().unwrap()],
             home: Some("dom0-a".parse().unwrap()),
-            ..state_entry(MigrationState::Arriving)
+            ..entry_with_r0(MigrationState::Arriving)
         });
         there.domains = vec![copy(DomainNameKind::Plain, "-b----")];
         there.replicas = vec![replica(Role::Primary, Role::Secondary)];
@@ -144,10 +136,7 @@ mod tests {
     #[test]
     fn the_target_cleans_up_alone_only_if_everything_is_in_order() {
         let peer: HostName = "dom0-a".parse().unwrap();
-        let all = [
-            Action::RestoreOptions("r0".parse().unwrap()),
-            Action::RecordArrival,
-        ];
+        let all = [Action::RestoreOptions(r0()), Action::RecordArrival];
         assert_eq!(cleanup_steps(&arrived(), &peer), all);
         assert_eq!(cleanup_steps(&arrived(), &"dom0-c".parse().unwrap()), []);
         let mut back = arrived();

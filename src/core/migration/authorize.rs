@@ -23,11 +23,11 @@ pub(crate) fn permit(action: &Action, here: &DomuSnapshot, peer: &HostName) -> R
     if !matches!(action, Action::ExpectIncoming { .. }) {
         refuse_if_locked(here)?;
     }
-    let entry = entry_with_peer(here, peer);
-    let has_entry = entry.is_some();
-    let is_incoming = entry.is_some_and(|entry| entry.state.is_incoming());
+    let has_entry = here.entry_with(peer).is_some();
     let is_sent_by_peer = |name: &ResourceName| {
-        is_incoming && is_in_migration_with(here, name, peer) && !is_foreign_to(here, name, peer)
+        here.expects_domu()
+            && is_in_migration_with(here, name, peer)
+            && !is_foreign_to(here, name, peer)
     };
     let is_permitted = match action {
         Action::ExpectIncoming {
@@ -118,29 +118,20 @@ pub(crate) fn permit(action: &Action, here: &DomuSnapshot, peer: &HostName) -> R
     }
 }
 
-/// The entry in the state file here, if it names that peer.
-fn entry_with_peer<'a>(here: &'a DomuSnapshot, peer: &HostName) -> Option<&'a StateEntry> {
-    let entry = here.state_entry.as_ref();
-    entry.filter(|entry| entry.host.same_host(peer))
-}
-
 /// Whether there is an entry with that peer, and the resource belongs to its migration: the domU
 /// has it, or the entry names it.
 fn is_in_migration_with(here: &DomuSnapshot, name: &ResourceName, peer: &HostName) -> bool {
     let mut disks = here.disks.iter();
     let is_disk_of_domu = disks.any(|disk| disk.resource.as_ref() == Some(name));
-    entry_with_peer(here, peer)
-        .is_some_and(|entry| is_disk_of_domu || entry.resources_to_restore.contains(name))
+    here.entry_with(peer).is_some() && (is_disk_of_domu || here.has_to_restore(name))
 }
 
 /// Whether the peer may end dual-primary mode. That is impossible while both hosts are Primary.
 fn may_end_dual_primary(here: &DomuSnapshot, name: &ResourceName, peer: &HostName) -> bool {
-    let has_two_primaries =
-        |resource: &ResourceSnapshot| is_primary(resource) && resource.replica.peer_is_primary();
+    let has_one_primary_at_most =
+        |resource: &ResourceSnapshot| !is_primary(resource) || !resource.replica.peer_is_primary();
     is_in_migration_with(here, name, peer)
-        && here
-            .replica(name)
-            .is_some_and(|resource| !has_two_primaries(resource))
+        && here.replica(name).is_some_and(has_one_primary_at_most)
 }
 
 /// Whether the peer may end the domU's entry in the state file here.
@@ -154,7 +145,7 @@ fn may_end_entry(here: &DomuSnapshot, peer: &HostName) -> bool {
     // The entry of a migration stays while there is an incoming domain: without the entry, the peer
     // could neither destroy nor adopt it.
     let incoming_domain = here.domain_named(DomainNameKind::Incoming);
-    entry_with_peer(here, peer).is_some()
+    here.entry_with(peer).is_some()
         && incoming_domain.is_none_or(|domain| domain.domain.state.dying)
 }
 
@@ -215,8 +206,7 @@ fn is_primary(resource: &ResourceSnapshot) -> bool {
 /// which has a third replica. If alpha now reboots, it comes back with the options of drbd.conf.
 /// Those no longer match gamma's, so gamma is left StandAlone.
 fn is_stranded_third_replica(here: &DomuSnapshot, name: &ResourceName, peer: &HostName) -> bool {
-    let entry = here.state_entry.as_ref();
-    let takes_part = !here.domains.is_empty() || entry.is_some_and(StateEntry::is_unfinished);
+    let takes_part = !here.domains.is_empty() || here.entry_to_recover().is_some();
     !takes_part
         && here.replica(name).is_some_and(|resource| {
             let links = resource.links();
@@ -237,20 +227,14 @@ fn is_paused_after_receive(here: &DomuSnapshot, name_kind: DomainNameKind, id: u
 
 /// Whether a migration from that peer may begin. `resources`: those whose options it changes here.
 fn may_begin_migration(here: &DomuSnapshot, resources: &[ResourceName], peer: &HostName) -> bool {
+    // A resource that is Primary here belongs to another domU. But if this domU's entry names it,
+    // the peer only repeats a request whose answer was lost.
+    let is_used_by_other_domu =
+        |name| here.replica(name).is_some_and(is_primary) && !here.has_to_restore(name);
     here.domains.is_empty()
-        && !resources
-            .iter()
-            .any(|name| is_used_by_other_domu(here, name))
+        && !resources.iter().any(is_used_by_other_domu)
         && !is_busy_otherwise(here, peer)
         && !seems_to_be_on_other_host(here, peer)
-}
-
-/// Whether the resource is Primary here, for another reason than a migration of this domU. If the
-/// domU's entry names it, the peer only repeats a request whose answer was lost.
-fn is_used_by_other_domu(here: &DomuSnapshot, name: &ResourceName) -> bool {
-    let entry = here.state_entry.as_ref();
-    let is_named_by_entry = entry.is_some_and(|entry| entry.resources_to_restore.contains(name));
-    here.replica(name).is_some_and(is_primary) && !is_named_by_entry
 }
 
 /// Whether another migration or another command keeps this host from receiving the domU from
@@ -259,7 +243,7 @@ fn is_busy_otherwise(here: &DomuSnapshot, peer: &HostName) -> bool {
     match &here.state_entry {
         // The domU is being sent from here, or is in a migration with another host.
         Some(entry) if entry.state == MigrationState::Leaving => true,
-        Some(entry) if entry.state.is_in_flight() && !entry.host.same_host(peer) => true,
+        Some(entry) if entry.state.is_in_flight() && entry.host != *peer => true,
         // The domU is expected back from this peer. The lock is no obstacle then, because `reverse`
         // on this host holds it while it waits for the peer.
         Some(entry) if entry.state == MigrationState::Returning => false,
@@ -270,12 +254,9 @@ fn is_busy_otherwise(here: &DomuSnapshot, peer: &HostName) -> bool {
 
 /// Whether the domU seems to be on another host than `peer`, which offers to send it.
 fn seems_to_be_on_other_host(here: &DomuSnapshot, peer: &HostName) -> bool {
-    let Some(went_to) = here.migrated_to() else {
+    let Some(went_to) = here.migrated_to().filter(|host| *host != peer) else {
         return false;
     };
-    if went_to.same_host(peer) {
-        return false;
-    }
     // This cannot be checked if the state file has an address, which may well be that of the peer,
     // or if the domU has no resource here.
     if went_to.is_address() || here.replicas.is_empty() {
@@ -294,27 +275,25 @@ fn seems_to_be_on_other_host(here: &DomuSnapshot, peer: &HostName) -> bool {
 /// disks that a peer must not demote. `reverse` and `recover` hold the lock while they wait for
 /// steps that they have asked a peer to do, so they do not count.
 pub(crate) fn refuse_if_locked(here: &DomuSnapshot) -> Result<(), Message> {
-    match here
-        .domu_lock_holder
-        .as_ref()
-        .filter(|holder| !holder.waits_for_peer())
-    {
-        Some(holder) => Err(msg!("{} is locked here by {}", here.domu, holder)),
-        None => Ok(()),
+    match &here.domu_lock_holder {
+        Some(holder) if !holder.waits_for_peer() => {
+            Err(msg!("{} is locked here by {}", here.domu, holder))
+        }
+        _ => Ok(()),
     }
 }
 
 /// Whether the domU is visiting from that host, or has its home there and was forwarded from here.
 fn is_visit_from(entry: &StateEntry, host: &HostName) -> bool {
-    let is_home = entry.home.as_ref().is_some_and(|home| home.same_host(host));
+    let is_home = entry.home.as_ref() == Some(host);
     entry.is_visiting_from(host) || (entry.state == MigrationState::Passed && is_home)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::core::drbd::Connection;
     use crate::core::drbd::testing::configured;
-    use crate::core::drbd::{Connection, Fencing, Options};
     use crate::core::host_facts::lock_holder::LockHolder;
     use crate::core::migration::testing::*;
 
@@ -327,10 +306,7 @@ mod tests {
 
     fn arriving() -> DomuSnapshot {
         let (_, mut there) = pair();
-        there.state_entry = Some(StateEntry {
-            resources_to_restore: vec!["r0".parse().unwrap()],
-            ..state_entry(MigrationState::Arriving)
-        });
+        there.state_entry = Some(entry_with_r0(MigrationState::Arriving));
         there.replicas[0].options = Some(dual_primary());
         there
     }
@@ -395,8 +371,12 @@ mod tests {
         permit(&action, here, &"dom0-a".parse().unwrap()).is_ok()
     }
 
-    fn r0() -> ResourceName {
-        "r0".parse().unwrap()
+    /// The request that announces a migration which changes the options of these resources.
+    fn expect(resources: &[ResourceName]) -> Action {
+        Action::ExpectIncoming {
+            resources_to_restore: resources.to_vec(),
+            home: None,
+        }
     }
 
     #[test]
@@ -434,12 +414,7 @@ mod tests {
     fn a_promotion_needs_fencing_and_a_connected_primary() {
         assert!(may(Action::Promote(r0()), &arriving()));
         for spoil in [
-            |e: &mut DomuSnapshot| {
-                e.replicas[0].options = Some(Options {
-                    two_primaries: true,
-                    fencing: Fencing::DontCare,
-                })
-            },
+            |e: &mut DomuSnapshot| e.replicas[0].options = Some(without_fencing()),
             |e: &mut DomuSnapshot| e.replicas[0].options = None,
             |e: &mut DomuSnapshot| {
                 e.replicas[0].replica.peers[0].connection = Connection::Connecting
@@ -481,18 +456,16 @@ mod tests {
 
     #[test]
     fn nothing_is_done_while_another_command_holds_the_lock() {
-        let actions = || {
-            [
-                Action::Demote(r0()),
-                Action::RestoreOptions(r0()),
-                Action::Connect(r0()),
-                Action::StopReceiver,
-                Action::EndArrivalOrVisit,
-            ]
-        };
+        let actions = [
+            Action::Demote(r0()),
+            Action::RestoreOptions(r0()),
+            Action::Connect(r0()),
+            Action::StopReceiver,
+            Action::EndArrivalOrVisit,
+        ];
         let mut end = arriving();
         end.replicas[0].replica.role = Role::Secondary;
-        for action in actions() {
+        for action in &actions {
             assert!(may(action.clone(), &end), "{action}");
         }
         for (holder, ok) in [
@@ -503,7 +476,7 @@ mod tests {
             ("xen-migrate recover web", true),
         ] {
             end.domu_lock_holder = Some(LockHolder::running(holder));
-            for action in actions() {
+            for action in &actions {
                 assert_eq!(may(action.clone(), &end), ok, "{action}, {holder}");
             }
         }
@@ -511,56 +484,40 @@ mod tests {
 
     #[test]
     fn a_domu_may_come_only_if_no_copy_of_it_is_here() {
-        let expect = || Action::ExpectIncoming {
-            resources_to_restore: vec![],
-            home: None,
-        };
         let mut end = arriving();
-        assert!(may(expect(), &end), "again, after a lost answer");
+        assert!(may(expect(&[]), &end), "again, after a lost answer");
         end.state_entry = None;
-        assert!(may(expect(), &end));
+        assert!(may(expect(&[]), &end));
         end.domu_lock_holder = Some(LockHolder::running("pid 1"));
-        assert!(!may(expect(), &end));
+        assert!(!may(expect(&[]), &end));
         end.state_entry = Some(state_entry(MigrationState::Returning));
-        assert!(may(expect(), &end), "a reverse waits for it");
+        assert!(may(expect(&[]), &end), "a reverse waits for it");
         end.domu_lock_holder = None;
         end.state_entry = Some(StateEntry {
             host: "dom0-x".parse().unwrap(),
             ..state_entry(MigrationState::Arriving)
         });
-        assert!(!may(expect(), &end));
+        assert!(!may(expect(&[]), &end));
         end.state_entry = None;
         end.domains = vec![copy(DomainNameKind::Plain, "--p---")];
-        assert!(!may(expect(), &end));
+        assert!(!may(expect(&[]), &end));
     }
 
     #[test]
     fn a_domu_may_not_come_with_the_disk_of_another_one() {
         let mut end = arriving();
         end.state_entry = None;
-        let name = end.replicas[0].replica.resource.clone();
-        let expect = || Action::ExpectIncoming {
-            resources_to_restore: vec![name.clone()],
-            home: None,
-        };
         end.replicas[0].replica.role = Role::Secondary;
-        assert!(may(expect(), &end));
+        assert!(may(expect(&[r0()]), &end));
         end.replicas[0].replica.role = Role::Primary;
-        assert!(!may(expect(), &end));
+        assert!(!may(expect(&[r0()]), &end));
         // The same request was done before, and its answer was lost.
-        end.state_entry = Some(StateEntry {
-            resources_to_restore: vec![name.clone()],
-            ..state_entry(MigrationState::Arriving)
-        });
-        assert!(may(expect(), &end));
+        end.state_entry = Some(entry_with_r0(MigrationState::Arriving));
+        assert!(may(expect(&[r0()]), &end));
     }
 
     #[test]
     fn a_domu_that_is_on_another_host_by_the_state_file_comes_only_from_a_primary() {
-        let expect = || Action::ExpectIncoming {
-            resources_to_restore: vec![],
-            home: None,
-        };
         let (_, mut end) = three_replicas();
         end.replicas[0].configured = configured("r0", &["dom0-a", "dom0-c"]);
         for state in [MigrationState::Away, MigrationState::Passed] {
@@ -582,10 +539,10 @@ mod tests {
                         Role::Secondary
                     };
                 }
-                assert_eq!(may(expect(), &end), ok, "{state} {host} {primary:?}");
+                assert_eq!(may(expect(&[]), &end), ok, "{state} {host} {primary:?}");
             }
         }
         end.replicas.clear();
-        assert!(may(expect(), &end), "without a resource it is unknown");
+        assert!(may(expect(&[]), &end), "without a resource it is unknown");
     }
 }

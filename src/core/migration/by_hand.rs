@@ -4,13 +4,15 @@
 //! An `end` is the snapshot of either host of the migration. The *plain name* of a domain is that
 //! of the domU, without a suffix such as `--incoming`.
 
-use crate::core::migration::split_brain;
+use crate::core::migration::split_brain::{connect_command, discard_commands};
 use crate::core::replication::connect::{ConnectIntent, LinkEnd, may_connect};
 use crate::core::report::advice::Advice;
 use crate::core::report::command::OwnCommand;
+use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, ResourceName, join};
 use crate::core::snapshot::{DomainNameKind, DomainSnapshot, DomuSnapshot, ResourceSnapshot};
 use crate::msg;
+use std::fmt::Display;
 
 /// The advice to run `recover` afterwards, on either host.
 pub(crate) fn recover_afterwards(domu: &DomuName) -> Advice {
@@ -27,13 +29,8 @@ pub(super) fn advice_to_choose_domain(here: &DomuSnapshot, there: &DomuSnapshot)
     // Both domains have the domU's name, so the command can use that. A domain id could belong to
     // another domU if the command is typed on the wrong host.
     let destroy = |wrong: &DomuSnapshot| {
-        let (tool, domu) = (wrong.toolstack, &wrong.domu);
-        let destroy = format!("{tool} destroy {domu}; {}", OwnCommand::Recover(domu));
-        Advice::If(
-            msg!("the domain on {} is the wrong one", wrong.host),
-            destroy,
-        )
-        .on(&wrong.host)
+        let is_wrong = msg!("the domain on {} is the wrong one", wrong.host);
+        advice_to_destroy_if(is_wrong, wrong, &wrong.domu)
     };
     vec![
         Advice::Do(msg!("Do not unpause either domain.")),
@@ -58,9 +55,9 @@ pub(super) fn advice_to_choose_domain(here: &DomuSnapshot, there: &DomuSnapshot)
 ///
 /// The disk here is offered first. With the other one the guest runs on, and believes that it has
 /// written data which that disk lacks.
-pub(super) fn advice_to_choose_disk(
-    here: &DomuSnapshot,
-    there: &DomuSnapshot,
+pub(super) fn advice_to_choose_disk<'a>(
+    here: &'a DomuSnapshot,
+    there: &'a DomuSnapshot,
     id: u32,
     suspect_resources: &[&ResourceName],
 ) -> Vec<Advice> {
@@ -70,23 +67,24 @@ pub(super) fn advice_to_choose_disk(
     if let Some(remove_policies) = advice_if_discard_is_unsafe(here, there, suspect_resources) {
         return vec![pause, remove_policies, Advice::Then(recover)];
     }
-    let disks = SuspectDisks {
-        names: suspect_resources,
-        source: here,
+    // If the snapshot of an end lacks a replica, that of the source stands in, so that no resource
+    // is left out of the commands.
+    let replicas_on = |end: &'a DomuSnapshot| {
+        let names = suspect_resources.iter();
+        names.filter_map(move |name| end.replica(name).or(here.replica(name)))
+    };
+    let connect = |end, to: &DomuSnapshot| {
+        let commands = replicas_on(end).map(|it| connect_command(it, to.host.as_str()));
+        join(commands, "; ")
+    };
+    let discard = |end: &'a DomuSnapshot, keeper: &DomuSnapshot| {
+        let commands_for = |it| discard_commands(end.drbd_version, it, keeper.host.as_str());
+        join(replicas_on(end).flat_map(commands_for), "; ")
     };
     let create = here.create_command();
-    let destroy_and_discard = format!(
-        "{tool} destroy {id}; {}",
-        disks.discard_commands(there, here)
-    );
-    let connect_and_create = format!(
-        "{}; {create}; {recover}",
-        disks.connect_commands(here, there)
-    );
-    let connect_and_unpause = format!(
-        "{}; {tool} unpause {domu}; {recover}",
-        disks.connect_commands(there, here)
-    );
+    let destroy_and_discard = format!("{tool} destroy {id}; {}", discard(there, here));
+    let connect_and_create = format!("{}; {create}; {recover}", connect(here, there));
+    let connect_and_unpause = format!("{}; {tool} unpause {domu}; {recover}", connect(there, here));
     let to_keep_disk_of = |keeper: &DomuSnapshot, command: String| {
         Advice::If(msg!("{} has the disk to keep", keeper.host), command)
     };
@@ -97,7 +95,7 @@ pub(super) fn advice_to_choose_disk(
         )),
         to_keep_disk_of(here, destroy_and_discard).on(&there.host),
         to_keep_disk_of(here, connect_and_create).on(&here.host),
-        to_keep_disk_of(there, disks.discard_commands(here, there)).on(&here.host),
+        to_keep_disk_of(there, discard(here, there)).on(&here.host),
         to_keep_disk_of(there, connect_and_unpause).on(&there.host),
     ]
 }
@@ -123,39 +121,21 @@ fn advice_if_discard_is_unsafe(
     None
 }
 
-/// The resources whose last writes the target may lack.
-struct SuspectDisks<'a> {
-    names: &'a [&'a ResourceName],
-    /// The snapshot in which they were found.
-    source: &'a DomuSnapshot,
+/// The advice to destroy a domain under a `condition`, and then to run `recover` on its host.
+/// `domain` is its id or its name.
+pub(super) fn advice_to_destroy_if(
+    condition: Message,
+    end: &DomuSnapshot,
+    domain: impl Display,
+) -> Advice {
+    let (tool, recover) = (end.toolstack, OwnCommand::Recover(&end.domu));
+    Advice::If(condition, format!("{tool} destroy {domain}; {recover}")).on(&end.host)
 }
 
-impl<'a> SuspectDisks<'a> {
-    /// Their replicas on `end`. If its snapshot lacks one, that of the source stands in, so that no
-    /// resource is left out of the commands.
-    fn replicas_on(&self, end: &'a DomuSnapshot) -> Vec<&'a ResourceSnapshot> {
-        let names = self.names.iter();
-        names
-            .filter_map(|name| end.replica(name).or(self.source.replica(name)))
-            .collect()
-    }
-
-    /// The commands that connect the disks of `end` to the other host.
-    fn connect_commands(&self, end: &'a DomuSnapshot, to: &DomuSnapshot) -> String {
-        let replicas = self.replicas_on(end).into_iter();
-        let commands =
-            replicas.map(|resource| split_brain::connect_command(resource, to.host.as_str()));
-        join(commands, "; ")
-    }
-
-    /// The commands with which `end` discards its changes, and takes the data of `keeper`.
-    fn discard_commands(&self, end: &'a DomuSnapshot, keeper: &DomuSnapshot) -> String {
-        let replicas = self.replicas_on(end).into_iter();
-        let commands = replicas.flat_map(|resource| {
-            split_brain::discard_commands(end.drbd_version, resource, keeper.host.as_str())
-        });
-        join(commands, "; ")
-    }
+/// The advice to let a paused guest go on, if the split brain is ended in favour of its host.
+pub(super) fn advice_to_unpause_if_kept(end: &DomuSnapshot) -> Advice {
+    let unpause = format!("{} unpause {}", end.toolstack, end.domu);
+    Advice::If(msg!("{} has the data to keep", end.host), unpause).on(&end.host)
 }
 
 /// The advice for a domain that does not execute: to destroy it if it has shut down, and to unpause
@@ -193,13 +173,11 @@ pub(super) fn advice_to_resume_or_restart(
     here: &DomuSnapshot,
     domain: &DomainSnapshot,
 ) -> Vec<Advice> {
-    let (domu, tool, id) = (&here.domu, here.toolstack, domain.domain.id);
-    let restart = format!("{tool} destroy {id}; {}", OwnCommand::Recover(domu));
-    let is_latest = msg!("{} has certainly not run on another host since", domu);
+    let is_latest = msg!("{} has certainly not run on another host since", here.domu);
     let may_be_old = msg!("it has, or you are unsure");
     vec![
         Advice::If(is_latest, resume_command(here, domain)).on(&here.host),
-        Advice::If(may_be_old, restart).on(&here.host),
+        advice_to_destroy_if(may_be_old, here, domain.domain.id),
         Advice::Do(msg!(
             "\"save -c\" lets the domain go on; its errors do not matter."
         )),
@@ -221,9 +199,8 @@ pub(super) fn advice_to_start_again(here: &DomuSnapshot) -> Vec<Advice> {
             && replica.peers_are_up_to_date()
     };
     let can_start = !here.replicas.is_empty() && here.replicas.iter().all(is_idle_and_up_to_date);
-    let entry = here.state_entry.as_ref();
     // Only the cleanup needs DRBD's link, and has advice of its own.
-    if !can_start && entry.is_some_and(|it| it.is_unfinished() && it.has_domu_here()) {
+    if !can_start && here.entry_to_recover().is_some_and(|it| it.has_domu_here()) {
         return vec![Advice::start_if_wanted(&here.domu).on(&here.host)];
     }
     let start_or_connect = if can_start {

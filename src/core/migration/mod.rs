@@ -14,11 +14,13 @@
 //! * [`reconnect`]: the split brains that need no person.
 //! * [`split_brain`] and [`by_hand`]: the commands for what a person has to decide.
 //! * [`authorize`]: which steps a peer may request here.
+//! * [`end`]: the questions about one host that they have in common.
 
 pub(crate) mod arrival;
 pub(crate) mod authorize;
 pub(crate) mod by_hand;
 pub(crate) mod cleanup;
+mod end;
 pub(crate) mod outcome;
 pub(crate) mod plan;
 pub(crate) mod precheck;
@@ -78,6 +80,9 @@ pub struct Migration {
 
     // What the cleanup has done and seen so far. It decides anew after each step, and
     // `migration/session/settle.rs` keeps these up to date for the next decision.
+    /// `xl` has said that the target reported success, or both steps of a cold move have worked.
+    /// That counts only if the target cannot be inspected.
+    pub success_reported: bool,
     /// The resources that the cleanup has tried to connect again. If one is StandAlone afterwards,
     /// it has a split brain.
     pub resources_tried_to_connect: Vec<ResourceName>,
@@ -107,6 +112,7 @@ impl Migration {
             came_from: None,
             now,
             affected_resources: vec![],
+            success_reported: false,
             resources_tried_to_connect: vec![],
             has_reconnected_thirds: false,
             has_tried_resume: false,
@@ -181,23 +187,24 @@ impl Migration {
     pub(crate) fn entry_when_arrived(&self, domu: &DomuName) -> Option<StateEntry> {
         match &self.home {
             None => Some(self.state_entry(domu, MigrationState::Away, &self.to)),
-            Some(home) if home.same_host(&self.to) => None,
+            Some(home) if *home == self.to => None,
             Some(_) => Some(self.state_entry(domu, MigrationState::Passed, &self.to)),
         }
     }
 
-    /// The entry on the source when `xl` reports success: the options are not restored yet.
-    pub(crate) fn entry_when_success_reported(&self, domu: &DomuName) -> Option<StateEntry> {
-        let entry = match self.entry_when_arrived(domu) {
-            Some(entry) => entry,
-            // A domU that has gone home leaves no entry here, unless options have to be restored.
-            None if self.affected_resources.is_empty() => return None,
-            None => self.state_entry(domu, MigrationState::Cleanup, &self.to),
-        };
-        Some(StateEntry {
-            resources_to_restore: self.affected_resources.clone(),
-            ..entry
-        })
+    /// The entry on the source while the cleanup is not over: `final_entry`, with the resources that
+    /// are `unrestored`. A host that will end up without an entry needs one until then.
+    pub(crate) fn interim_entry(
+        &self,
+        domu: &DomuName,
+        final_entry: Option<StateEntry>,
+        unrestored: Vec<ResourceName>,
+    ) -> StateEntry {
+        let cleanup = || self.state_entry(domu, MigrationState::Cleanup, &self.to);
+        StateEntry {
+            resources_to_restore: unrestored,
+            ..final_entry.unwrap_or_else(cleanup)
+        }
     }
 
     /// The entry on the source if the domU stays there. `None`: the source is its home.

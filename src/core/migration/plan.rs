@@ -46,13 +46,8 @@ pub(crate) fn plan(
         resources_with(here, |disk| disk.promoter == Promoter::Nobody)
     };
     if let Some(there) = there {
-        steps.extend(steps_to_prepare_target(
-            here,
-            there,
-            migration,
-            &dual_primary_here,
-            &promoted_now,
-        ));
+        let prepare = steps_to_prepare_target(here, there, migration, &promoted_now);
+        steps.extend(prepare);
     }
     let allow = dual_primary_here.into_iter().map(Action::AllowTwoPrimaries);
     steps.extend(allow.map(Step::here));
@@ -77,16 +72,16 @@ fn steps_to_prepare_target(
     here: &DomuSnapshot,
     there: &DomuSnapshot,
     migration: &Migration,
-    dual_primary_here: &[ResourceName],
     promoted_now: &[ResourceName],
 ) -> Vec<Step> {
     // The target gets the options for each resource that gets them here, and for each that lacks
     // them only there. A resource that the running domU does not use is left alone.
     let needs_dual_primary = |resource: &ResourceSnapshot| {
         let name = &resource.replica.resource;
-        let is_used_by_domu = here.replica(name).is_some();
-        dual_primary_here.contains(name)
-            || (is_used_by_domu && needs_migration_options(resource, there.drbd_version))
+        here.replica(name).is_some_and(|on_source| {
+            needs_migration_options(on_source, here.drbd_version)
+                || needs_migration_options(resource, there.drbd_version)
+        })
     };
     let dual_primary_there = there.resources_where(needs_dual_primary);
     // The target's state entry lists those resources, so that their options are restored later. The
@@ -171,8 +166,29 @@ pub(crate) fn steps_to_disconnect_thirds(with_absent_thirds: &[ResourceName]) ->
 mod tests {
     use super::*;
     use crate::core::action::Side;
-    use crate::core::drbd::Fencing;
     use crate::core::migration::testing::*;
+
+    fn actions(here: &DomuSnapshot, there: Option<&DomuSnapshot>) -> Vec<Action> {
+        let steps = plan(here, there, &migration());
+        steps.into_iter().map(|step| step.action).collect()
+    }
+
+    /// On how many hosts the plan sets the migration options.
+    fn hosts_to_open(here: &DomuSnapshot, there: &DomuSnapshot) -> usize {
+        let actions = actions(here, Some(there)).into_iter();
+        actions
+            .filter(|it| matches!(it, Action::AllowTwoPrimaries(_)))
+            .count()
+    }
+
+    /// The last action, which has migrate2 promote and check these resources.
+    fn send(resources: &[ResourceName]) -> Option<Action> {
+        Some(Action::SendDomu(ReceiveChecks {
+            to_promote: resources.to_vec(),
+            must_be_primary: resources.to_vec(),
+            shared_resources: vec![],
+        }))
+    }
 
     #[test]
     fn state_files_come_first_then_the_drbd_options_then_the_migration() {
@@ -194,21 +210,10 @@ mod tests {
         let (mut here, there) = pair();
         here.disks.to_mut()[0].promoter = Promoter::Nobody;
         here.disks.to_mut().extend_from_within(..1);
-        let steps = plan(&here, Some(&there), &migration());
-        let r0 = || vec!["r0".parse().unwrap()];
-        assert_eq!(
-            steps.last().unwrap().action,
-            Action::SendDomu(ReceiveChecks {
-                to_promote: r0(),
-                must_be_primary: r0(),
-                shared_resources: vec![]
-            }),
-            "two volumes, promoted once"
-        );
-        assert!(
-            !steps.iter().any(|s| matches!(s.action, Action::Promote(_))),
-            "not before its memory is complete"
-        );
+        let mut actions = actions(&here, Some(&there));
+        assert_eq!(actions.pop(), send(&[r0()]), "two volumes, promoted once");
+        let promotes = actions.iter().any(|it| matches!(it, Action::Promote(_)));
+        assert!(!promotes, "not before its memory is complete");
     }
 
     #[test]
@@ -216,69 +221,34 @@ mod tests {
         let (mut here, there) = pair();
         here.disks.to_mut()[0].promoter = Promoter::Nobody;
         here.toolstack = Toolstack::Xm;
-        let steps = plan(&here, Some(&there), &migration());
-        assert!(matches!(steps[steps.len() - 2].action, Action::Promote(_)));
-        assert_eq!(
-            steps.last().unwrap().action,
-            Action::SendDomu(ReceiveChecks::default())
-        );
+        let mut actions = actions(&here, Some(&there));
+        assert_eq!(actions.pop(), send(&[]));
+        assert_eq!(actions.pop(), Some(Action::Promote(r0())));
     }
 
     #[test]
     fn drbd_9_does_not_promote_a_read_only_disk() {
         let (mut here, there) = pair();
         here.disks.to_mut()[0].promoter = Promoter::AutoPromote;
-        let send = |here: &DomuSnapshot| {
-            plan(here, Some(&there), &migration())
-                .pop()
-                .map(|s| s.action)
-        };
-        assert_eq!(
-            send(&here),
-            Some(Action::SendDomu(ReceiveChecks {
-                shared_resources: vec![],
-                to_promote: vec!["r0".parse().unwrap()],
-                must_be_primary: vec!["r0".parse().unwrap()]
-            }))
-        );
+        assert_eq!(actions(&here, Some(&there)).pop(), send(&[r0()]));
         here.disks.to_mut()[0].writable = false;
-        assert_eq!(
-            send(&here),
-            Some(Action::SendDomu(ReceiveChecks::default()))
-        );
+        assert_eq!(actions(&here, Some(&there)).pop(), send(&[]));
     }
 
     #[test]
     fn options_that_drbd_conf_sets_are_not_changed() {
         let (mut here, mut there) = pair();
-        let open = dual_primary();
-        here.replicas[0].options = Some(open.clone());
-        there.replicas[0].options = Some(open);
-        let steps = plan(&here, Some(&there), &migration());
-        assert!(
-            !steps
-                .iter()
-                .any(|s| matches!(s.action, Action::AllowTwoPrimaries(_)))
-        );
+        here.replicas[0].options = Some(dual_primary());
+        there.replicas[0].options = Some(dual_primary());
+        assert_eq!(hosts_to_open(&here, &there), 0);
     }
 
     #[test]
     fn fencing_is_set_even_if_drbd_conf_allows_two_primaries() {
         let (mut here, mut there) = pair();
-        let open = Options {
-            two_primaries: true,
-            fencing: Fencing::DontCare,
-        };
-        here.replicas[0].options = Some(open.clone());
-        there.replicas[0].options = Some(open);
-        let steps = plan(&here, Some(&there), &migration());
-        assert_eq!(
-            steps
-                .iter()
-                .filter(|s| matches!(s.action, Action::AllowTwoPrimaries(_)))
-                .count(),
-            2
-        );
+        here.replicas[0].options = Some(without_fencing());
+        there.replicas[0].options = Some(without_fencing());
+        assert_eq!(hosts_to_open(&here, &there), 2);
     }
 
     #[test]
@@ -286,10 +256,7 @@ mod tests {
         let (here, _) = pair();
         let steps = plan(&here, None, &migration());
         assert!(steps.iter().all(|s| s.side == Side::Here));
-        assert_eq!(
-            steps.last().unwrap().action,
-            Action::SendDomu(ReceiveChecks::default())
-        );
+        assert_eq!(actions(&here, None).pop(), send(&[]));
     }
 
     #[test]
@@ -297,10 +264,6 @@ mod tests {
         let (mut here, mut there) = pair();
         here.drbd_version = Some(DrbdVersion::V83);
         there.drbd_version = Some(DrbdVersion::V83);
-        assert!(
-            !plan(&here, Some(&there), &migration())
-                .iter()
-                .any(|s| matches!(s.action, Action::AllowTwoPrimaries(_)))
-        );
+        assert_eq!(hosts_to_open(&here, &there), 0);
     }
 }

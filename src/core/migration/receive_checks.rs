@@ -73,7 +73,7 @@ fn is_source(peer: &Peer) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::core::drbd::{Disk, Fencing, Options};
+    use crate::core::drbd::Disk;
     use crate::core::migration::testing::*;
 
     fn opened(role: Role) -> ResourceSnapshot {
@@ -88,23 +88,15 @@ mod tests {
         assert_eq!(may_promote(&secondary(), Some(DrbdVersion::V84)), Ok(()));
         for spoil in [
             |r: &mut ResourceSnapshot| r.options = None,
-            |r: &mut ResourceSnapshot| {
-                r.options = Some(Options {
-                    two_primaries: true,
-                    fencing: Fencing::DontCare,
-                })
-            },
+            |r: &mut ResourceSnapshot| r.options = Some(without_fencing()),
             |r: &mut ResourceSnapshot| r.replica.peers[0].connection = Connection::Connecting,
             |r: &mut ResourceSnapshot| r.replica.peers[0].role = Role::Secondary,
             |r: &mut ResourceSnapshot| r.replica.peers.clear(),
         ] {
             let mut resource = secondary();
             spoil(&mut resource);
-            assert!(
-                may_promote(&resource, Some(DrbdVersion::V84)).is_err(),
-                "{}",
-                resource.describe()
-            );
+            let promotion = may_promote(&resource, Some(DrbdVersion::V84));
+            assert!(promotion.is_err(), "{}", resource.describe());
         }
         let mut old = secondary();
         old.options = None;
@@ -127,11 +119,8 @@ mod tests {
         ] {
             let mut resource = opened(Role::Primary);
             spoil(&mut resource);
-            assert!(
-                may_say_ready(&resource.replica).is_err(),
-                "{}",
-                resource.describe()
-            );
+            let ready = may_say_ready(&resource.replica);
+            assert!(ready.is_err(), "{}", resource.describe());
         }
     }
 }

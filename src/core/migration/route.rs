@@ -9,7 +9,7 @@ use crate::core::config::migrate_options::{self, BadOption, CheckedOptions};
 use crate::core::config::migrate_tab::TableEntry;
 use crate::core::migration::{Migration, Transfer, plan};
 use crate::core::placement::{HostRecords, home_in_migration, is_own_entry};
-use crate::core::report::names::{HostName, add_host};
+use crate::core::report::names::{HostName, unique};
 use crate::core::report::xen::Toolstack;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::storage::own_resources_of;
@@ -50,7 +50,7 @@ impl<'a> Route<'a> {
         if let Some(away) =
             state_entry.filter(|state_entry| state_entry.state == MigrationState::Away)
         {
-            hosts.sort_by_key(|host| !host.same_host(&away.host));
+            hosts.sort_by_key(|host| *host != away.host);
         }
         (!hosts.is_empty()).then_some(Route {
             hosts,
@@ -61,11 +61,8 @@ impl<'a> Route<'a> {
 
     /// Restricts the route to one host. `None`: the domU may not go there.
     pub(crate) fn restricted_to(&self, to: &HostName) -> Option<Route<'a>> {
-        let host = self
-            .hosts
-            .iter()
-            .chain(&self.way_back)
-            .find(|host| host.same_host(to))?;
+        let mut allowed = self.hosts.iter().chain(&self.way_back);
+        let host = allowed.find(|host| *host == to)?;
         Some(Route {
             hosts: vec![host.clone()],
             ..self.clone()
@@ -100,14 +97,9 @@ fn way_back(
     let mut hosts = Vec::new();
     if let Some(visit) = state_entry.filter(|entry| entry.state == MigrationState::Visiting) {
         // The host that it came from is also its home, unless it was forwarded from there.
-        let (home, came_from) = (visit.home_for(us), &visit.host);
-        hosts.push(home.clone());
-        add_host(&mut hosts, came_from);
+        hosts = vec![visit.home_for(us), &visit.host];
     }
-    for host in fallback_hosts {
-        add_host(&mut hosts, host);
-    }
-    hosts
+    unique(hosts.into_iter().chain(fallback_hosts).cloned())
 }
 
 impl Migration {

@@ -8,7 +8,7 @@ use crate::core::drbd::*;
 use crate::core::host_facts::asked::IfRequested;
 use crate::core::memory_stream::WireAbilities;
 use crate::core::migration::Migration;
-use crate::core::report::names::join;
+use crate::core::report::names::{ResourceName, join};
 use crate::core::report::xen::*;
 use crate::core::snapshot::*;
 use crate::core::storage::{DiskSnapshot, Promoter};
@@ -16,9 +16,13 @@ use crate::core::stored::state_file::{MigrationState, Moment, StateEntry};
 
 pub(crate) use crate::core::drbd::testing::volume;
 
+pub(crate) fn r0() -> ResourceName {
+    "r0".parse().unwrap()
+}
+
 pub(crate) fn migration() -> Migration {
     Migration {
-        affected_resources: vec!["r0".parse().unwrap()],
+        affected_resources: vec![r0()],
         ..Migration::to(&"dom0-b".parse().unwrap(), Moment(0))
     }
 }
@@ -28,6 +32,14 @@ pub(crate) fn dual_primary() -> Options {
     Options {
         two_primaries: true,
         fencing: Fencing::ResourceOnly,
+    }
+}
+
+/// Two Primaries are allowed, as by a drbd.conf that has no fencing.
+pub(crate) fn without_fencing() -> Options {
+    Options {
+        two_primaries: true,
+        fencing: Fencing::DontCare,
     }
 }
 
@@ -93,6 +105,14 @@ pub(crate) fn state_entry(state: MigrationState) -> StateEntry {
     };
     let (domu, host) = ("web".parse().unwrap(), host.parse().unwrap());
     StateEntry::new(&domu, state, &host, Moment(0))
+}
+
+/// Like [`state_entry`], while the options of r0 are to be restored.
+pub(crate) fn entry_with_r0(state: MigrationState) -> StateEntry {
+    StateEntry {
+        resources_to_restore: vec![r0()],
+        ..state_entry(state)
+    }
 }
 
 pub(crate) fn replica(role: Role, peer_role: Role) -> ResourceSnapshot {

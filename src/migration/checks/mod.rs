@@ -68,13 +68,8 @@ pub(crate) fn check(
     {
         precheck::mark_if_cold_works(&mut objections, source, target, migration, &ignored);
     }
-    Err(refusal_with_hints(
-        context,
-        source,
-        migration,
-        &ignored,
-        &objections,
-    ))
+    let failure = refusal_with_hints(context, &source.domu, migration, &ignored, &objections);
+    Err(failure)
 }
 
 /// Asks the third hosts whether the target has every write. That is only needed if the source

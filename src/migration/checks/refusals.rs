@@ -10,8 +10,7 @@ use crate::core::report::check::Check;
 use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::{Exit, Failure};
 use crate::core::report::message::Message;
-use crate::core::report::names::{DomuName, HostName, join, unique};
-use crate::core::snapshot::DomuSnapshot;
+use crate::core::report::names::{DomuName, HostName, add_missing, join, unique};
 use crate::host::context::Context;
 use crate::host::observe::hostname;
 use crate::msg;
@@ -55,88 +54,38 @@ pub(crate) fn refusal(
 /// The [`refusal`], followed by the ways around it. `ignored`: the checks that are ignored already.
 pub(super) fn refusal_with_hints(
     context: Context<'_>,
-    source: &DomuSnapshot,
-    migration: &Migration,
-    ignored: &[Check],
-    objections: &[Objection],
-) -> Failure {
-    let domu = &source.domu;
-    let mut failure = refusal(context, domu, &migration.to, objections);
-    failure.append_text(if migration.is_reverse {
-        ignore_hint_for_reverse(context, domu, migration, ignored, objections)
-    } else {
-        precheck::ignore_hint(objections)
-    });
-    if objections.iter().any(|objection| objection.can_move_cold) {
-        failure.append_text(cold_move_hint(domu, migration));
-    }
-    failure
-}
-
-/// The lines with the `reverse` command that gets past these objections; empty if one of them
-/// cannot be ignored. The command is spelled in full, because the reader may have typed
-/// `rebalance`, which has no `--ignore`.
-fn ignore_hint_for_reverse(
-    context: Context<'_>,
     domu: &DomuName,
     migration: &Migration,
     ignored: &[Check],
     objections: &[Objection],
-) -> Message {
-    let Some(checks) = precheck::checks_to_ignore(objections) else {
-        return Message::default();
-    };
-    let mut command = OwnCommand::Reverse(domu).to_string();
-    command += &context.migrate_flags.repeated_in_advice();
-    for check in unique(ignored.iter().chain(&checks)) {
-        command += &format!(" --ignore {check}");
-    }
-    msg!(
-        "\nTo migrate anyway, run on {}:\n  {}",
-        migration.to,
-        command
-    )
-}
-
-/// The lines of a refusal that suggest `--cold`.
-fn cold_move_hint(domu: &DomuName, migration: &Migration) -> Message {
+) -> Failure {
     let to = &migration.to;
-    if migration.is_reverse {
-        let command = format!("{} --cold", OwnCommand::Reverse(domu));
-        msg!(
-            "\nTo shut it down and start it on {}, run there:\n  {}",
-            to,
-            command
-        )
-    } else {
-        msg!("\nTo shut it down and start it on {}, add: --cold", to)
-    }
-}
-
-/// An objection, and all domUs to which it applies.
-struct ObjectionGroup<'a> {
-    objection: &'a Objection,
-    domus: Vec<&'a DomuName>,
-}
-
-/// Each objection once, whichever host it concerns, in the order in which they first appear.
-fn group_by_objection(refused_domus: &[BlockedDomu]) -> Vec<ObjectionGroup<'_>> {
-    let mut groups: Vec<ObjectionGroup<'_>> = Vec::new();
-    for refused in refused_domus {
-        let domu = &refused.domu;
-        let by_host = refused.objections.iter();
-        for objection in by_host.flat_map(|(_host, objections)| objections) {
-            match groups.iter_mut().find(|group| group.objection == objection) {
-                Some(group) if group.domus.contains(&domu) => {}
-                Some(group) => group.domus.push(domu),
-                None => groups.push(ObjectionGroup {
-                    objection,
-                    domus: vec![domu],
-                }),
-            }
+    let mut failure = refusal(context, domu, to, objections);
+    // The `reverse` is spelled in full, because the reader may have typed `rebalance`, which has no
+    // `--ignore`.
+    let reverse = OwnCommand::Reverse(domu);
+    if !migration.is_reverse {
+        failure.append_text(precheck::ignore_hint(objections));
+    } else if let Some(checks) = precheck::checks_to_ignore(objections) {
+        let mut command = format!("{reverse}{}", context.migrate_flags.repeated_in_advice());
+        for check in unique(ignored.iter().chain(&checks)) {
+            command += &format!(" --ignore {check}");
         }
+        failure.append_text(msg!("\nTo migrate anyway, run on {}:\n  {}", to, command));
     }
-    groups
+    if objections.iter().any(|objection| objection.can_move_cold) {
+        failure.append_text(if migration.is_reverse {
+            let command = format!("{reverse} --cold");
+            msg!(
+                "\nTo shut it down and start it on {}, run there:\n  {}",
+                to,
+                command
+            )
+        } else {
+            msg!("\nTo shut it down and start it on {}, add: --cold", to)
+        });
+    }
+    failure
 }
 
 /// The text for the domUs that cannot migrate: each objection once, with all domUs that it
@@ -147,25 +96,25 @@ pub(crate) fn describe_refusals(
     verb: &str,
     refused_domus: &[BlockedDomu],
 ) -> Message {
-    let groups = group_by_objection(refused_domus);
-    let mut text = Message::default();
-    for ObjectionGroup { objection, domus } in &groups {
-        let advice = context.advice(&objection.advice, us);
-        text += msg!(
-            "\n  {}: {}\n    {}",
-            join(domus, ", "),
-            objection.what,
-            advice
-        );
+    let by_host = refused_domus.iter().flat_map(|refused| &refused.objections);
+    let objections = unique(by_host.flat_map(|(_host, objections)| objections.clone()));
+    let (mut text, mut cold_domus) = (Message::default(), Vec::new());
+    for objection in &objections {
+        let is_concerned = |refused: &&BlockedDomu| {
+            let mut by_host = refused.objections.iter();
+            by_host.any(|(_host, objections)| objections.contains(objection))
+        };
+        let domus = unique(refused_domus.iter().filter(is_concerned).map(|it| &it.domu));
+        let (names, advice) = (join(&domus, ", "), context.advice(&objection.advice, us));
+        text += msg!("\n  {}: {}\n    {}", names, objection.what, advice);
+        if objection.can_move_cold {
+            add_missing(&mut cold_domus, domus);
+        }
     }
-
-    let objections: Vec<Objection> = groups.iter().map(|group| group.objection.clone()).collect();
     if !objections.is_empty() {
         text += precheck::ignore_hint(&objections);
     }
 
-    let solved_by_cold_move = groups.iter().filter(|group| group.objection.can_move_cold);
-    let cold_domus = unique(solved_by_cold_move.flat_map(|group| &group.domus));
     if !cold_domus.is_empty() {
         let cold = join(cold_domus, " ");
         let command = format!("xen-migrate {verb} {cold} --cold");

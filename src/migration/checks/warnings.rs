@@ -16,78 +16,54 @@ pub(super) fn print_warnings(
     target: Option<&DomuSnapshot>,
     migration: &Migration,
 ) {
+    let is_cold = migration.transfer == Transfer::Cold;
     if let Some(target) = target {
-        warn_of_network(context, source, target, migration);
-    }
-    match migration.transfer {
-        Transfer::Live => {
-            for warning in live_migration_warnings(context, source, target, &migration.to) {
-                context.warn(warning);
-            }
+        // Network settings may cut the guest off on the target.
+        let mut notes = network::bridge_warnings(source, target);
+        if is_cold {
+            // A cold move restarts the guest, which gives each network card without `mac=` a new
+            // address. Both the present addresses and the config are taken from the source.
+            notes.extend(network::cards_without_mac(source, source));
         }
-        Transfer::Cold => {
-            if let Some(what) = no_room_for_rollback(context, source, migration) {
-                context.warn(msg!("Warning: {}", what));
-            }
+        for note in notes {
+            let text = msg!("Warning: {}", note.what);
+            context.print_with_advice(To::Warning, &text, &note.advice);
         }
     }
-}
-
-/// Warns of network settings that may cut the guest off on the target.
-fn warn_of_network(
-    context: Context<'_>,
-    source: &DomuSnapshot,
-    target: &DomuSnapshot,
-    migration: &Migration,
-) {
-    let mut notes = network::bridge_warnings(source, target);
-    if migration.transfer == Transfer::Cold {
-        // A cold move restarts the guest, which gives each network card without `mac=` a new
-        // address. Both the present addresses and the config are taken from the source.
-        let (running, with_config) = (source, source);
-        notes.extend(network::cards_without_mac(running, with_config));
-    }
-    for note in notes {
-        let text = msg!("Warning: {}", note.what);
-        context.print_with_advice(To::Warning, &text, &note.advice);
+    if !is_cold {
+        warn_of_live_migration(context, source, target, &migration.to);
+    } else if let Some(what) = no_room_for_rollback(context, source, migration) {
+        context.warn(msg!("Warning: {}", what));
     }
 }
 
 /// What a person should know of a live migration that is not refused.
-fn live_migration_warnings(
+fn warn_of_live_migration(
     context: Context<'_>,
     source: &DomuSnapshot,
     target: Option<&DomuSnapshot>,
     to: &HostName,
-) -> Vec<Message> {
-    // If the target's `reverse` has asked for the domU, that command has inspected both hosts, and
-    // the domU is on its way back already. So neither warning of a missing key applies.
-    let is_asked_by_target = context.asked_by.is_some();
-    let Some(target) = target else {
-        if is_asked_by_target {
-            return vec![];
-        }
-        let setup = source.key_advice(to);
-        return vec![msg!(
+) {
+    for what in target.map_or(Vec::new(), |target| precheck::cautions(source, target)) {
+        context.warn(msg!("Warning: {}", what));
+    }
+    match target {
+        // If the target's `reverse` has asked for the domU, that command has inspected both hosts,
+        // and the domU is on its way back already. So neither warning of a missing key applies.
+        _ if context.asked_by.is_some() => {}
+        None => context.warn(msg!(
             "Warning: no migration key; {} was not checked.\n  {}",
             to,
-            setup
-        )];
-    };
-    let mut warnings: Vec<Message> = precheck::cautions(source, target)
-        .into_iter()
-        .map(|what| msg!("Warning: {}", what))
-        .collect();
-    if !is_asked_by_target && precheck::has_no_way_back(source, target) {
-        let setup = target.key_advice(&source.host).on(to);
-        warnings.push(msg!(
+            source.key_advice(to)
+        )),
+        Some(target) if precheck::has_no_way_back(source, target) => context.warn(msg!(
             "Warning: {} has no migration key, so {} cannot come back.\n  {}",
             to,
             source.domu,
-            setup
-        ));
+            target.key_advice(&source.host).on(to)
+        )),
+        Some(_) => {}
     }
-    warnings
 }
 
 /// The warning that the source lacks the memory to start the domU again if a cold move fails.

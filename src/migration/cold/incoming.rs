@@ -64,7 +64,7 @@ pub(crate) fn fetch(
 
     let result = match moved {
         Ok(()) => {
-            context.out(arrival_message(context, migration, source, began));
+            context.out(arrival_message(session, &migration.to, began));
             clean_up(context, peer, source, target)
                 .map(|()| Exit::Done)
                 .map_err(|why| cleanup_pending(domu, why))

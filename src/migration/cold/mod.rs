@@ -21,12 +21,12 @@ mod outgoing;
 
 use crate::core::migration::Migration;
 use crate::core::protocol::lifecycle::{DEFAULT_TIMEOUT, LifecycleRequest};
-use crate::core::report::advice::Advice;
 use crate::core::report::command::OwnCommand;
 use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, HostName};
 use crate::core::snapshot::DomuSnapshot;
 use crate::host::context::Context;
+use crate::migration::session::Session;
 use crate::msg;
 use crate::peer::RemoteHost;
 use crate::system::To;
@@ -69,10 +69,8 @@ fn halt_and_boot(
     } else {
         To::Warning
     };
-    context.console.print_message(
-        stream,
-        &msg!("Shutting down {} on {} ...", domu, source.host),
-    );
+    let text = msg!("Shutting down {} on {} ...", domu, source.host);
+    context.console.print_message(stream, &text);
     halt()?;
     if context.should_stop() {
         return Err(ColdFailure::AfterShutdown(msg!("cancelled")));
@@ -102,20 +100,10 @@ fn runs_without_migration(peer: &RemoteHost<'_>, domu: &DomuName) -> bool {
 }
 
 /// Says that the domU runs on the target, and how long it is since the clock showed `began`.
-fn arrival_message(
-    context: Context<'_>,
-    migration: &Migration,
-    source: &DomuSnapshot,
-    began: Duration,
-) -> Message {
-    let seconds = context.system.clock().saturating_sub(began).as_secs();
-    let took = msg!("{} s, restarted", seconds);
-    msg!(
-        "{} is now running on {} ({}).",
-        source.domu,
-        migration.to,
-        took
-    )
+fn arrival_message(session: &Session<'_>, to: &HostName, began: Duration) -> Message {
+    let time = session.context.system.clock().saturating_sub(began);
+    let took = msg!("{} s, restarted", time.as_secs());
+    msg!("{} is now running on {} ({}).", session.domu, to, took)
 }
 
 /// Says that the domU runs on its source `host`, and what the failed move has done to it.
@@ -123,10 +111,7 @@ fn stayed_message(domu: &DomuName, host: &HostName, cause: Option<&ColdFailure>)
     let text = msg!("{} is running on {}.", domu, host);
     match cause {
         Some(ColdFailure::Shutdown(_)) => {
-            let start = Advice::If(
-                msg!("it shuts down later"),
-                OwnCommand::Start(domu).to_string(),
-            );
+            let start = OwnCommand::Start(domu).as_fix_if(msg!("it shuts down later"));
             msg!("{}\n  {}", text, start)
         }
         Some(ColdFailure::AfterShutdown(_)) => msg!("{} It was restarted.", text),

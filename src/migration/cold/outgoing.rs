@@ -7,18 +7,17 @@ use super::{
     ColdFailure, arrival_message, boot_request, halt_and_boot, not_started_again,
     runs_without_migration, shutdown_timeout, stayed_message,
 };
-use crate::core::action::{Action, Step};
+use crate::core::action::Action;
 use crate::core::migration::outcome::Outcome;
 use crate::core::migration::{Migration, plan, precheck};
 use crate::core::replication::thirds;
 use crate::core::report::advice::Advice;
 use crate::core::report::exit::{CommandResult, Exit, failed};
 use crate::core::report::message::Message;
-use crate::core::report::names::ResourceName;
+use crate::core::report::names::{DomuName, ResourceName};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::stored::history::Operation;
 use crate::host::act::shutdown::{OnSignal, release_disks, shut_down_guest, wait_for_memory};
-use crate::host::context::Context;
 use crate::host::store::history::HistoryRecorder;
 use crate::host::store::shutdown_list;
 use crate::migration::send::inspect;
@@ -51,15 +50,21 @@ pub(crate) fn send(
 
     let peer = RemoteHost::new(context.system, &session.us, to);
     let began = context.system.clock();
-    let halt = || halt_here(context, source);
-    let boot = || boot_on_target(&peer, target, migration);
+    let timeout = shutdown_timeout(context);
+    let halt = || {
+        // A signal does not end the wait, because a guest's shutdown cannot be called off.
+        shut_down_guest(context, source, timeout, OnSignal::KeepWaiting)
+            .map_err(ColdFailure::Shutdown)?;
+        release_disks(context, source).map_err(ColdFailure::AfterShutdown)
+    };
+    let boot = || boot_on_target(&peer, domu, migration);
     let moved = session
         .execute(to, &plan::steps_to_disconnect_thirds(&to_disconnect))
         .map_err(ColdFailure::Preparation)
         .and_then(|()| halt_and_boot(context, source, migration, &halt, &boot));
     // Only `settle` finds out whether the domU has arrived. The text for that case is made now, so
     // that the duration in it does not include the cleanup.
-    let text_if_arrived = arrival_message(context, migration, source, began);
+    let text_if_arrived = arrival_message(session, to, began);
     if let Err(failure) = &moved {
         failure.report(context);
         // This is safe whichever step has failed. It does nothing while the domU has a domain here,
@@ -111,10 +116,7 @@ fn announce(
     to_disconnect: &[ResourceName],
 ) -> CommandResult<()> {
     let (context, domu, to) = (session.context, &source.domu, &migration.to);
-    let leaving = Step::here(Action::WriteStateEntry(
-        migration.entry_before_cold_move(domu, to_disconnect),
-    ));
-    session.execute(to, &[leaving]).map_err(failed)?;
+    session.set_entry(Some(migration.entry_before_cold_move(domu, to_disconnect)))?;
     // `migration.home` is set only if the home is not the source.
     let home = migration.home.as_ref().unwrap_or(&source.host);
     let expect = Action::ExpectIncoming {
@@ -134,22 +136,12 @@ fn announce(
     }
 }
 
-/// Shuts the guest down, and demotes its resources.
-fn halt_here(context: Context<'_>, source: &DomuSnapshot) -> Result<(), ColdFailure> {
-    let timeout = shutdown_timeout(context);
-    // A signal does not end the wait, because a guest's shutdown cannot be called off.
-    shut_down_guest(context, source, timeout, OnSignal::KeepWaiting)
-        .map_err(ColdFailure::Shutdown)?;
-    release_disks(context, source).map_err(ColdFailure::AfterShutdown)
-}
-
 /// Asks the target to start the domU.
 fn boot_on_target(
     peer: &RemoteHost<'_>,
-    target: &DomuSnapshot,
+    domu: &DomuName,
     migration: &Migration,
 ) -> Result<(), Message> {
-    let domu = &target.domu;
     let Err(error) = peer.request_lifecycle(domu, &boot_request(migration)) else {
         return Ok(());
     };
@@ -169,8 +161,10 @@ fn settle(
     failure: Option<ColdFailure>,
     text_if_arrived: Message,
 ) -> CommandResult {
-    let success_reported = failure.is_none();
-    let settlement = session.settle(migration, success_reported)?;
+    let settlement = session.settle(&Migration {
+        success_reported: failure.is_none(),
+        ..migration.clone()
+    })?;
     let (location_text, exit_of_move) = match settlement.outcome {
         // With `None`, the domU simply runs on that host.
         Outcome::Arrived(None) => (Some(text_if_arrived), Exit::Done),

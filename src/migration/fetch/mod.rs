@@ -12,7 +12,6 @@
 mod preparation;
 mod request;
 
-use crate::core::action::{Action, Step};
 use crate::core::fleet::{Domu, Problem};
 use crate::core::migration::{Migration, arrival};
 use crate::core::report::advice::Advice;
@@ -31,16 +30,6 @@ use crate::peer::{PeerFault, RemoteHost};
 use crate::system::To;
 use preparation::{prepare, undo_preparation};
 use request::{FetchReply, ask_to_send};
-
-impl FetchReply {
-    /// Whether it is certain that the peer has changed nothing.
-    fn is_peer_unchanged(&self) -> bool {
-        match &self.answer {
-            Ok(code) => matches!(Exit::from_code(*code), Exit::Refused | Exit::Unreachable),
-            Err(error) => error.has_changed_nothing(),
-        }
-    }
-}
 
 /// Asks the host that has the domU to send it, and prints what came of it. `here` is this host
 /// before the migration, and `found` has that peer and its snapshot. The peer gets the
@@ -102,8 +91,7 @@ pub(super) fn fetch_live(
     if let Some(entry) = &here.state_entry
         && entry.state == MigrationState::Passed
     {
-        let step = Step::here(Action::WriteStateEntry(entry.as_visiting_again()));
-        session.execute(source, &[step]).map_err(failed)?;
+        session.set_entry(Some(entry.as_visiting_again()))?;
     }
     context.out(msg!("{} is now running on {} ({}).", domu, us, reply.took));
     Ok(Exit::Done)
@@ -151,10 +139,7 @@ fn finish_for_keyless_peer(
     {
         let migration = Migration::of_entry(entry, Moment::from(system.now()));
         session.connect_peer(&peer.host);
-        // `settle` cleans up on this host. The toolstack has run on the peer, so it has reported
-        // nothing here.
-        let has_xl_reported_success = false;
-        session.settle(&migration, has_xl_reported_success)?;
+        session.settle(&migration)?;
     }
     Ok(())
 }
@@ -163,16 +148,16 @@ fn finish_for_keyless_peer(
 /// that at the handover.
 fn check_disks(here: &DomuSnapshot) -> Result<(), Failure> {
     let domu = Domu::of(here);
-    let Some(disk) = domu
-        .here()
+    let on_host = domu.here();
+    let Some(disk) = on_host
         .disks
         .iter()
-        .find(|disk| domu.here().runs_on_secondary(disk))
+        .find(|it| on_host.runs_on_secondary(it))
     else {
         return Ok(());
     };
     let problem = Problem::RunningOnSecondary(disk.name().clone());
-    let note = domu.problem_on(domu.here(), problem).note(&here.host);
+    let note = domu.problem_on(on_host, problem).note(&here.host);
     Err(Failure::with_subject(Exit::Undecided, &here.domu, note))
 }
 
@@ -189,10 +174,8 @@ fn handle_no_arrival(
 ) -> CommandResult {
     let (context, source) = (session.context, &peer.host);
     let (us, domu) = (&before.host, &before.domu);
-    if reply.was_cancelled {
-        recording.note_cancelled();
-    }
     let to = if reply.was_cancelled {
+        recording.note_cancelled();
         To::Cancelled
     } else {
         To::Err
@@ -204,10 +187,10 @@ fn handle_no_arrival(
     undo_preparation(session, peer, before, after, is_peer_unchanged)?;
     let (exit, text) = match reply.answer {
         // The peer reports a success that this host does not show.
-        Ok(0) => (
-            Exit::Undecided,
-            msg!("{}: {}", us, after.describe_domains()),
-        ),
+        Ok(0) => {
+            let what = msg!("{}: {}", us, after.describe_domains());
+            (Exit::Undecided, what)
+        }
         // The peer's lines, printed above, have explained the failure.
         Ok(code) if !reply.printed_lines.is_empty() => return Ok(Exit::from_code(code)),
         Ok(code) => {

@@ -42,16 +42,10 @@ fn steps_for_keyless_peer(here: &DomuSnapshot, mut entry: StateEntry) -> Vec<Ste
     let mut resources = plan::resources_needing_dual_primary(here);
     // A resource that is down here is left out. If the guest uses it, the peer refuses the
     // migration anyway.
-    resources.retain(|name| {
-        here.replica(name)
-            .is_some_and(|resource| resource.replica.is_up())
-    });
+    resources.retain(|name| here.replica(name).is_some_and(|it| it.replica.is_up()));
     entry.resources_to_restore = resources.clone();
     // `finish_for_keyless_peer` rebuilds the migration, with its home, from this entry.
-    entry.home = here
-        .state_entry
-        .as_ref()
-        .and_then(|before| before.home.clone());
+    entry.home = here.state_entry.clone().and_then(|before| before.home);
     let mut steps = vec![Step::here(Action::WriteStateEntry(entry))];
     for name in resources {
         steps.push(Step::here(Action::AllowTwoPrimaries(name)));
@@ -100,8 +94,7 @@ pub(super) fn undo_preparation(
         Some(former) => Action::WriteStateEntry(former.clone()),
         None => Action::RemoveStateEntry,
     }));
-    session.execute(&peer.host, &steps).map_err(failed)?;
-    Ok(())
+    session.execute(&peer.host, &steps).map_err(failed)
 }
 
 /// Asks the peer whether it still runs the domU, and has ended its attempt.

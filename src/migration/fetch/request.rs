@@ -4,6 +4,7 @@
 //! this host stops its own *receiver*, the `migrate2` that takes the memory.
 
 use crate::core::report::event::Event;
+use crate::core::report::exit::Exit;
 use crate::core::report::message::Message;
 use crate::core::report::names::DomuName;
 use crate::host::context::Context;
@@ -15,8 +16,7 @@ use crate::msg;
 use crate::peer::{PeerError, RemoteHost};
 use crate::system::console::RedirectedConsole;
 use crate::system::{LockSignal, To};
-use std::cell::RefCell;
-use std::mem;
+use std::cell::{Cell, RefCell};
 use std::time::Duration;
 
 /// How the peer has ended a migration to this host.
@@ -33,6 +33,16 @@ pub(super) struct FetchReply {
     pub was_cancelled: bool,
 }
 
+impl FetchReply {
+    /// Whether it is certain that the peer has changed nothing.
+    pub(super) fn is_peer_unchanged(&self) -> bool {
+        match &self.answer {
+            Ok(code) => matches!(Exit::from_code(*code), Exit::Refused | Exit::Unreachable),
+            Err(error) => error.has_changed_nothing(),
+        }
+    }
+}
+
 /// Asks the peer to send the domU, and shows its progress until it has ended.
 pub(super) fn ask_to_send(
     session: &Session<'_>,
@@ -41,13 +51,40 @@ pub(super) fn ask_to_send(
     timeout: Option<Duration>,
 ) -> FetchReply {
     let (context, domu) = (session.context, &session.domu);
-    let output = RefCell::new(SenderOutput {
-        progress: Progress::new(context, domu),
-        kept_lines: Vec::new(),
-        has_cancelled: false,
-    });
-    let say = |to: To, line: &str| output.borrow_mut().take_line(context, domu, to, line);
-    let redirected = RedirectedConsole::new(context.console, &say);
+    let console = context.console;
+    let progress = RefCell::new(Progress::new(context, domu));
+    let (kept_lines, has_peer_cancelled) = (RefCell::new(Vec::new()), Cell::new(false));
+    // Progress and notices are shown at once, and the lines about the result are kept.
+    let say = |to: To, line: &str| {
+        let mut progress = progress.borrow_mut();
+        match to {
+            To::Progress {
+                sent_bytes,
+                memory_bytes,
+            } => {
+                progress.note_sent(sent_bytes, memory_bytes);
+                if progress.needs_lines() {
+                    console.say(to, line);
+                }
+            }
+            To::Step => console.say(to, line),
+            To::CopyTotals { sent_mib, wire_mib } => {
+                console.say(to, line);
+                memory_stream::emit_totals_event(context, domu, sent_mib, wire_mib);
+            }
+            To::PauseTime { pause_ms } => {
+                progress.pause = Some(Duration::from_millis(pause_ms.into()));
+                let domu = domu.clone();
+                context.emit(Event::Resumed { domu, pause_ms });
+            }
+            To::Notice => progress.print_above_bar(|| console.say(to, line)),
+            _ => {
+                has_peer_cancelled.update(|before| before || to == To::Cancelled);
+                kept_lines.borrow_mut().push(line.to_string());
+            }
+        }
+    };
+    let redirected = RedirectedConsole::new(console, &say);
 
     let until = timeout.map(|time| context.system.clock() + time);
     let (mut is_receiver_stopped, mut has_timed_out) = (false, false);
@@ -62,63 +99,18 @@ pub(super) fn ask_to_send(
     };
     let answer = peer.send_domu_here(&redirected, domu, options, &mut cancel_if_due);
 
-    let mut output = output.borrow_mut();
-    let mut printed_lines = mem::take(&mut output.kept_lines);
+    let (progress, mut printed_lines) = (progress.borrow(), kept_lines.take());
     if has_timed_out {
         let text = msg!("{}: {}", domu, transfer::timeout_message());
         printed_lines.insert(0, context.console.language().text(&text));
     }
-    output.progress.clear_bar();
+    progress.clear_bar();
     FetchReply {
         answer,
-        took: output.progress.timing_summary(),
-        pause: output.progress.pause,
-        was_cancelled: has_timed_out || output.has_cancelled,
+        took: progress.timing_summary(),
+        pause: progress.pause,
+        was_cancelled: has_timed_out || has_peer_cancelled.get(),
         printed_lines,
-    }
-}
-
-/// What the sending peer has printed so far.
-struct SenderOutput<'a> {
-    progress: Progress<'a>,
-    /// The lines about the result, which are not shown yet.
-    kept_lines: Vec<String>,
-    /// The peer has said that the migration was cancelled.
-    has_cancelled: bool,
-}
-
-impl SenderOutput<'_> {
-    /// Takes one line of the peer; `to` says what kind of line it is. Progress and notices are
-    /// shown at once, and the rest is kept.
-    fn take_line(&mut self, context: Context<'_>, domu: &DomuName, to: To, line: &str) {
-        let console = context.console;
-        match to {
-            To::Progress {
-                sent_bytes,
-                memory_bytes,
-            } => {
-                self.progress.note_sent(sent_bytes, memory_bytes);
-                if self.progress.needs_lines() {
-                    console.say(to, line);
-                }
-            }
-            To::Step => console.say(to, line),
-            To::CopyTotals { sent_mib, wire_mib } => {
-                console.say(to, line);
-                memory_stream::emit_totals_event(context, domu, sent_mib, wire_mib);
-            }
-            To::PauseTime { pause_ms } => {
-                self.progress.pause = Some(Duration::from_millis(pause_ms.into()));
-                let domu = domu.clone();
-                context.emit(Event::Resumed { domu, pause_ms });
-            }
-            To::Notice => self.progress.print_above_bar(|| console.say(to, line)),
-            To::Cancelled => {
-                self.has_cancelled = true;
-                self.kept_lines.push(line.to_string());
-            }
-            _ => self.kept_lines.push(line.to_string()),
-        }
     }
 }
 
@@ -126,10 +118,8 @@ impl SenderOutput<'_> {
 /// Returns false if there is no receiver: not yet, or never, as with `xm`.
 fn stop_receiver(context: Context<'_>, domu: &DomuName) -> bool {
     let lock = domu_lock::receive_lock_name(domu);
-    let is_told = matches!(
-        context.system.signal_lock_holder(&lock, LockSignal::Stop),
-        Ok(true)
-    );
+    let signalled = context.system.signal_lock_holder(&lock, LockSignal::Stop);
+    let is_told = matches!(signalled, Ok(true));
     if is_told {
         context.warn(msg!("Cancelling the migration of {} ...", domu));
     }

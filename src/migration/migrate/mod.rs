@@ -11,9 +11,7 @@ mod no_route;
 pub(crate) use no_route::{advice_to_add_entry, no_entry_failure};
 
 use crate::core::batch::planner::{PlanRules, Planner};
-use crate::core::batch::{
-    BatchPlan, BlockedDomu, Drawbacks, PlannedMigration, emptied_target_warning,
-};
+use crate::core::batch::{BlockedDomu, Drawbacks, PlannedMigration, emptied_target_warning};
 use crate::core::config::file_error::Fault;
 use crate::core::config::migrate_options::{BadOption, CheckedOptions};
 use crate::core::config::migrate_tab::{self, Table};
@@ -25,7 +23,6 @@ use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::{CommandResult, Exit, Failure};
 use crate::core::report::names::{DomuName, HostName};
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::stored::state_file::StateEntry;
 use crate::host::context::Context;
 use crate::host::observe::inspect::SnapshotPurpose;
 use crate::host::observe::{conflicts, hostname};
@@ -81,7 +78,7 @@ pub(crate) fn run(context: Context<'_>, domu: &DomuName, to: Option<&HostName>) 
 
 /// The hosts of the route without this one, in order.
 fn other_hosts<'a>(route: &'a Route<'_>, us: &'a HostName) -> impl Iterator<Item = &'a HostName> {
-    route.hosts.iter().filter(move |host| !host.same_host(us))
+    route.hosts.iter().filter(move |host| *host != us)
 }
 
 /// Adds the advice to try the `next` host, if the migration has failed without changing anything.
@@ -98,8 +95,7 @@ fn suggest_next_host(failure: Failure, domu: &DomuName, next: Option<&HostName>)
 
 /// Whether the domU runs here, and its last migration has left nothing for `recover`.
 fn is_ready_to_leave(here: &DomuSnapshot) -> bool {
-    let entry = here.state_entry.as_ref();
-    here.running_domain().is_some() && !entry.is_some_and(StateEntry::is_unfinished)
+    here.running_domain().is_some() && here.entry_to_recover().is_none()
 }
 
 /// The route of the domU, cut down to `to` if a target is named.
@@ -145,16 +141,11 @@ fn find_route<'a>(
 /// Whether a disk of the domU has failed here. A host with a failed disk is refused as a target, so
 /// such a visitor is in no danger of being sent there and back.
 fn has_failed_disk(context: Context<'_>, domu: &DomuName) -> bool {
-    let snapshot = inspect_host(context).ok().and_then(|here| {
-        here.snapshot(context.system, domu, &[], SnapshotPurpose::General)
-            .ok()
-    });
-    snapshot.is_some_and(|snapshot| {
-        DomuOnHost::of(&snapshot)
-            .disks
-            .iter()
-            .any(DiskOnHost::has_failed)
-    })
+    let Ok(here) = inspect_host(context) else {
+        return false;
+    };
+    let snapshot = here.snapshot(context.system, domu, &[], SnapshotPurpose::General);
+    snapshot.is_ok_and(|it| DomuOnHost::of(&it).disks.iter().any(DiskOnHost::has_failed))
 }
 
 /// Warns if `migrate ALL` has emptied the target, which may therefore be about to go down. A
@@ -189,7 +180,7 @@ fn choose_target(
     let mut unused_snapshots = Some(first_snapshots);
     let mut choices = Vec::new();
     for to in &route.hosts {
-        if to.same_host(&session.us) {
+        if *to == session.us {
             choices.push(planner.ruled_out_target(&source, to, precheck::target_is_this_host(to)));
             continue;
         }
@@ -218,14 +209,10 @@ fn choose_target(
         }
     }
     // No host is without drawbacks. Take the best one, if there is any, and inspect it again.
-    let BatchPlan {
-        mut moves,
-        blocked_domus,
-        ..
-    } = planner.plan_for_one(&source, &choices);
-    let planned = moves
-        .pop()
-        .ok_or_else(|| refusal(session, &blocked_domus[0]))?;
+    let mut plan = planner.plan_for_one(&source, &choices);
+    let Some(planned) = plan.moves.pop() else {
+        return Err(refusal(session, &plan.blocked_domus[0]));
+    };
     session.connect_peer(&planned.to);
     Ok((planned, send::inspect(session)?))
 }
@@ -235,12 +222,8 @@ fn refusal(session: &Session<'_>, refused: &BlockedDomu) -> Failure {
     let (context, domu) = (session.context, &refused.domu);
     events::emit_refusal(context, domu, &refused.objections);
     let mut text = msg!("Cannot migrate {} ({}):", domu, msg!("no changes made"));
-    text += checks::describe_refusals(
-        context,
-        &session.us,
-        "migrate",
-        std::slice::from_ref(refused),
-    );
+    let refused_domus = std::slice::from_ref(refused);
+    text += checks::describe_refusals(context, &session.us, "migrate", refused_domus);
     Failure::new(checks::exit_of_refusal(refused), text)
 }
 
@@ -250,12 +233,8 @@ fn bad_option(table: &Table, route: &Route<'_>, bad: &BadOption) -> Failure {
     let Some(entry) = route.entry else {
         return Failure::new(Exit::Usage, &bad.text);
     };
-    let column = entry
-        .option_columns
-        .get(bad.word_index)
-        .copied()
-        .unwrap_or(1);
-    let fault = Fault::new(entry.line, column, &bad.text, "");
+    let column = entry.option_columns.get(bad.word_index).unwrap_or(&1);
+    let fault = Fault::new(entry.line, *column, &bad.text, "");
     Failure::new(Exit::Usage, fault.render(migrate_tab::PATH, &table.text))
 }
 

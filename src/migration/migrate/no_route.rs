@@ -79,10 +79,7 @@ pub(crate) fn no_entry_failure(
     };
     Failure::new(Exit::Usage, what)
         .with_advice(advice_to_add_entry(system, host_state, domu))
-        .with_advice(Advice::If(
-            msg!("its home is another host"),
-            OwnCommand::Rebalance.to_string(),
-        ))
+        .with_advice(OwnCommand::Rebalance.as_fix_if(msg!("its home is another host")))
 }
 
 /// How to get an entry for the domU. `init` writes one only for a domU that runs here.

@@ -1,5 +1,6 @@
 //! Decides whether this host receives a domU, before any of its memory is sent.
 
+use super::check_host_takes_domus;
 use super::receiver::Receiver;
 use crate::core::action::ReceiveChecks;
 use crate::core::protocol::IncomingDomu;
@@ -11,7 +12,7 @@ use crate::host::context::Context;
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::{self, DrbdState};
 use crate::host::peers::before_joining;
-use crate::host::store::{domu_lock, maintenance, state_file};
+use crate::host::store::{domu_lock, state_file};
 use crate::msg;
 use crate::system::{LockError, LockGuard, System};
 use std::slice;
@@ -24,9 +25,7 @@ pub(super) fn admit<'a>(
     announced: Option<IncomingDomu>,
 ) -> Result<Option<Receiver<'a>>, Message> {
     let system = context.system;
-    if let Some(why) = maintenance::why_host_refuses_domus(system) {
-        return Err(why);
-    }
+    check_host_takes_domus(system)?;
     let Some(incoming) = announced else {
         return Ok(None);
     };
@@ -53,7 +52,7 @@ fn check_is_meant_for(
 ) -> Result<(), Message> {
     let (domu, host) = (&incoming.domu, &incoming.host);
     // An address cannot be compared with the name of this host, so any is accepted.
-    if host.is_address() || host.same_host(us) || host.as_str() == hostname::fqdn(system, us) {
+    if host.is_address() || host == us || host.as_str() == hostname::fqdn(system, us) {
         return Ok(());
     }
     Err(msg!("{} is meant for {}, and this is {}", domu, host, us))
@@ -77,16 +76,12 @@ fn lock_expected_domu(
     })?;
     // The entry is read again, because an earlier transfer may have written it until it released
     // the lock.
-    let entry = expected_entry(system, us, domu, peer)?;
+    let mut entry = expected_entry(system, us, domu, peer)?;
     // An earlier transfer under the same entry has failed, and has noted that the domU never ran
     // here. This one may let it run, so that note is removed.
     if entry.never_ran_here {
-        state_file::update(system, |file| {
-            file.set_entry(StateEntry {
-                never_ran_here: false,
-                ..entry
-            })
-        })?;
+        entry.never_ran_here = false;
+        state_file::update(system, |file| file.set_entry(entry))?;
     }
     Ok(lock)
 }
@@ -99,7 +94,7 @@ fn expected_entry(
     peer: &HostName,
 ) -> Result<StateEntry, Message> {
     let state_file = state_file::read(system, us)?;
-    let is_expected = |entry: &&StateEntry| entry.state.is_incoming() && entry.host.same_host(peer);
+    let is_expected = |entry: &&StateEntry| entry.state.is_incoming() && entry.host == *peer;
     let entry = state_file.state_entry(domu).filter(is_expected).cloned();
     entry.ok_or_else(|| msg!("no migration of {} from {} was announced", domu, peer))
 }

@@ -6,7 +6,6 @@ use crate::core::migration::authorize::permit;
 use crate::core::report::message::{Message, ToMessage};
 use crate::core::report::names::{DomuName, HostName, ResourceName};
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::stored::state_file::StateEntry;
 use crate::host::act::actions;
 use crate::host::context::Context;
 use crate::host::observe::inspect::{self, SnapshotPurpose};
@@ -72,18 +71,12 @@ impl FailedReceive {
     fn note_never_ran(&self, system: &dyn System) {
         let domu = &self.domu;
         let noted = state_file::update(system, |state_file| {
-            let is_this_migration = |entry: &&StateEntry| {
-                entry.state.is_in_flight() && entry.host.same_host(&self.peer)
-            };
-            if let Some(entry) = state_file
-                .state_entry(domu)
-                .filter(is_this_migration)
-                .cloned()
+            if let Some(mut entry) = state_file.state_entry(domu).cloned()
+                && entry.state.is_in_flight()
+                && entry.host == self.peer
             {
-                state_file.set_entry(StateEntry {
-                    never_ran_here: true,
-                    ..entry
-                });
+                entry.never_ran_here = true;
+                state_file.set_entry(entry);
             }
         });
         let text = match noted {

@@ -27,6 +27,7 @@ use crate::core::report::message::Message;
 use crate::core::report::names::HostName;
 use crate::host::act::login_scope;
 use crate::host::context::Context;
+use crate::host::store::maintenance;
 use crate::system::{Call, Flow, Input, System, To};
 use receiver::Receiver;
 
@@ -56,13 +57,10 @@ fn relay(context: Context<'_>, mut receiver: Option<Receiver<'_>>, xl_args: &[St
     call.stdin = Input::Inherited;
     call.limit = None;
     // Unless compression is off, the source cuts the stream into frames, which are unpacked here.
-    let has_frames = receiver
-        .as_ref()
-        .is_some_and(|receiver| receiver.has_frames());
-    let mut on_stage = |stage| {
-        receiver
-            .as_mut()
-            .map_or(Flow::Continue, |receiver| receiver.on_stage(stage))
+    let has_frames = receiver.as_ref().is_some_and(Receiver::has_frames);
+    let mut on_stage = |stage| match &mut receiver {
+        Some(receiver) => receiver.on_stage(stage),
+        None => Flow::Continue,
     };
     let ended = if has_frames {
         system.relay_frames(&call, &mut on_stage)
@@ -94,12 +92,15 @@ fn relay(context: Context<'_>, mut receiver: Option<Receiver<'_>>, xl_args: &[St
 
 /// Logs why the domU is not received, and prints it for the source.
 fn report_refusal(context: Context<'_>, why: &Message) {
-    context
-        .system
-        .log(&format!("migrate2: receive refused: {}", why.english()));
-    context
-        .console
-        .say(To::Err, &format!("{REFUSAL_PREFIX}{}", why.english()));
+    let (console, why) = (context.console, why.english());
+    log(context.system, &format!("receive refused: {why}"));
+    console.say(To::Err, &format!("{REFUSAL_PREFIX}{why}"));
+}
+
+/// This is checked again at each stage of the stream. That is not too late: until the source hears
+/// "ready", it resumes the domU.
+fn check_host_takes_domus(system: &dyn System) -> Result<(), Message> {
+    maintenance::why_host_refuses_domus(system).map_or(Ok(()), Err)
 }
 
 fn log(system: &dyn System, text: &str) {

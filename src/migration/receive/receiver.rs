@@ -5,19 +5,17 @@
 //! `to_promote`. The others of `must_be_primary` are promoted by `block-drbd` or by DRBD itself, so
 //! it only waits for them. The `shared_resources` are always Primary, and are only checked.
 
-use super::{FailedReceive, log};
+use super::{FailedReceive, check_host_takes_domus, log};
 use crate::core::action::ReceiveChecks;
 use crate::core::migration::receive_checks;
 use crate::core::protocol::{IncomingDomu, REFUSAL_PREFIX, STOPPED_AS_ASKED};
 use crate::core::replication::shared::check_handover;
 use crate::core::report::message::Message;
 use crate::core::report::names::{HostName, ResourceName};
-use crate::core::snapshot::ResourceSnapshot;
 use crate::host::act::actions;
 use crate::host::context::Context;
 use crate::host::observe::inspect::DrbdState;
 use crate::host::store::arrival::{self, CachedDrbdConf};
-use crate::host::store::maintenance;
 use crate::msg;
 use crate::system::poll::Poll;
 use crate::system::{Flow, LockGuard, StreamStage, To};
@@ -75,7 +73,7 @@ impl<'a> Receiver<'a> {
     /// sent. The check is repeated for the promotion itself.
     pub(super) fn check_promotions_in_advance(&self) -> Result<(), Message> {
         for name in &self.incoming.checks.to_promote {
-            receive_checks::may_promote(&self.snapshot(name)?, self.drbd.major_version)?;
+            self.may_promote(name)?;
         }
         Ok(())
     }
@@ -133,11 +131,10 @@ impl<'a> Receiver<'a> {
             return Flow::Continue;
         };
         let domu = &self.incoming.domu;
-        let text = msg!("refused {}: {}", domu, why);
-        self.log(&text.english());
-        self.context
-            .console
-            .say(To::Err, &format!("{REFUSAL_PREFIX}{}", text.english()));
+        let text = msg!("refused {}: {}", domu, why).english();
+        self.log(&text);
+        let console = self.context.console;
+        console.say(To::Err, &format!("{REFUSAL_PREFIX}{text}"));
         Flow::Stop
     }
 
@@ -168,16 +165,16 @@ impl<'a> Receiver<'a> {
             StreamStage::UnknownFormat => {
                 self.log_early_promotion();
                 self.never_ran = false;
-                self.check_host_takes_domus()?;
+                check_host_takes_domus(self.context.system)?;
                 self.promote()
             }
             StreamStage::MemoryComplete => {
                 self.never_ran = true;
-                self.check_host_takes_domus()?;
+                check_host_takes_domus(self.context.system)?;
                 self.promote()
             }
             StreamStage::ReceiverReady => {
-                self.check_host_takes_domus()?;
+                check_host_takes_domus(self.context.system)?;
                 self.may_say_ready()
             }
             // "Ready" has not been let through, so the source cannot be answering it.
@@ -194,15 +191,6 @@ impl<'a> Receiver<'a> {
         }
     }
 
-    /// Refuses if this host has begun to refuse domUs since it admitted this one. That is not too
-    /// late: until the source hears "ready", it resumes the domU.
-    fn check_host_takes_domus(&self) -> Result<(), Message> {
-        match maintenance::why_host_refuses_domus(self.context.system) {
-            Some(why) => Err(why),
-            None => Ok(()),
-        }
-    }
-
     /// Promotes the disks that nobody else promotes, unless an earlier stage has done so.
     fn promote(&mut self) -> Result<(), Message> {
         let is_none_left = self.promoted.len() == self.incoming.checks.to_promote.len();
@@ -211,7 +199,7 @@ impl<'a> Receiver<'a> {
         }
         self.reread_replicas()?;
         for name in self.incoming.checks.to_promote.clone() {
-            receive_checks::may_promote(&self.snapshot(&name)?, self.drbd.major_version)?;
+            self.may_promote(&name)?;
             // Noted first, so that the cleanup also covers a promotion that has reported an error.
             self.promoted.push(name.clone());
             actions::promote(self.context.system, &name)?;
@@ -238,11 +226,8 @@ impl<'a> Receiver<'a> {
 
     /// Waits until the resources that must be Primary here pass their check, or the time is over.
     fn wait_until_primary(&mut self) -> Result<(), Message> {
-        let poll = Poll::new(
-            self.context.system,
-            PROMOTION_WAIT_LIMIT,
-            Duration::from_millis(200),
-        );
+        let interval = Duration::from_millis(200);
+        let poll = Poll::new(self.context.system, PROMOTION_WAIT_LIMIT, interval);
         poll.wait_until(|| self.check_are_primary(), Result::is_ok)
     }
 
@@ -251,7 +236,8 @@ impl<'a> Receiver<'a> {
         self.reread_replicas()?;
         for name in &self.incoming.checks.must_be_primary {
             let replica = self.drbd.kernel_replica(name);
-            receive_checks::may_say_ready(replica.ok_or_else(|| resource_down_error(name))?)?;
+            let replica = replica.ok_or_else(|| msg!("DRBD resource {} is down here", name))?;
+            receive_checks::may_say_ready(replica)?;
         }
         Ok(())
     }
@@ -268,20 +254,16 @@ impl<'a> Receiver<'a> {
         Ok(())
     }
 
-    /// A resource with the options that are in force, which the check for a promotion needs.
-    fn snapshot(&self, name: &ResourceName) -> Result<ResourceSnapshot, Message> {
-        self.drbd
-            .replica_with_options(self.context.system, name)
-            .ok_or_else(|| unknown_resource_error(name))
+    /// Checks that the resource may be promoted, with the options that are in force.
+    fn may_promote(&self, name: &ResourceName) -> Result<(), Message> {
+        let resource = self.drbd.replica_with_options(self.context.system, name);
+        let resource = resource.ok_or_else(|| unknown_resource_error(name))?;
+        receive_checks::may_promote(&resource, self.drbd.major_version)
     }
 
     fn log(&self, text: &str) {
         log(self.context.system, text);
     }
-}
-
-fn resource_down_error(name: &ResourceName) -> Message {
-    msg!("DRBD resource {} is down here", name)
 }
 
 fn unknown_resource_error(name: &ResourceName) -> Message {

@@ -23,11 +23,10 @@ pub(crate) fn explain_together(
     let standalone_count = all.iter().filter(|it| it.has_standalone_disk()).count();
     for host in unique(split.iter().flat_map(|domu| domu.possible_keepers())) {
         let mut names = Vec::new();
-        for domu in split
-            .iter()
-            .filter(|it| it.possible_keepers().contains(&host))
-        {
-            names.push(domu.name.as_str());
+        for domu in &split {
+            if domu.possible_keepers().contains(&host) {
+                names.push(domu.name.as_str());
+            }
         }
         if names.len() == standalone_count {
             names = vec!["ALL"];

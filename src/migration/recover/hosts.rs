@@ -4,13 +4,10 @@
 //! state entry that names the wrong one is corrected. And the disks may belong to another domU by
 //! now, in which case `recover` refuses.
 
-use crate::core::action::{Action, Step};
 use crate::core::drbd::Role;
 use crate::core::fleet::{DomuOnHost, EntryCorrection, Problem};
 use crate::core::placement::HostRecords;
-use crate::core::report::advice::Advice;
-use crate::core::report::exit::{CommandResult, Exit, Failure, failed};
-use crate::core::report::names::HostName;
+use crate::core::report::exit::{CommandResult, Exit, Failure};
 use crate::core::snapshot::DomuSnapshot;
 use crate::fleet::LocalStatus;
 use crate::host::context::Context;
@@ -32,25 +29,13 @@ pub(super) fn inspect_replicas(context: Context<'_>, here: &DomuSnapshot) -> Vec
     replicas::inspect_on_hosts(context.system, here, &hosts)
 }
 
-/// Inspects the domU on the hosts with its disks, other than the partner of its migration.
-pub(super) fn inspect_third_hosts(
-    context: Context<'_>,
-    here: &DomuSnapshot,
-    partner: &HostName,
-) -> Vec<DomuSnapshot> {
-    let mut hosts = here.hosts_with_all_disks();
-    hosts.retain(|host| !host.same_host(partner));
-    replicas::inspect_on_hosts(context.system, here, &hosts)
-}
-
 /// Corrects the state entry here, and ends the visit on the hosts that no longer have the domU.
 pub(super) fn correct_state_entry(
     session: &mut Session<'_>,
     correction: &EntryCorrection,
 ) -> CommandResult {
     let (context, entry) = (session.context, &correction.state_entry);
-    let write = Step::here(Action::WriteStateEntry(entry.clone()));
-    session.execute(&entry.host, &[write]).map_err(failed)?;
+    session.set_entry(Some(entry.clone()))?;
     context.out(msg!(
         "{} is running on {}; state file corrected.",
         entry.domu,
@@ -58,11 +43,8 @@ pub(super) fn correct_state_entry(
     ));
     let mut exit = Exit::Done;
     for host in &correction.former_hosts {
-        session.connect_peer(host);
-        // `EndArrivalOrVisit` also ends the state entry of a visit that is over.
-        if let Err(why) = session.execute(host, &[Step::there(Action::EndArrivalOrVisit)]) {
-            let recover = Advice::recover(&entry.domu).on(host);
-            context.err(msg!("Cleanup pending: {}\n  {}", why, recover));
+        if let Err(text) = session.end_visit_on(host) {
+            context.err(text);
             exit = Exit::Failed;
         }
     }
@@ -73,10 +55,9 @@ pub(super) fn correct_state_entry(
 /// entry, in their order, and has the next one go on.
 pub(super) fn end_obsolete_visit(session: Session<'_>, hosts: &[&DomuOnHost<'_>]) -> CommandResult {
     let (context, us, domu) = (session.context, session.us.clone(), session.domu.clone());
-    let is_our_turn = hosts[0].host.same_host(&us);
+    let is_our_turn = *hosts[0].host == us;
     if is_our_turn {
-        let remove = Step::here(Action::RemoveStateEntry);
-        session.execute(&us, &[remove]).map_err(failed)?;
+        session.set_entry(None)?;
         // The new home inherits the start at boot through the lists.
         sync_after_command(context);
     }
@@ -94,10 +75,8 @@ pub(super) fn refuse_if_disks_are_taken(
     context: Context<'_>,
     here: &DomuSnapshot,
 ) -> CommandResult<()> {
-    let has_primary = here
-        .replicas
-        .iter()
-        .any(|snapshot| snapshot.replica.role == Role::Primary);
+    let mut replicas = here.replicas.iter();
+    let has_primary = replicas.any(|it| it.replica.role == Role::Primary);
     if !here.domains.is_empty() || !has_primary {
         return Ok(());
     }
@@ -106,10 +85,8 @@ pub(super) fn refuse_if_disks_are_taken(
     let only_this_domu = std::slice::from_ref(&here.domu);
     let status = LocalStatus::from_host_state(context, inspect_host(context)?, only_this_domu)?;
     let domu = status.fleet.domu(&here.domu);
-    let Some((resource, user)) = domu
-        .here()
-        .snapshot
-        .and_then(|snapshot| snapshot.resources_used_by_others.iter().next())
+    let snapshot = domu.here().snapshot;
+    let Some((resource, user)) = snapshot.and_then(|it| it.resources_used_by_others.iter().next())
     else {
         return Ok(());
     };

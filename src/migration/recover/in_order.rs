@@ -43,10 +43,8 @@ fn is_peer_clean(here: &DomuSnapshot, there: &DomuSnapshot) -> bool {
     // belong to a migration between the peer and another host.
     let has_leftover_there =
         here.running_domain().is_some() && !there.domains.iter().all(has_own_name);
-    let is_migrating_with_us = there
-        .state_entry
-        .as_ref()
-        .is_some_and(|entry| entry.state.is_in_flight() && entry.host.same_host(&here.host));
+    let state_there = there.state_with(&here.host);
+    let is_migrating_with_us = state_there.is_some_and(MigrationState::is_in_flight);
     !is_on_both && !has_leftover_there && !is_migrating_with_us
 }
 

@@ -9,12 +9,12 @@ use crate::cli::migrate::DomuArgument;
 use crate::cli::xen_migrate::KeepArgs;
 use crate::core::fleet::{Domu, Fleet, is_resyncing};
 use crate::core::inventory::unfinished_move;
-use crate::core::migration::split_brain::keep::{self, DrbdStep, KeepPlan};
+use crate::core::migration::split_brain::keep::{self, Discard, DrbdStep, KeepPlan};
 use crate::core::report::advice::{Advice, Note, keep_command};
 use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::{CommandResult, Exit, Failure, combined_exit, failed};
 use crate::core::report::message::Message;
-use crate::core::report::names::{DomuName, HostName, ResourceName, add_host, join, unique};
+use crate::core::report::names::{DomuName, HostName, ResourceName, join, unique};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::stored::stale_generations::{Entry, EntryCause, StaleGenerations};
 use crate::drbd::messages;
@@ -70,24 +70,16 @@ fn select<'a>(
 ) -> CommandResult<Vec<Domu<'a>>> {
     let DomuArgument::Domu(first) = first else {
         if !more.is_empty() {
-            return Err(Failure::new(
-                Exit::Usage,
-                msg!("name domUs, or ALL, but not both"),
-            ));
+            let text = msg!("name domUs, or ALL, but not both");
+            return Err(Failure::new(Exit::Usage, text));
         }
-        return Ok(fleet
-            .domus()
-            .into_iter()
-            .filter(Domu::has_standalone_disk)
-            .collect());
+        let all = fleet.domus().into_iter();
+        return Ok(all.filter(Domu::has_standalone_disk).collect());
     };
     let names = unique([first].into_iter().chain(more).cloned());
     if let Some(unknown) = fleet.unknown_domus(&names).first() {
-        return Err(fleet::domu_not_found(
-            context,
-            &inspect_host(context)?,
-            unknown,
-        ));
+        let host_state = inspect_host(context)?;
+        return Err(fleet::domu_not_found(context, &host_state, unknown));
     }
     Ok(fleet.domus_named(&names))
 }
@@ -149,12 +141,8 @@ impl SplitRepair<'_> {
             self.log_in(&step.host)
                 .map_err(|why| self.refusal_without_login(why, &condition, &steps))?;
         }
-        let losers = unique(
-            plans
-                .iter()
-                .flat_map(|plan| &plan.discards)
-                .map(|it| &it.loser),
-        );
+        let discards = plans.iter().flat_map(|plan| &plan.discards);
+        let losers = unique(discards.map(|it| &it.loser));
         if !args.yes && !losers.is_empty() {
             let losers = join(losers, ", ");
             context.confirm(&msg!(
@@ -185,22 +173,20 @@ impl SplitRepair<'_> {
                 domu.name,
                 self.keeper
             ));
+            let print_for_keeper = |advice: Advice| {
+                let advice = context.advice(&advice.on(self.keeper), &self.fleet.here.host);
+                context.out(msg!("  {}", advice));
+            };
             // `rebalance` starts nothing.
             if domu.current_host().is_none() {
-                let start = Advice::start_if_wanted(&domu.name);
-                let start = context.advice(&start.on(self.keeper), &self.fleet.here.host);
-                context.out(msg!("  {}", start));
+                print_for_keeper(Advice::start_if_wanted(&domu.name));
             }
             // The operator may have paused it while it ran twice.
             if let Some(kept) = domu.on(self.keeper)
                 && kept.domains.iter().any(|it| it.domain.state.paused)
             {
                 let unpause = format!("{} unpause {}", kept.toolstack, domu.name);
-                let unpause = Advice::If(msg!("{} should run", domu.name), unpause).on(self.keeper);
-                context.out(msg!(
-                    "  {}",
-                    context.advice(&unpause, &self.fleet.here.host)
-                ));
+                print_for_keeper(Advice::If(msg!("{} should run", domu.name), unpause));
             }
         }
         if exits.contains(&Exit::Done) {
@@ -219,28 +205,24 @@ impl SplitRepair<'_> {
         let resources: Vec<ResourceName> = unique(own.map(|disk| disk.name().clone()));
         let mut hosts = Vec::new();
         for there in domu.on_other_answering_hosts() {
-            add_host(&mut hosts, self.fleet.contact_name_of(there.host));
+            hosts.push(self.fleet.contact_name_of(there.host).clone());
         }
-        for host in domu
-            .disks()
-            .flat_map(|disk| &disk.links)
-            .flat_map(|link| &link.hosts)
-        {
+        let links = domu.disks().flat_map(|disk| &disk.links);
+        for host in links.flat_map(|link| &link.hosts) {
             if self.fleet.has_answered(host) && domu.on(host).is_none() {
-                add_host(&mut hosts, host);
+                hosts.push(host.clone());
             }
         }
         let host_state = inspect::host_state(system, self.context.toolstack)?;
         let here = host_state.snapshot(system, &domu.name, &resources, SnapshotPurpose::Sending)?;
-        let others =
-            Peers::new(system, us).ask_all(system, &hosts, &[(domu.name.clone(), resources)]);
+        let domus = [(domu.name.clone(), resources)];
+        let others = Peers::new(system, us).ask_all(system, &unique(hosts), &domus);
         Ok([here].into_iter().chain(others).collect())
     }
 
     fn plan(&self, domu: &Domu<'_>, ends: &[DomuSnapshot]) -> Result<KeepPlan, Note> {
-        let is_keeper = |end: &&DomuSnapshot| {
-            end.host.same_host(self.keeper) && end.all_replicas().next().is_some()
-        };
+        let is_keeper =
+            |end: &&DomuSnapshot| end.host == *self.keeper && end.all_replicas().next().is_some();
         let Some(keeper) = ends.iter().find(is_keeper) else {
             let what = msg!("{} has not answered, or lacks its disks", self.keeper);
             return Err(Note::new(what, [OwnCommand::Where(&domu.name).as_see()]));
@@ -289,16 +271,11 @@ impl SplitRepair<'_> {
         if !are_joined(&ends) {
             let mut left = plan.discards.clone();
             left.retain(|it| !it.has_worked(keeper, &ends));
-            let steps = left
-                .iter()
-                .map(|it| DrbdStep::disconnect(&it.loser, &it.resource));
-            self.perform(domu, &Vec::from_iter(steps))?;
-            let advice = [
-                Advice::See("dmesg | grep drbd".to_string()),
-                self.again(domu),
-            ];
+            let disconnect = |it: &Discard| DrbdStep::disconnect(&it.loser, &it.resource);
+            self.perform(domu, &Vec::from_iter(left.iter().map(disconnect)))?;
+            let see = Advice::See("dmesg | grep drbd".to_string());
             let what = msg!("DRBD {} has not connected.", left[0].resource);
-            return Err(Failure::of_note(Exit::Failed, Note::new(what, advice)));
+            return Err(failed(what).with_advice(see).with_advice(self.again(domu)));
         }
         // From now on, equal disks have the keeper's data.
         if plan.loss.is_none() {
@@ -307,10 +284,8 @@ impl SplitRepair<'_> {
             own_notes::note_all(self.context.system, accepted.collect()).map_err(failed)?;
         }
         let is_idle = |ends: &[DomuSnapshot]| {
-            !ends
-                .iter()
-                .flat_map(|end| &end.replicas)
-                .any(|it| is_resyncing(&it.replica))
+            let mut resources = ends.iter().flat_map(|end| &end.replicas);
+            !resources.any(|it| is_resyncing(&it.replica))
         };
         if keep::remaining_connects(&ends).is_ok_and(|steps| steps.is_empty()) {
             return Ok(());
@@ -323,10 +298,8 @@ impl SplitRepair<'_> {
             self.check_data_was_kept(plan, &ends)?;
         }
         if !is_idle(&ends) || !are_joined(&ends) {
-            return Err(
-                failed(msg!("The resync of {} is still running.", domu.name))
-                    .with_advice(self.again(domu)),
-            );
+            let what = msg!("The resync of {} is still running.", domu.name);
+            return Err(failed(what).with_advice(self.again(domu)));
         }
         self.perform(domu, &keep::remaining_connects(&ends).map_err(failed)?)
     }
@@ -363,10 +336,8 @@ impl SplitRepair<'_> {
     }
 
     fn again(&self, domu: &Domu<'_>) -> Advice {
-        Advice::If(
-            msg!("that is resolved"),
-            keep_command(domu.name.as_str(), self.keeper),
-        )
+        let command = keep_command(domu.name.as_str(), self.keeper);
+        Advice::If(msg!("that is resolved"), command)
     }
 
     fn perform(&mut self, domu: &Domu<'_>, steps: &[DrbdStep]) -> CommandResult<()> {
@@ -435,19 +406,14 @@ impl SplitRepair<'_> {
             };
             advice.push(step.on(&host).as_seen_from(&self.fleet.here.host));
         }
-        Failure::of_note(
-            Exit::Refused,
-            Note::new(msg!("{}\nNo changes made.", why), advice),
-        )
+        let note = Note::new(msg!("{}\nNo changes made.", why), advice);
+        Failure::of_note(Exit::Refused, note)
     }
 }
 
 fn command_of(step: &DrbdStep) -> String {
-    format!(
-        "{} {}",
-        step.program,
-        join(step.words.iter().map(|word| quoted(word)), " ")
-    )
+    let words = step.words.iter().map(|word| quoted(word));
+    format!("{} {}", step.program, join(words, " "))
 }
 
 /// The steps as a person would type them, a line for each visit to a host.

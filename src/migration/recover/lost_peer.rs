@@ -4,16 +4,17 @@
 //! last until a lost host is back. Only this host's side is cleaned up. If the other one does come
 //! back, its boot has reset DRBD's options to those of drbd.conf, and it recovers its own side.
 
-use super::{RecoveryScope, hosts};
+use super::RecoveryScope;
 use crate::core::fleet::DomuOnHost;
 use crate::core::migration::cleanup;
 use crate::core::report::exit::{CommandResult, failed};
 use crate::core::report::names::HostName;
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::stored::state_file::{Moment, StateEntry};
+use crate::core::stored::state_file::Moment;
 use crate::host::context::Context;
 use crate::host::observe::inspect;
 use crate::host::peers::signs_of_life;
+use crate::migration::replicas;
 use crate::migration::session::Session;
 use crate::msg;
 
@@ -41,7 +42,15 @@ pub(super) fn end_migration(
         return Ok(None);
     };
     let peer = &entry.host;
-    let Some(loss) = reason_to_give_up(context, here, entry, scope) else {
+    // A retired host will never clean up its side, so any entry with it is ended. But that is left
+    // to a full recovery, and not done for a command that only needs a migration ended.
+    let loss = if scope == RecoveryScope::Everything && domu_here.is_retired(peer) {
+        PeerLoss::Retired
+    } else if entry.is_unfinished() && counts_as_dead(context, here, peer) {
+        PeerLoss::Dead
+    } else {
+        // A finished entry only recalls that the peer has yet to do its part. A dead host may come
+        // back for that.
         return Ok(None);
     };
     session.connect_peer(peer);
@@ -76,35 +85,11 @@ fn has_nothing_left(there: &DomuSnapshot) -> bool {
         && there.active_lock_holder().is_none()
 }
 
-/// Why the other host of the state entry need not be waited for. `None`: the entry has to stay.
-fn reason_to_give_up(
-    context: Context<'_>,
-    here: &DomuSnapshot,
-    entry: &StateEntry,
-    scope: RecoveryScope,
-) -> Option<PeerLoss> {
-    let peer = &entry.host;
-    // A retired host will never clean up its side, so any entry with it is ended. But that is left
-    // to a full recovery, and not done for a command that only needs a migration ended.
-    let is_for_operator = scope == RecoveryScope::Everything;
-    if is_for_operator && DomuOnHost::of(here).is_retired(peer) {
-        return Some(PeerLoss::Retired);
-    }
-    // This host has done its part, and the entry only recalls that the peer has yet to do its own.
-    // A dead host may come back for that.
-    if !entry.is_unfinished() {
-        return None;
-    }
-    counts_as_dead(context, here, peer).then_some(PeerLoss::Dead)
-}
-
 /// Whether the peer is disconnected and was declared dead, here or on a third host.
 fn counts_as_dead(context: Context<'_>, here: &DomuSnapshot, peer: &HostName) -> bool {
     let (system, domu_here) = (context.system, DomuOnHost::of(here));
-    if domu_here
-        .links()
-        .any(|link| link.leads_to(peer) && link.is_connected())
-    {
+    let mut links = domu_here.links();
+    if links.any(|link| link.leads_to(peer) && link.is_connected()) {
         return false;
     }
     // A declaration here no longer holds if DRBD has had contact with its host since. This removes
@@ -112,7 +97,9 @@ fn counts_as_dead(context: Context<'_>, here: &DomuSnapshot, peer: &HostName) ->
     let mut declarations =
         signs_of_life::declarations_in_force(system, &inspect::drbd_state(system, &here.host));
     if !domu_here.is_declared_dead(peer, &declarations) {
-        for third in hosts::inspect_third_hosts(context, here, peer) {
+        let mut thirds = here.hosts_with_all_disks();
+        thirds.retain(|host| host != peer);
+        for third in replicas::inspect_on_hosts(system, here, &thirds) {
             declarations.extend(third.dead_hosts);
         }
     }

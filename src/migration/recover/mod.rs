@@ -25,9 +25,7 @@ mod settling;
 mod third_replicas;
 
 use crate::cli::common::Verbosity;
-use crate::core::report::exit::combined_exit;
-use crate::core::report::exit::failed;
-use crate::core::report::exit::{CommandResult, Exit, Failure};
+use crate::core::report::exit::{CommandResult, Exit, Failure, combined_exit, failed};
 use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, HostName};
 use crate::fleet::{self, LocalStatus};
@@ -37,13 +35,11 @@ use crate::host::observe::inspect::HostState;
 use crate::host::placement;
 use crate::host::remember::inspect_host;
 use crate::host::store::domu_lock;
-use crate::migration::recover::not_source::waits_since_failover_for;
 use crate::migration::recover::report::report_disconnected;
 use crate::migration::remote::run_on;
 use crate::migration::{replicas, verbosity};
 use crate::msg;
 use crate::peer::RemoteHost;
-use crate::system::Console;
 use std::time::Duration;
 
 /// How long to wait for an `xl` whose xen-migrate was killed.
@@ -112,12 +108,11 @@ pub(crate) fn on_host(
     domu: &DomuName,
     host: &HostName,
 ) -> CommandResult {
-    if host.same_host(us) {
+    if host == us {
         return recover_domu(context, domu);
     }
     let peer = RemoteHost::new(context.system, us, host);
-    let request = |console: &dyn Console| peer.recover(console, domu);
-    run_on(context, request)
+    run_on(context, |console| peer.recover(console, domu))
 }
 
 /// Ends an interrupted migration on behalf of another command. The operator has not asked for a
@@ -177,17 +172,12 @@ fn domus_to_recover(
     host_state: &HostState,
     status: &LocalStatus,
 ) -> CommandResult<Vec<DomuName>> {
-    let unfinished = host_state
-        .state_file
-        .state_entries
-        .iter()
-        .filter(|entry| entry.is_unfinished());
+    let entries = host_state.state_file.state_entries.iter();
+    let unfinished = entries.filter(|entry| entry.is_unfinished());
     let mut domus: Vec<DomuName> = unfinished.map(|entry| entry.domu.clone()).collect();
     for domu in status.domus() {
-        let needs_recovery = domu
-            .problems()
-            .iter()
-            .any(|found| found.problem.needs_recover());
+        let problems = domu.problems();
+        let needs_recovery = problems.iter().any(|found| found.problem.needs_recover());
         // Only watching it tells whether a resync is stuck.
         let may_be_stuck = !domu.standstills().is_empty();
         if (needs_recovery || may_be_stuck) && !domus.contains(&domu.name) {

@@ -13,59 +13,39 @@
 use super::in_order::is_in_order;
 use super::on_neither_host::was_removed_at_home;
 use super::{RecoveryScope, reconnect, report};
-use crate::core::action::{Action, Step};
 use crate::core::fleet::DomuOnHost;
 use crate::core::migration::split_brain;
 use crate::core::report::advice::Advice;
-use crate::core::report::exit::{CommandResult, Exit, Failure, failed};
+use crate::core::report::exit::{CommandResult, Exit, Failure};
 use crate::core::report::names::HostName;
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::stored::state_file::{MigrationState, StateEntry};
+use crate::core::stored::state_file::MigrationState;
 use crate::migration::reverse;
 use crate::migration::session::{self, Session};
 use crate::msg;
 use crate::peer::RemoteHost;
 
-/// How the recovery goes on.
-pub(super) enum RecoveryCourse {
-    /// It is over, and its result was printed.
-    Ended(Exit),
-    /// The caller has to settle a migration on this host.
-    SettleHere,
-}
-
-/// Inspects the peer, and ends the recovery unless this host has to settle a migration.
+/// Inspects the peer, ends the recovery and prints its result. `None`: the caller has to settle a
+/// migration on this host instead.
 pub(super) fn recover_without_settling(
     session: &mut Session<'_>,
     here: &DomuSnapshot,
     peer: &HostName,
     scope: RecoveryScope,
-) -> CommandResult<RecoveryCourse> {
-    let Some(answer) = session.inspect_peer() else {
+) -> CommandResult<Option<Exit>> {
+    let context = session.context;
+    let there = &match session.inspect_peer() {
+        Some(Ok(there)) => there,
         // Without a migration key the peer cannot be asked, so only this host counts.
-        return Ok(end_if_in_order(session, here, None));
-    };
-    match answer {
-        Ok(there) => act_on_answer(session, here, &there, peer, scope),
-        Err(error) if is_in_order(here, None) && here.running_domain().is_some() => {
-            let exit = report::report_uninspected_peer(session.context, here, peer, &error);
-            Ok(RecoveryCourse::Ended(exit))
+        None => return Ok(end_if_in_order(session, here, None)),
+        Some(Err(error)) if is_in_order(here, None) && here.running_domain().is_some() => {
+            let exit = report::report_uninspected_peer(context, here, peer, &error);
+            return Ok(Some(exit));
         }
         // The domU does not run here, or something is left. Settling also works without the peer's
         // answer, and reports what stays undecided.
-        Err(_) => Ok(RecoveryCourse::SettleHere),
-    }
-}
-
-/// Goes through the cases that the peer's snapshot can show. Two of them change something, and then
-/// begin again with new snapshots.
-fn act_on_answer(
-    session: &mut Session<'_>,
-    here: &DomuSnapshot,
-    there: &DomuSnapshot,
-    peer: &HostName,
-    scope: RecoveryScope,
-) -> CommandResult<RecoveryCourse> {
+        Some(Err(_)) => return Ok(None),
+    };
     // A command on the peer is working on the domU. A `reverse` or `recover` is no obstacle: it
     // holds its lock while it waits for another host, and may have asked for this recovery.
     if let Some(holder) = &there.domu_lock_holder
@@ -75,38 +55,33 @@ fn act_on_answer(
     }
 
     if must_peer_recover(there, here) {
-        return delegate_to_peer(session, peer).map(RecoveryCourse::Ended);
+        return delegate_to_peer(session, peer).map(Some);
     }
 
     // This host only forwarded the domU, for a home that no table or drbd.conf names any more. The
     // peer no longer has it as a visitor either, so the entry here is obsolete.
-    if DomuOnHost::of(here).has_forwarded_for_retired_home() && there.state_entry.is_none() {
-        remove_state_entry(session, peer)?;
-        return begin_again(session, peer, scope);
+    let is_obsolete =
+        DomuOnHost::of(here).has_forwarded_for_retired_home() && there.state_entry.is_none();
+    if is_obsolete {
+        session.set_entry(None)?;
     }
-
-    if should_reconnect(session, here, there, scope) && reconnect::try_reconnect(session)? {
-        return begin_again(session, peer, scope);
+    // After either change, the recovery begins again with new snapshots.
+    if is_obsolete
+        || (should_reconnect(session, here, there, scope) && reconnect::try_reconnect(session)?)
+    {
+        let here = session.inspect_here()?;
+        return recover_without_settling(session, &here, peer, scope);
     }
 
     if there.domains.is_empty() && was_removed_at_home(here, there) {
-        return Ok(RecoveryCourse::SettleHere);
+        return Ok(None);
     }
     // The domU has migrated to the peer, and has stopped or is paused there.
     if reverse::has_ended_away(here, there) {
-        let exit = report::report_not_running_on_peer(session.context, here, there);
-        return Ok(RecoveryCourse::Ended(exit));
+        let exit = report::report_not_running_on_peer(context, here, there);
+        return Ok(Some(exit));
     }
     Ok(end_if_in_order(session, here, Some(there)))
-}
-
-fn begin_again(
-    session: &mut Session<'_>,
-    peer: &HostName,
-    scope: RecoveryScope,
-) -> CommandResult<RecoveryCourse> {
-    let here = session.inspect_here()?;
-    recover_without_settling(session, &here, peer, scope)
 }
 
 /// Ends the recovery if the domU is where the state file says, and no migration has left anything.
@@ -114,12 +89,8 @@ fn end_if_in_order(
     session: &Session<'_>,
     here: &DomuSnapshot,
     there: Option<&DomuSnapshot>,
-) -> RecoveryCourse {
-    if is_in_order(here, there) {
-        RecoveryCourse::Ended(report::report_nothing_to_settle(session, here, there))
-    } else {
-        RecoveryCourse::SettleHere
-    }
+) -> Option<Exit> {
+    is_in_order(here, there).then(|| report::report_nothing_to_settle(session, here, there))
 }
 
 /// Whether replicas are StandAlone, and it is the time to reconnect them.
@@ -130,10 +101,7 @@ fn should_reconnect(
     scope: RecoveryScope,
 ) -> bool {
     // After an unfinished migration, DRBD's options have to be restored first.
-    let is_unfinished = here
-        .state_entry
-        .as_ref()
-        .is_some_and(StateEntry::is_unfinished);
+    let is_unfinished = here.entry_to_recover().is_some();
     // Each action of the session sets this, also an attempt to reconnect. So an attempt that has
     // failed is not repeated when the recovery begins again.
     let has_acted = session.may_have_changed.get();
@@ -146,8 +114,7 @@ fn should_reconnect(
 /// Whether the peer has to run the recovery.
 fn must_peer_recover(there: &DomuSnapshot, here: &DomuSnapshot) -> bool {
     // The peer accepts that request only from the host that its state entry names.
-    let is_with_us = |entry: &&StateEntry| entry.host.same_host(&here.host);
-    let Some(peer_entry) = there.state_entry.as_ref().filter(is_with_us) else {
+    let Some(peer_entry) = there.entry_with(&here.host) else {
         return false;
     };
     // The peer is the source.
@@ -156,8 +123,8 @@ fn must_peer_recover(there: &DomuSnapshot, here: &DomuSnapshot) -> bool {
     }
     // The peer waits for this host to clean up its side, as after a failover there. If this host
     // waits in the same way, each would leave the recovery to the other, so neither does.
-    let state_here = here.state_entry.as_ref().map(|entry| entry.state);
-    if waits_since_failover_for(there, &here.host) && state_here != Some(MigrationState::Cleanup) {
+    let state_here = here.entry_state();
+    if peer_entry.state == MigrationState::Cleanup && state_here != Some(MigrationState::Cleanup) {
         return true;
     }
     // Only the home can end both entries of a domU that no longer exists.
@@ -176,16 +143,7 @@ fn must_peer_recover(there: &DomuSnapshot, here: &DomuSnapshot) -> bool {
     }
     // This host still expects the domU, so the peer was the source. Its entry is no longer
     // `Leaving`, but its side is still unfinished if it has DRBD's options to restore.
-    state_here.is_some_and(|state| state.is_incoming())
-        && !peer_entry.resources_to_restore.is_empty()
-}
-
-/// Whether the domU was started there while `host` was dead, and the state file there still waits
-/// for `host` to clean up its side. [`MigrationState::Cleanup`] is the state for that wait.
-pub(super) fn waits_since_failover_for(there: &DomuSnapshot, host: &HostName) -> bool {
-    let waits =
-        |entry: &StateEntry| entry.state == MigrationState::Cleanup && entry.host.same_host(host);
-    there.state_entry.as_ref().is_some_and(waits)
+    here.expects_domu() && !peer_entry.resources_to_restore.is_empty()
 }
 
 /// Runs `recover` on the peer, and prints what is here afterwards. The message calls the peer the
@@ -208,7 +166,7 @@ fn delegate_to_peer(session: &mut Session<'_>, peer: &HostName) -> CommandResult
     let after = session.inspect_here()?;
     context.step(msg!("  {}: {}", session.us, after.describe_domains()));
     if check_away_entry_is_obsolete(session, &after) {
-        remove_state_entry(session, peer)?;
+        session.set_entry(None)?;
     }
     Ok(exit)
 }
@@ -218,18 +176,11 @@ fn delegate_to_peer(session: &mut Session<'_>, peer: &HostName) -> CommandResult
 /// That happens if the domU came home, and this host lost its power before it recorded that. The
 /// peer has closed the migration and has no entry any more, and the domU is down on both hosts.
 fn check_away_entry_is_obsolete(session: &Session<'_>, here: &DomuSnapshot) -> bool {
-    let is_away =
-        |entry: &StateEntry| entry.state == MigrationState::Away && !entry.is_unfinished();
-    here.state_entry.as_ref().is_some_and(is_away)
+    here.entry_state() == Some(MigrationState::Away)
+        && here.entry_to_recover().is_none()
         && here.seems_stopped_everywhere()
         && matches!(
             session.inspect_peer(),
             Some(Ok(there)) if there.state_entry.is_none() && there.seems_stopped_everywhere()
         )
-}
-
-/// Removes the domU's entry from the state file of this host.
-fn remove_state_entry(session: &Session<'_>, peer: &HostName) -> CommandResult<()> {
-    let remove = Step::here(Action::RemoveStateEntry);
-    session.execute(peer, &[remove]).map_err(failed)
 }

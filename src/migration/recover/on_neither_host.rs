@@ -16,7 +16,6 @@
 
 use crate::core::action::{Action, Step};
 use crate::core::autostart::boot_state::{BootState, REBOOT_GRACE_SECONDS};
-use crate::core::drbd::Replica;
 use crate::core::fleet::Domu;
 use crate::core::migration::Migration;
 use crate::core::migration::authorize::refuse_if_locked;
@@ -26,7 +25,6 @@ use crate::core::replication::thirds;
 use crate::core::report::advice::Advice;
 use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::{CommandResult, Exit, failed};
-use crate::core::report::names::{DomuName, HostName};
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::core::stored::state_file::StateEntry;
 use crate::host::context::Context;
@@ -66,16 +64,20 @@ pub(crate) fn end_migration(
             return Ok(None);
         }
         let Some(after) = snapshots_if_on_neither_host(session)? else {
-            // Only the command that ran `xl migrate` knows what that has reported.
-            let success_reported = false;
-            *settled = session.settle(migration, success_reported)?;
+            *settled = session.settle(migration)?;
             return Ok(None);
         };
         snapshots = after;
     }
     let [here, there] = snapshots;
     update_state_files(session, migration, &here, &there)?;
-    forget_run_here_if_peer_asked(context, &domu, &here, &there);
+    // The peer may have lost its power while it had the domU, and should then start it at its boot.
+    // But a booting host starts no domU that seems to have been shut down on another. That is how
+    // it would look if this host's boot state still said that the domU ran here.
+    let was_interrupted = here.has_migration_in_flight() || there.has_migration_in_flight();
+    if was_interrupted && context.asked_by == Some(&there.host) {
+        autostart_files::forget_decision_if(context.system, &domu, BootState::has_run_here);
+    }
     if was_removed_at_home(&here, &there) {
         context.out(msg!(
             "{} no longer exists at its home. Its state entries were removed.",
@@ -109,11 +111,8 @@ fn snapshots_if_on_neither_host(
     };
     let here = thirds::snapshot_without_lost(&here, &there.host);
     let there = thirds::snapshot_without_lost(&there, &here.host);
-    if is_without_domu(&here, &there) && is_without_domu(&there, &here) {
-        Ok(Some([here, there]))
-    } else {
-        Ok(None)
-    }
+    let is_on_neither = is_without_domu(&here, &there) && is_without_domu(&there, &here);
+    Ok(is_on_neither.then_some([here, there]))
 }
 
 /// Whether the host of `snapshot` does not have the domU, and nothing is under way that could
@@ -121,13 +120,9 @@ fn snapshots_if_on_neither_host(
 fn is_without_domu(snapshot: &DomuSnapshot, other: &DomuSnapshot) -> bool {
     // The options in force differ from drbd.conf, or are not known. They may still allow two
     // Primaries, so that the domU could be started on two hosts.
-    let has_changed_options = snapshot
-        .replicas
-        .iter()
-        .any(ResourceSnapshot::has_changed_options);
-    let was_sent_to_third = snapshot
-        .migrated_to()
-        .is_some_and(|to| !to.same_host(&other.host));
+    let mut replicas = snapshot.replicas.iter();
+    let has_changed_options = replicas.any(ResourceSnapshot::has_changed_options);
+    let was_sent_to_third = snapshot.migrated_to().is_some_and(|to| *to != other.host);
     // A domain that is being created has no name yet, and may be the domU's.
     let may_be_arriving =
         snapshot.nameless_domain_count != 0 || snapshot.receive_lock_holder.is_some();
@@ -161,10 +156,7 @@ pub(super) fn was_removed_at_home(home: &DomuSnapshot, other: &DomuSnapshot) -> 
 
 /// Whether the host has neither a domain of the domU nor an unfinished migration.
 fn is_idle(snapshot: &DomuSnapshot) -> bool {
-    let entry = snapshot.state_entry.as_ref();
-    snapshot.domains.is_empty()
-        && !snapshot.is_rebooting
-        && !entry.is_some_and(StateEntry::is_unfinished)
+    snapshot.domains.is_empty() && !snapshot.is_rebooting && snapshot.entry_to_recover().is_none()
 }
 
 /// Ends the peer's entry of an arrival or a visit, and then changes the entry here. In this order,
@@ -175,85 +167,27 @@ fn update_state_files(
     here: &DomuSnapshot,
     there: &DomuSnapshot,
 ) -> CommandResult<()> {
-    let mut steps = Vec::new();
-    if has_entry_of_migration(there, &here.host) {
-        // This does nothing to an entry `Leaving`. The peer is the source then, and that entry
-        // stays until it runs the recovery itself.
-        steps.push(Step::there(Action::EndArrivalOrVisit));
-    }
-    let action_here = action_on_entry_here(session, migration, here);
-    steps.push(Step::here(action_here));
-    // In a recovery, `to` is the other host, also if this one is the target.
-    let peer = &migration.to;
-    session.execute(peer, &steps).map_err(failed)
-}
-
-/// Whether the peer has the domU in flight, or as a visitor from this host.
-fn has_entry_of_migration(there: &DomuSnapshot, us: &HostName) -> bool {
     let is_of_migration =
-        |entry: &StateEntry| entry.state.is_in_flight() || entry.is_visiting_from(us);
-    there.state_entry.as_ref().is_some_and(is_of_migration)
-}
-
-/// What becomes of the domU's entry on this host. It is removed, unless the domU goes on visiting
-/// this host as a stopped domU.
-fn action_on_entry_here(
-    session: &Session<'_>,
-    migration: &Migration,
-    here: &DomuSnapshot,
-) -> Action {
-    // The domU has come from no other host. So this is its home, where it needs no entry.
-    let Some(visiting) = migration.entry_when_stayed(&session.domu) else {
-        return Action::RemoveStateEntry;
-    };
-    if was_removed(here) {
-        return Action::RemoveStateEntry;
+        |entry: &StateEntry| entry.state.is_in_flight() || entry.is_visiting_from(&here.host);
+    if there.state_entry.as_ref().is_some_and(is_of_migration) {
+        // This does nothing to an entry `Leaving`. The peer is the source then, and that entry
+        // stays until it runs the recovery itself. In a recovery, `to` is always the other host.
+        let end = Step::there(Action::EndArrivalOrVisit);
+        session.execute(&migration.to, &[end]).map_err(failed)?;
     }
-    // The domU was on its way to this host, and its arrival is taken back.
-    let is_target = here
-        .state_entry
-        .as_ref()
-        .is_some_and(|entry| entry.state.is_incoming());
-    if is_target {
-        return Action::RemoveStateEntry;
-    }
-    // The domU's home has asked for the recovery, so the domU is left to it. The home may be
+    // If the domU's home has asked for the recovery, the domU is left to it. The home may be
     // booting, and then starts the domU, whereas this host may have no daemon that would.
-    let home_and_asker = migration.home.as_ref().zip(session.context.asked_by);
-    if home_and_asker.is_some_and(|(home, asker)| home.same_host(asker)) {
-        return Action::RemoveStateEntry;
-    }
-    Action::WriteStateEntry(visiting)
-}
-
-/// Removes from this host's boot state that the domU ran here, if the peer has asked for the
-/// recovery of an interrupted migration.
-///
-/// The peer may have lost its power while it had the domU, and should then start it at its boot.
-/// But a booting host starts no domU that seems to have been shut down on another. That is how it
-/// would look if this host still said that the domU ran here.
-fn forget_run_here_if_peer_asked(
-    context: Context<'_>,
-    domu: &DomuName,
-    here: &DomuSnapshot,
-    there: &DomuSnapshot,
-) {
-    let was_interrupted = here.has_migration_in_flight() || there.has_migration_in_flight();
-    let has_peer_asked = context
-        .asked_by
-        .is_some_and(|asker| asker.same_host(&there.host));
-    if was_interrupted && has_peer_asked {
-        autostart_files::forget_decision_if(context.system, domu, BootState::has_run_here);
-    }
+    let home = migration.home.as_ref();
+    let has_home_asked = home.is_some() && home == session.context.asked_by;
+    // A domU that was on its way to this host has not arrived. Any other visitor stays, stopped.
+    let may_stay = !was_removed(here) && !here.expects_domu() && !has_home_asked;
+    session.set_entry(migration.entry_when_stayed(&here.domu).filter(|_| may_stay))
 }
 
 /// Prints that the domU is down, the state of its disks, and how to start it.
 fn print_stopped(context: Context<'_>, here: &DomuSnapshot, there: &DomuSnapshot, start: &Advice) {
-    let is_up_to_date_everywhere = |r: &Replica| r.is_up_to_date() && r.peers_are_up_to_date();
-    let disks = if here
-        .all_replicas()
-        .all(|resource| is_up_to_date_everywhere(&resource.replica))
-    {
+    let mut replicas = here.all_replicas().map(|resource| &resource.replica);
+    let disks = if replicas.all(|it| it.is_up_to_date() && it.peers_are_up_to_date()) {
         msg!("Its disks are UpToDate on both hosts.")
     } else {
         msg!("Its disks are not UpToDate on both hosts.")

@@ -5,9 +5,8 @@
 
 use super::in_order::is_in_order;
 use super::lost_peer::{self, PeerLoss};
-use super::not_source::{self, RecoveryCourse};
 use super::report::report_nothing_to_settle;
-use super::{RecoveryScope, hosts, reconnect, settling};
+use super::{RecoveryScope, hosts, not_source, reconnect, settling};
 use crate::core::config::migrate_tab;
 use crate::core::fleet::Domu;
 use crate::core::migration::{Migration, split_brain};
@@ -17,7 +16,7 @@ use crate::core::report::exit::{CommandResult, Exit, Failure};
 use crate::core::report::names::DomuName;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::stored::history::Operation;
-use crate::core::stored::state_file::{MigrationState, Moment, StateEntry};
+use crate::core::stored::state_file::{MigrationState, Moment};
 use crate::host::act::connections::stuck;
 use crate::host::context::Context;
 use crate::host::observe::hostname;
@@ -112,13 +111,12 @@ fn find_peer_and_settle(
 ) -> CommandResult {
     let (context, domu) = (session.context, &here.domu);
     let now = Moment::from(context.system.now());
-    let entry = here.state_entry.as_ref();
     // Another domU may run on the disks by now, as when this one was renamed.
     hosts::refuse_if_disks_are_taken(context, &here)?;
 
     // An unfinished migration names the peer. Without one, the other hosts with the disks are asked
     // where the domU is.
-    let others = if entry.is_some_and(StateEntry::is_unfinished) {
+    let others = if here.entry_to_recover().is_some() {
         Vec::new()
     } else {
         hosts::inspect_replicas(context, &here)
@@ -154,14 +152,12 @@ fn find_peer_and_settle(
 
     session.connect_peer(&peer);
     // `Leaving` is the entry of the source. The target has `Arriving` or `Returning`.
-    let is_source = entry.is_some_and(|entry| entry.state == MigrationState::Leaving);
-    if !is_source {
-        match not_source::recover_without_settling(&mut session, &here, &peer, scope)? {
-            RecoveryCourse::Ended(exit) => return Ok(exit),
-            RecoveryCourse::SettleHere => {}
-        }
+    if here.entry_state() != Some(MigrationState::Leaving)
+        && let Some(exit) = not_source::recover_without_settling(&mut session, &here, &peer, scope)?
+    {
+        return Ok(exit);
     }
-    let migration = match entry {
+    let migration = match &here.state_entry {
         Some(entry) => Migration::of_entry(entry, now),
         None => Migration::to(&peer, now),
     };
@@ -178,7 +174,12 @@ fn recover_without_peer(
 ) -> CommandResult {
     // A migration has left something, or the domU is not where the state file says.
     if !is_in_order(here, None) {
-        return Err(unknown_peer_failure(here));
+        let (domu, domains) = (&here.domu, here.describe_domains());
+        let text = msg!("{}: {}, and its peer is unknown.", here.host, domains);
+        let add = msg!("Add a line to {}: {} PEER --live", migrate_tab::PATH, domu);
+        return Err(Failure::new(Exit::Undecided, text)
+            .with_advice(Advice::Do(add))
+            .with_advice(Advice::Then(OwnCommand::Recover(domu).to_string())));
     }
     // A StandAlone resource is then not part of a migration, so only a full recovery connects it.
     let is_disconnected = !split_brain::standalone_problems(here, None).is_empty();
@@ -187,16 +188,6 @@ fn recover_without_peer(
         return Ok(report_nothing_to_settle(session, &here_now, None));
     }
     Ok(report_nothing_to_settle(session, here, None))
-}
-
-fn unknown_peer_failure(here: &DomuSnapshot) -> Failure {
-    let domu = &here.domu;
-    let domains = here.describe_domains();
-    let text = msg!("{}: {}, and its peer is unknown.", here.host, domains);
-    let add = msg!("Add a line to {}: {} PEER --live", migrate_tab::PATH, domu);
-    Failure::new(Exit::Undecided, text)
-        .with_advice(Advice::Do(add))
-        .with_advice(Advice::Then(OwnCommand::Recover(domu).to_string()))
 }
 
 /// Begins the recovery again after a migration was ended without its retired peer. If beta was

@@ -29,16 +29,21 @@ pub(super) fn try_reconnect(session: &mut Session<'_>) -> CommandResult<bool> {
     // First a plain connect. Each `retain` connects one side, and drops the resources for which
     // that fails. A keeper connects only if its taker has: alone it would stay Connecting, and no
     // longer show the split brain by being StandAlone.
-    disconnected.retain(|reconnect| {
-        !taker_shows(is_standalone, reconnect, &before) || connect_taker(session, reconnect)
+    disconnected.retain(|it| {
+        let connect = Action::ConnectTo(it.resource.clone(), it.keeper.clone());
+        !taker_shows(is_standalone, it, &before) || act(session, &it.taker, connect)
     });
-    disconnected.retain(|reconnect| connect_keeper(session, reconnect));
+    disconnected.retain(|it| connect_keeper(session, it));
     // What is disconnected again after the handshake is a split brain.
     let mut snapshots = inspect_after_handshake(session)?;
     let mut resolved = Vec::new();
-    for split_brain in reconnect::find(&snapshots) {
-        if disconnected.contains(&split_brain) && resolve_split_brain(session, &split_brain) {
-            resolved.push(split_brain);
+    for split in reconnect::find(&snapshots) {
+        let take = Action::TakeDataOf(split.resource.clone(), split.keeper.clone());
+        if disconnected.contains(&split)
+            && act(session, &split.taker, take)
+            && connect_keeper(session, &split)
+        {
+            resolved.push(split);
         }
     }
     if !resolved.is_empty() {
@@ -51,17 +56,6 @@ pub(super) fn try_reconnect(session: &mut Session<'_>) -> CommandResult<bool> {
         }
     }
     Ok(true)
-}
-
-/// Ends a split brain, and returns whether both hosts have done their part.
-fn resolve_split_brain(session: &Session<'_>, reconnect: &Reconnect) -> bool {
-    let take = Action::TakeDataOf(reconnect.resource.clone(), reconnect.keeper.clone());
-    act(session, &reconnect.taker, take) && connect_keeper(session, reconnect)
-}
-
-fn connect_taker(session: &Session<'_>, reconnect: &Reconnect) -> bool {
-    let connect = Action::ConnectTo(reconnect.resource.clone(), reconnect.keeper.clone());
-    act(session, &reconnect.taker, connect)
 }
 
 fn connect_keeper(session: &Session<'_>, reconnect: &Reconnect) -> bool {
@@ -90,10 +84,9 @@ fn inspect(session: &mut Session<'_>) -> CommandResult<Vec<DomuSnapshot>> {
 fn act(session: &Session<'_>, host: &HostName, action: Action) -> bool {
     let context = session.context;
     let peer = session.peer.as_ref();
-    // `host` is a name from a snapshot. The peer may be reached under another spelling of it.
     let done = if *host == session.us {
         session.execute(host, &[Step::here(action)])
-    } else if peer.is_some_and(|peer| peer.host.same_host(host)) {
+    } else if peer.is_some_and(|peer| peer.host == *host) {
         session.execute(host, &[Step::there(action)])
     } else {
         context.step(msg!("  {}: {}", host, action.message()));
@@ -115,19 +108,13 @@ fn taker_shows(
     reconnect: &Reconnect,
     snapshots: &[DomuSnapshot],
 ) -> bool {
-    let taker = snapshots
-        .iter()
-        .find(|snapshot| snapshot.host == reconnect.taker);
+    let taker = snapshots.iter().find(|it| it.host == reconnect.taker);
     let resource = taker.and_then(|snapshot| snapshot.any_replica(&reconnect.resource));
     resource.is_some_and(|resource| has_state(resource, &reconnect.keeper))
 }
 
 fn describe(reconnect: &Reconnect, was_split: bool) -> Message {
-    let Reconnect {
-        resource,
-        keeper,
-        taker,
-    } = reconnect;
+    let (resource, keeper, taker) = (&reconnect.resource, &reconnect.keeper, &reconnect.taker);
     if was_split {
         msg!(
             "DRBD {}: split brain resolved. {} had no changes, and gets the data of {}.",

@@ -12,7 +12,8 @@ use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::Exit;
 use crate::core::report::message::{Message, ToMessage};
 use crate::core::report::names::HostName;
-use crate::core::snapshot::{DomainSnapshot, DomuSnapshot};
+use crate::core::report::xen::Domain;
+use crate::core::snapshot::DomuSnapshot;
 use crate::host::context::Context;
 use crate::host::store::disk_jobs;
 use crate::migration::session::{self, Session};
@@ -54,12 +55,10 @@ fn closing_message(
 ) -> Message {
     let context = session.context;
     match sole_paused_domain(here, there) {
-        Some((snapshot, domain_snapshot)) => {
-            let unpause = format!("{} unpause {}", snapshot.toolstack, here.domu);
-            let unpause = Advice::Fix(unpause).on(&snapshot.host);
-            let unpause = context.advice(&unpause, &here.host);
-            let name = &domain_snapshot.domain.name;
-            msg!("{} is paused on {}.\n  {}", name, snapshot.host, unpause)
+        Some((end, domain)) => {
+            let unpause = format!("{} unpause {}", end.toolstack, here.domu);
+            let unpause = context.advice(&Advice::Fix(unpause).on(&end.host), &here.host);
+            msg!("{} is paused on {}.\n  {}", domain.name, end.host, unpause)
         }
         None if HostRecords::of(here).is_home() && here.is_stopped_everywhere() => {
             stopped_domu_message(context, here, there)
@@ -100,28 +99,18 @@ fn missing_peer_or_disk(here: &DomuSnapshot, there: Option<&DomuSnapshot>) -> Op
 fn sole_paused_domain<'a>(
     here: &'a DomuSnapshot,
     there: Option<&'a DomuSnapshot>,
-) -> Option<(&'a DomuSnapshot, &'a DomainSnapshot)> {
+) -> Option<(&'a DomuSnapshot, &'a Domain)> {
     // Without a snapshot of the peer, it is unknown whether that has a domain too.
     let there = there?;
-    let mut domains = Vec::new();
-    for snapshot in [here, there] {
-        for domain_snapshot in &snapshot.domains {
-            domains.push((snapshot, domain_snapshot));
-        }
-    }
-    let [(snapshot, domain_snapshot)] = domains[..] else {
-        return None;
+    let (end, domain) = match (&here.domains[..], &there.domains[..]) {
+        ([only], []) => (here, &only.domain),
+        ([], [only]) => (there, &only.domain),
+        _ => return None,
     };
-    let state = &domain_snapshot.domain.state;
     // While a replica is not connected, the domU may run on a host that is not seen from here.
-    let is_connected = here
-        .all_replicas()
-        .all(|resource| resource.replica.is_connected());
-    if is_connected && state.paused && state.shutdown.is_none() {
-        Some((snapshot, domain_snapshot))
-    } else {
-        None
-    }
+    let is_connected = here.all_replicas().all(|it| it.replica.is_connected());
+    let is_paused = domain.state.paused && domain.state.shutdown.is_none();
+    (is_connected && is_paused).then_some((end, domain))
 }
 
 /// The message for a stopped domU, which says how to start it. But if a disk is back at the data
@@ -131,12 +120,10 @@ fn stopped_domu_message(
     here: &DomuSnapshot,
     there: Option<&DomuSnapshot>,
 ) -> Message {
-    let domu_on_hosts = Domu::from_snapshots(here, there);
-    if let Some(old) = domu_on_hosts.old_data() {
+    let domu = Domu::from_snapshots(here, there);
+    if let Some(old) = domu.old_data() {
         let problem = Problem::StoppedOnOldData(old.clone());
-        let note = domu_on_hosts
-            .problem_on(domu_on_hosts.here(), problem)
-            .note(&here.host);
+        let note = domu.problem_on(domu.here(), problem).note(&here.host);
         let advice = Message::join(note.advice.iter().map(Advice::to_message), "\n  ");
         return msg!("{}: {}\n  {}", here.domu, note.what, advice);
     }
@@ -177,11 +164,7 @@ pub(super) fn report_not_running_on_peer(
     let disconnected = split_brain::standalone_problems(here, Some(there));
     let exit_of_replicas = report_disconnected(context, &here.host, &disconnected);
     // A paused domU is no failure: it may have been paused on purpose.
-    let is_paused = there
-        .domains
-        .iter()
-        .any(|snapshot| snapshot.domain.state.paused);
-    if is_paused {
+    if there.domains.iter().any(|it| it.domain.state.paused) {
         exit_of_replicas
     } else {
         Exit::Undecided

@@ -44,8 +44,7 @@ pub(super) fn connect(session: &mut Session<'_>, migration: &Migration) -> Comma
 
         let connect = Action::Connect(resource.clone());
         let actions = [Action::RestoreOptions(resource.clone()), connect.clone()];
-        let result = third_host.act(&session.domu, &actions);
-        if result.is_err() {
+        if third_host.act(&session.domu, &actions).is_err() {
             continue;
         }
         context.step(msg!("  {}: {}", host, connect.message()));

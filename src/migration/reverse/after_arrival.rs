@@ -1,9 +1,7 @@
 //! Updates the files on this host and on others, once a `reverse` has brought the domU here.
 
-use crate::core::action::{Action, Step};
 use crate::core::lifecycle::events::PlacementWrite;
 use crate::core::placement::HostRecords;
-use crate::core::report::advice::Advice;
 use crate::core::report::names::HostName;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::stored::state_file::MigrationState;
@@ -18,12 +16,11 @@ use crate::msg;
 /// Updates the marks on this host, and the state files of the hosts that had forwarded the domU.
 /// `before` is this host before the migration.
 pub(super) fn update_files(
-    context: Context<'_>,
     session: &mut Session<'_>,
     found: &DomuSearchResult<'_>,
     before: &DomuSnapshot,
 ) {
-    let (domu, there) = (&before.domu, &found.there);
+    let (context, domu, there) = (session.context, &before.domu, &found.there);
     // This host has a domU again, so it no longer counts as emptied. That also holds if `rebalance`
     // has asked for the migration.
     shutdown_mark::clear_emptied(context.system);
@@ -35,67 +32,38 @@ pub(super) fn update_files(
     {
         context.warn(msg!("Warning: {}", why));
     }
-    clear_forwarding_entries(session, before, found);
-}
-
-/// Removes the domU from the state files of the hosts that had forwarded it.
-fn clear_forwarding_entries(
-    session: &mut Session<'_>,
-    before: &DomuSnapshot,
-    found: &DomuSearchResult<'_>,
-) {
-    let (context, domu) = (session.context, &before.domu);
-    let mut hosts = forwarders_from_search(before, found);
-    let others = other_forwarders(context, before, &found.there.host, &hosts);
-    hosts.extend(others);
-    for host in &hosts {
-        session.connect_peer(host);
-        // Despite its name, `EndArrivalOrVisit` also ends a forwarding entry.
-        if let Err(why) = session.execute(host, &[Step::there(Action::EndArrivalOrVisit)]) {
-            let recover = Advice::recover(domu).on(host);
-            context.warn(msg!("Cleanup pending: {}\n  {}", why, recover));
+    for host in forwarders(context, before, found) {
+        if let Err(text) = session.end_visit_on(&host) {
+            context.warn(text);
         }
     }
 }
 
-/// The hosts that the search has passed and that have a forwarding entry, or may have one because
-/// they did not answer.
-fn forwarders_from_search(before: &DomuSnapshot, found: &DomuSearchResult<'_>) -> Vec<HostName> {
-    // Without a state entry here, the search began with the hosts of the table. Those need never
-    // have had the domU, so one that did not answer is no reason for a cleanup.
-    match before.state_entry {
-        Some(_) => found.forwarding_hosts.clone(),
-        None => Vec::new(),
-    }
-}
-
-/// Asks the remaining hosts with the domU's disks, and returns those that have a forwarding entry.
-/// After a recovery, the state file here need not lead the search to them. The `source` of the
-/// migration and the `known` forwarders are not asked.
-fn other_forwarders(
+/// The hosts that have a forwarding entry, or may have one because they did not answer the search.
+fn forwarders(
     context: Context<'_>,
     before: &DomuSnapshot,
-    source: &HostName,
-    known: &[HostName],
+    found: &DomuSearchResult<'_>,
 ) -> Vec<HostName> {
-    // Unless the domU is at home now, their entries are still needed to find it. `before` lacks the
-    // disks only if drbd.conf has no third host.
-    let mut thirds = if HostRecords::of(before).is_home() {
-        before.hosts_with_all_disks()
-    } else {
-        Vec::new()
+    // Without a state entry here, the search began with the hosts of the table. Those need never
+    // have had the domU, so one that did not answer is no reason for a cleanup.
+    let mut forwarders = match before.state_entry {
+        Some(_) => found.forwarding_hosts.clone(),
+        None => Vec::new(),
     };
-    thirds.retain(|host| !host.same_host(source) && !known.contains(host));
+    // Unless the domU is at home now, the entries of further hosts are still needed to find it.
+    if !HostRecords::of(before).is_home() {
+        return forwarders;
+    }
+    // After a recovery, the state file here need not lead the search to all of them. `before` lacks
+    // the disks only if drbd.conf has no third host.
+    let mut thirds = before.hosts_with_all_disks();
+    thirds.retain(|host| *host != found.there.host && !forwarders.contains(host));
     // Only their state entries matter, so the question names no DRBD resources.
-    let no_resources = Vec::new();
-    let domus = [(before.domu.clone(), no_resources)];
+    let domus = [(before.domu.clone(), Vec::new())];
     let mut peers = Peers::new(context.system, &before.host);
-    let mut forwarders = Vec::new();
     for there in peers.ask_all(context.system, &thirds, &domus) {
-        if there
-            .state_entry
-            .is_some_and(|entry| entry.state == MigrationState::Passed)
-        {
+        if there.entry_state() == Some(MigrationState::Passed) {
             forwarders.push(there.host);
         }
     }

@@ -1,13 +1,12 @@
 //! The reasons why a `reverse` ends without fetching the domU, each with its advice. They are in
 //! the order in which `reverse` meets them.
 
-use crate::core::fleet::DomuOnHost;
-use crate::core::fleet::{running_twice_warning, third_primary};
+use crate::core::fleet::{DomuOnHost, running_twice_warning, third_primary};
 use crate::core::migration::by_hand::advice_to_unpause_or_destroy;
 use crate::core::placement::{Home, HostRecords, Placement};
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;
-use crate::core::report::exit::{Exit, Failure};
+use crate::core::report::exit::{CommandResult, Exit, Failure};
 use crate::core::report::names::HostName;
 use crate::core::snapshot::{DomainNameKind, DomuSnapshot};
 use crate::core::stored::state_file::MigrationState;
@@ -26,28 +25,19 @@ pub(crate) fn refuse_in_maintenance_or_shutdown(context: Context<'_>) -> Result<
     if context.migrate_flags.dry_run {
         return Ok(());
     }
-    let is_in_maintenance = maintenance::description(context.system).is_some();
-    let advice = if is_in_maintenance {
-        Advice::If(msg!("it is over"), OwnCommand::EndMaintenance.to_string())
-    } else {
+    let advice = match maintenance::description(context.system) {
+        Some(_) => OwnCommand::EndMaintenance.as_fix_if(msg!("it is over")),
         // This host shuts down.
-        Advice::If(
-            msg!("this host stays up"),
-            OwnCommand::ReverseEvacuated.to_string(),
-        )
+        None => OwnCommand::ReverseEvacuated.as_fix_if(msg!("this host stays up")),
     };
-    let note = Note::new(msg!("No changes made: {}", why), [advice]);
+    let what = msg!("No changes made: {}", why);
     if context.asked_by.is_none() {
-        return Err(Failure::of_note(Exit::Refused, note));
+        return Err(Failure::new(Exit::Refused, what).with_advice(advice));
     }
     // Another host has asked, and the person reads this there. So the advice names this host.
     let us = hostname::host(context.system)?;
-    let advice = note.advice.into_iter().map(|advice| advice.on(&us));
-    Err(Failure::with_subject(
-        Exit::Refused,
-        &us,
-        Note::new(note.what, advice),
-    ))
+    let note = Note::new(what, [advice.on(&us)]);
+    Err(Failure::with_subject(Exit::Refused, &us, note))
 }
 
 /// Ends a `reverse` early if the domU is here: with success if it runs here as it should, and with
@@ -56,16 +46,14 @@ pub(crate) fn refuse_in_maintenance_or_shutdown(context: Context<'_>) -> Result<
 pub(super) fn exit_if_already_here(
     context: Context<'_>,
     here: &DomuSnapshot,
-) -> Result<Option<Exit>, Failure> {
+) -> CommandResult<Option<Exit>> {
     let domu = &here.domu;
     if let Some(failure) = session::failure_if_being_received(here) {
         return Err(failure);
     }
-    let entry = here.state_entry.as_ref();
-    if let Some(entry) = entry.filter(|entry| entry.is_unfinished()) {
+    if let Some(entry) = here.entry_to_recover() {
         return Err(session::unfinished_migration_failure(entry, Some(here)));
     }
-    let entry_in_state = |state| entry.filter(|entry| entry.state == state);
     if here.domains.is_empty() {
         return Ok(None);
     }
@@ -73,12 +61,14 @@ pub(super) fn exit_if_already_here(
     // not have the domU on another host.
     if here.running_domain().is_none()
         || here.domains.len() > 1
-        || entry_in_state(MigrationState::Away).is_some()
+        || here.entry_state() == Some(MigrationState::Away)
     {
         let text = msg!("{}: {}", here.host, here.describe_domains());
         return Err(Failure::new(Exit::Refused, text).with_advice(Advice::recover(domu)));
     }
-    if let Some(entry) = entry_in_state(MigrationState::Visiting) {
+    if let Some(entry) = &here.state_entry
+        && here.is_visiting()
+    {
         let home = entry.home.as_ref().unwrap_or(&entry.host);
         let text = msg!("{} is visiting; its home is {}.", domu, home);
         let advice = fleet::advice_at_home(context, domu, home, OwnCommand::Reverse(domu).as_fix());
@@ -178,10 +168,10 @@ pub(crate) fn not_running_failure(here: &DomuSnapshot, there: &DomuSnapshot) -> 
 /// Whether the domU was migrated to that host, and has stopped or is paused there. `migrate` and
 /// `recover` then have nothing to do, and only report [`not_running_failure`].
 pub(crate) fn has_ended_away(here: &DomuSnapshot, there: &DomuSnapshot) -> bool {
-    let Some(entry) = &here.state_entry else {
+    let Some(entry) = here.entry_with(&there.host) else {
         return false;
     };
-    let is_away_there = entry.state == MigrationState::Away && entry.host.same_host(&there.host);
+    let is_away_there = entry.state == MigrationState::Away;
     // Otherwise `recover` has options to restore, or a domain to look after.
     let has_left_nothing = entry.resources_to_restore.is_empty() && here.domains.is_empty();
     // A domU that has migrated on from there may well run on a third host.

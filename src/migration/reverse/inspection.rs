@@ -42,7 +42,7 @@ pub(super) fn inspect_while_asking<'a>(
     Option<PeerInspection<'a>>,
 ) {
     let (context, us, domu) = (session.context, session.us.clone(), session.domu.clone());
-    let has_key = session.has_key();
+    let has_key = session.has_key;
     let away_on = state_file::read(context.system, &us)
         .ok()
         .and_then(|file| file.state_entry(&domu).cloned())
@@ -92,18 +92,16 @@ pub(super) fn hosts_to_ask(
         (None, None) => return Err(failure_without_entries(context, host_state, domu)),
     };
     // A table entry that names this host was copied from the home. Only its first host is tested.
-    if hosts[0].same_host(us) {
-        return Err(failure_with_copied_entry(context, domu));
+    // Only the other hosts can tell whether it is a copy or a mistake.
+    if hosts[0] == *us {
+        let redirect = fleet::redirect_to_right_host(context, domu);
+        return Err(redirect.unwrap_or_else(|| failure_with_copied_entry(domu)));
     }
     Ok(hosts)
 }
 
-/// The failure for a domU whose table entry names this host. Only the other hosts can tell whether
-/// the entry is a copy or a mistake.
-fn failure_with_copied_entry(context: Context<'_>, domu: &DomuName) -> Failure {
-    if let Some(failure) = fleet::redirect_to_right_host(context, domu) {
-        return failure;
-    }
+/// The failure for a domU whose table entry names this host.
+fn failure_with_copied_entry(domu: &DomuName) -> Failure {
     let text = msg!(
         "The entry of {} names this host, so its home is not here.",
         domu

@@ -23,10 +23,9 @@ use crate::cli::common::Verbosity;
 use crate::core::migration::{Migration, precheck};
 use crate::core::report::check::Check;
 use crate::core::report::exit::{CommandResult, Exit, Failure};
-use crate::core::report::names::{DomuName, HostName};
+use crate::core::report::names::DomuName;
 use crate::core::snapshot::{DomuSnapshot, ignored_checks};
 use crate::core::stored::history::Operation;
-use crate::core::stored::state_file::Moment;
 use crate::host::context::Context;
 use crate::host::observe::inspect::{HostState, SnapshotPurpose};
 use crate::host::observe::{conflicts, details, hostname};
@@ -75,19 +74,13 @@ pub(crate) fn run(context: Context<'_>, domu: &DomuName) -> CommandResult {
     }
 
     let ignored = ignored_checks(&here, Some(there), &flags.ignore);
-    let facts = ReverseFacts {
-        us,
-        host_state: &host_state,
-        here: &here,
-        ignored: &ignored,
-    };
     let exit = if flags.cold {
-        fetch_cold(context, &session, &found, &facts)?
+        fetch_cold(&session, &found, &host_state, &ignored)?
     } else {
-        fetch_live(context, &mut session, &found, &facts)?
+        fetch_live(&mut session, &found, &host_state, &here, &ignored)?
     };
     if exit == Exit::Done && !flags.dry_run {
-        after_arrival::update_files(context, &mut session, &found, &here);
+        after_arrival::update_files(&mut session, &found, &here);
     }
     Ok(exit)
 }
@@ -95,15 +88,6 @@ pub(crate) fn run(context: Context<'_>, domu: &DomuName) -> CommandResult {
 /// Runs `reverse DOMU` without options, as a part of another command.
 pub(crate) fn without_options(context: Context<'_>, domu: &DomuName) -> CommandResult {
     verbosity::run_with(context, Verbosity::default(), &|context| run(context, domu))
-}
-
-/// What this host knows when it begins to fetch the domU.
-struct ReverseFacts<'a> {
-    us: &'a HostName,
-    host_state: &'a HostState,
-    here: &'a DomuSnapshot,
-    /// The checks that are not to prevent the migration.
-    ignored: &'a [Check],
 }
 
 /// Whether this host checks a live migration itself. Usually the peer does that when it is asked to
@@ -115,42 +99,39 @@ fn is_checked_here(context: Context<'_>, there: &DomuSnapshot) -> bool {
 
 /// Checks the cold move to this host and does it. With `--dry-run` it only prints the steps.
 fn fetch_cold(
-    context: Context<'_>,
     session: &Session<'_>,
     found: &DomuSearchResult<'_>,
-    facts: &ReverseFacts<'_>,
+    host_state: &HostState,
+    ignored: &[Check],
 ) -> CommandResult {
-    let ignored = facts.ignored;
-    let (source, target) = source_and_target(context, facts.host_state, found)?;
-    let migration = migration_to_this_host(context, &source, facts.us);
+    let context = session.context;
+    let (source, target, migration) = migration_to_check(context, host_state, found)?;
     if context.migrate_flags.dry_run {
         return checks::dry_run(context, &source, Some(&target), &migration, ignored);
     }
     checks::check(context, &source, Some(&target), &migration, ignored)?;
     let exit = cold::fetch(session, &found.peer, &source, &target, &migration)?;
-    // A third host that is declared dead counts as dead only while DRBD's bitmap UUID for it proves
-    // that it has stayed away. The promotion here, or a resync, can rewrite that UUID, so the proof
-    // is renewed. A live migration leaves this to its source.
+    // A live migration leaves this to its source.
     replicas::renew_absence_proofs(context.system, &target);
     Ok(exit)
 }
 
 /// Has the peer migrate the domU live to this host. With `--dry-run` it only prints the steps.
 fn fetch_live(
-    context: Context<'_>,
     session: &mut Session<'_>,
     found: &DomuSearchResult<'_>,
-    facts: &ReverseFacts<'_>,
+    host_state: &HostState,
+    here: &DomuSnapshot,
+    ignored: &[Check],
 ) -> CommandResult {
-    let (us, host_state) = (facts.us, facts.host_state);
-    let (domu, there) = (&facts.here.domu, &found.there);
-    let words = peer_options::write(context, host_state, there, facts.ignored);
+    let (context, us, domu, there) = (session.context, &here.host, &here.domu, &found.there);
+    let words = peer_options::write(context, host_state, there, ignored);
     if is_checked_here(context, there) {
         // The options are read as the peer will read them.
         let (options, sent) = peer_options::read(there.toolstack, &words)
             .map_err(|bad| Failure::new(Exit::Usage, bad.to_string()))?;
-        let (source, target) = source_and_target(context, host_state, found)?;
-        let migration = migration_to_this_host(context, &source, us).with_options(&options);
+        let (source, target, migration) = migration_to_check(context, host_state, found)?;
+        let migration = migration.with_options(&options);
         if context.migrate_flags.dry_run {
             return checks::dry_run(context, &source, Some(&target), &migration, &sent.ignore);
         }
@@ -164,25 +145,17 @@ fn fetch_live(
     let mut recording = HistoryRecorder::begin(context, Operation::Reverse, domu)
         .with_source(&there.host)
         .with_target(us);
-    let fetched = fetch::fetch_live(session, facts.here, found, &words, &mut recording);
+    let fetched = fetch::fetch_live(session, here, found, &words, &mut recording);
     recording.end_with(fetched)
 }
 
-/// The migration by which this host, `us`, fetches the domU.
-fn migration_to_this_host(context: Context<'_>, source: &DomuSnapshot, us: &HostName) -> Migration {
-    let is_reverse = true;
-    let transfer = context.migrate_flags.transfer();
-    let now = Moment::from(context.system.now());
-    Migration::planned(source, us, is_reverse, transfer, now)
-}
-
-/// The snapshots of the source and the target for checking the migration to this host. The target's
-/// is a new, full one, which also has the resources that the domU uses on the source.
-fn source_and_target(
+/// The migration to this host, after the snapshots of its source and its target. The target's is a
+/// new, full one, which also has the resources that the domU uses on the source.
+fn migration_to_check(
     context: Context<'_>,
     host_state: &HostState,
     found: &DomuSearchResult<'_>,
-) -> CommandResult<(DomuSnapshot, DomuSnapshot)> {
+) -> CommandResult<(DomuSnapshot, DomuSnapshot, Migration)> {
     let (system, mut source) = (context.system, found.there.clone());
     let resources: Vec<_> = source.resources().cloned().collect();
     let mut target =
@@ -190,12 +163,9 @@ fn source_and_target(
     // This process holds the domU's lock itself, which must not count as an objection.
     target.domu_lock_holder = None;
     // The checks also need details that no snapshot has, such as the CPUID.
-    details::inquire_for_migration(
-        system,
-        &host_state.host,
-        &found.peer,
-        &mut source,
-        &mut target,
-    );
-    Ok((source, target))
+    let us = &host_state.host;
+    details::inquire_for_migration(system, us, &found.peer, &mut source, &mut target);
+    let (is_reverse, transfer) = (true, context.migrate_flags.transfer());
+    let migration = Migration::planned(&source, us, is_reverse, transfer, system.now().into());
+    Ok((source, target, migration))
 }

@@ -13,8 +13,7 @@
 mod live;
 
 use crate::core::config::migrate_options::{BadOption, CheckedOptions};
-use crate::core::fleet::Namesake;
-use crate::core::fleet::running_twice_warning;
+use crate::core::fleet::{Namesake, running_twice_warning};
 use crate::core::migration::{Migration, Transfer, precheck};
 use crate::core::report::check::Check;
 use crate::core::report::exit::{CommandResult, Exit, Failure};
@@ -76,7 +75,7 @@ pub(super) fn start_session_to<'a>(
     domu: &DomuName,
     to: &HostName,
 ) -> CommandResult<Session<'a>> {
-    if to.same_host(us) {
+    if to == us {
         let this_host = precheck::target_is_this_host(to);
         return Err(checks::refusal(context, domu, to, &[this_host]));
     }
@@ -147,14 +146,12 @@ pub(super) fn send_inspected(
     // A cold move needs the target's snapshot. Without a migration key, the checks have refused it.
     if let (Transfer::Cold, Some(there)) = (migration.transfer, &there) {
         let moved = cold::send(&mut session, &here, there, &migration);
-        // If a third host with the disks was declared dead, DRBD's bitmap UUID proves that it has
-        // stayed away. A promotion or a resync can rewrite that UUID, so the proof is renewed.
         replicas::renew_absence_proofs(context.system, &here);
         return moved;
     }
     events::emit_begin(context, &here, to);
     if let Some(there) = &mut there {
-        send_config_to_target(context, &here, there, to, ignored)?;
+        send_config_to_target(context, &here, there, to)?;
     }
     live::send(&mut session, &here, there.as_ref(), &migration, options)
 }
@@ -195,7 +192,6 @@ fn send_config_to_target(
     here: &DomuSnapshot,
     there: &mut DomuSnapshot,
     to: &HostName,
-    ignored: &[Check],
 ) -> CommandResult<()> {
     if standby::configs::send(context.system, here, there).is_ok() {
         return Ok(());
@@ -205,7 +201,7 @@ fn send_config_to_target(
         return Ok(());
     };
     // `--ignore` may be on the command line, or in the table entry of either host.
-    if ignored_checks(here, Some(&*there), ignored).contains(&Check::Config) {
+    if ignored_checks(here, Some(there), &context.migrate_flags.ignore).contains(&Check::Config) {
         return Ok(());
     }
     let missing = [precheck::no_config_objection(here, config_here, to)];
@@ -251,10 +247,8 @@ pub(crate) fn planned_migration(
     // A target that wants the domU back with `reverse` has the state entry `Returning`. If it
     // cannot be inspected, the test is whether the request has come from there.
     let is_reverse = match there {
-        Some(there) => there.state_entry.as_ref().is_some_and(|entry| {
-            entry.state == MigrationState::Returning && entry.host.same_host(&here.host)
-        }),
-        None => context.asked_by.is_some_and(|asker| asker.same_host(to)),
+        Some(there) => there.state_with(&here.host) == Some(MigrationState::Returning),
+        None => context.asked_by == Some(to),
     };
     let now = Moment::from(context.system.now());
     let transfer = context.migrate_flags.transfer();

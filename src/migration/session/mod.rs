@@ -57,7 +57,7 @@ pub(crate) struct Session<'a> {
     /// key it stays `None`.
     pub peer: Option<RemoteHost<'a>>,
     /// This host has a migration key.
-    has_key: bool,
+    pub has_key: bool,
 
     // What the inspections of this host have left for later.
     /// The resources that the snapshots of both hosts have to show. [`Session::snapshot_from`] adds
@@ -111,10 +111,6 @@ impl<'a> Session<'a> {
             has_warned_of_lost_peer: Cell::new(false),
             _lock: lock,
         })
-    }
-
-    pub(crate) fn has_key(&self) -> bool {
-        self.has_key
     }
 
     /// Sets the peer. Without a migration key there is none, and only this host can be inspected.

@@ -27,7 +27,14 @@ impl Session<'_> {
             // This is not `Exit::Failed`, because `--wait` would then try again, and find nothing
             // left to migrate.
             exit = Exit::Undecided;
-            self.warn_that_target_may_reboot(migration);
+            let (domu, us, to) = (&self.domu, &self.us, &migration.to);
+            let text = msg!(
+                "{} has just been emptied too, and may reboot with {}.",
+                to,
+                domu
+            );
+            self.context.err(text);
+            self.print_advice(&OwnCommand::Migrate { domu, to: us }.as_fix().on(to));
         }
         if let Some(why) = &settlement.step_error {
             exit = exit.max(Exit::Failed);
@@ -91,17 +98,6 @@ impl Session<'_> {
         migration.is_typed_migrate_all
             && matches!(outcome, Outcome::Arrived(_))
             && target.is_some_and(|target| target.was_just_emptied)
-    }
-
-    /// Warns of such a target, and gives the command that brings the domU back.
-    fn warn_that_target_may_reboot(&self, migration: &Migration) {
-        let (context, domu, us, to) = (self.context, &self.domu, &self.us, &migration.to);
-        context.err(msg!(
-            "{} has just been emptied too, and may reboot with {}.",
-            to,
-            domu
-        ));
-        self.print_advice(&OwnCommand::Migrate { domu, to: us }.as_fix().on(to));
     }
 
     /// Prints the advice of the last decision, and whether to run `recover`.

@@ -15,9 +15,9 @@ use crate::core::migration::outcome::{self, Outcome, PeerView, Settlement};
 use crate::core::migration::split_brain::is_connected;
 use crate::core::migration::{Migration, Transfer};
 use crate::core::report::advice::Advice;
-use crate::core::report::exit::Failure;
+use crate::core::report::exit::CommandResult;
 use crate::core::report::message::Message;
-use crate::core::report::names::{HostName, join, unique};
+use crate::core::report::names::{join, unique};
 use crate::core::snapshot::{DomainNameKind, DomuSnapshot};
 use crate::core::stored::state_file::Moment;
 use crate::host::peers::roles;
@@ -27,6 +27,9 @@ use crate::peer::{PeerError, PeerFault, RemoteHost};
 use crate::system::SleepEnd;
 use std::ops::ControlFlow;
 use std::time::Duration;
+
+/// The time between two inspections while the loop waits.
+const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How long a wait may last before it is announced.
 const ANNOUNCE_WAIT_AFTER: Duration = Duration::from_secs(2);
@@ -60,13 +63,19 @@ struct ReasonToWait {
 
 impl Session<'_> {
     /// Inspects both hosts, decides, does the steps, and starts again, until nothing is left to do
-    /// or to wait for. `success_reported`: `xl` has said that the target reported success.
-    pub(crate) fn settle(
-        &mut self,
-        migration: &Migration,
-        success_reported: bool,
-    ) -> Result<Settlement, Failure> {
-        let mut settle_loop = SettleLoop::new(self, migration, success_reported);
+    /// or to wait for.
+    pub(crate) fn settle(&mut self, migration: &Migration) -> CommandResult<Settlement> {
+        let mut settle_loop = SettleLoop {
+            migration: migration.clone(),
+            start: self.context.system.clock(),
+            was_signalled_before: self.context.should_stop(),
+            session: self,
+            is_placement_saved: false,
+            attempts: 0,
+            failures_in_a_row: 0,
+            step_error: None,
+            announced_wait: Message::default(),
+        };
         let mut settlement = settle_loop.run()?;
         settlement.step_error = settle_loop.step_error;
         // If the domU was taken over from a dead home, the record of that has to move with it. The
@@ -82,22 +91,19 @@ impl Session<'_> {
     ///
     /// Returns the snapshots that both hosts take afterwards, or `None` if the shortcut was not
     /// taken.
-    fn finish_on_target(
-        &mut self,
-        migration: &Migration,
-    ) -> Result<Option<BothSnapshots>, Failure> {
+    fn finish_on_target(&mut self, migration: &Migration) -> CommandResult<Option<BothSnapshots>> {
         // A cold move has no dual-primary mode to end, and without a key the target cannot be
         // asked.
-        let Some(peer) = self
-            .peer
-            .as_ref()
-            .filter(|_| migration.transfer == Transfer::Live)
-        else {
+        let is_live_success = migration.success_reported && migration.transfer == Transfer::Live;
+        let Some(peer) = self.peer.as_ref().filter(|_| is_live_success) else {
             return Ok(None);
         };
-        if let Some(entry) = migration.entry_when_success_reported(&self.domu) {
-            let step = Step::here(Action::WriteStateEntry(entry));
-            if self.execute(&migration.to, &[step]).is_err() {
+        let arrived = migration.entry_when_arrived(&self.domu);
+        let unrestored = migration.affected_resources.clone();
+        // A domU that has gone home leaves no entry here, unless options have to be restored.
+        if arrived.is_some() || !unrestored.is_empty() {
+            let entry = migration.interim_entry(&self.domu, arrived, unrestored);
+            if self.set_entry(Some(entry)).is_err() {
                 // This is only a shortcut. The loop will find out what is left to do.
                 return Ok(None);
             }
@@ -143,7 +149,6 @@ struct SettleLoop<'s, 'a> {
     session: &'s mut Session<'a>,
     /// The migration, with what the loop has seen and tried so far.
     migration: Migration,
-    success_reported: bool,
     /// When the loop began. All limits count from then.
     start: Duration,
     /// SIGINT or SIGTERM came before the loop began. The loop runs all the same, because it has to
@@ -160,31 +165,11 @@ struct SettleLoop<'s, 'a> {
     announced_wait: Message,
 }
 
-impl<'s, 'a> SettleLoop<'s, 'a> {
-    fn new(session: &'s mut Session<'a>, migration: &Migration, success_reported: bool) -> Self {
-        let context = session.context;
-        SettleLoop {
-            session,
-            migration: migration.clone(),
-            success_reported,
-            start: context.system.clock(),
-            was_signalled_before: context.should_stop(),
-            is_placement_saved: false,
-            attempts: 0,
-            failures_in_a_row: 0,
-            step_error: None,
-            announced_wait: Message::default(),
-        }
-    }
-
+impl SettleLoop<'_, '_> {
     /// Runs the loop, and returns its last decision.
-    fn run(&mut self) -> Result<Settlement, Failure> {
+    fn run(&mut self) -> CommandResult<Settlement> {
         let system = self.session.context.system;
-        let mut first_snapshots = if self.success_reported {
-            self.session.finish_on_target(&self.migration)?
-        } else {
-            None
-        };
+        let mut first_snapshots = self.session.finish_on_target(&self.migration)?;
         loop {
             let (here, there) = match first_snapshots.take() {
                 Some(snapshots) => snapshots,
@@ -193,8 +178,11 @@ impl<'s, 'a> SettleLoop<'s, 'a> {
             self.session.last_peer_snapshot = there.clone().and_then(Result::ok);
             let waited = system.clock().saturating_sub(self.start);
             // A domain without a name may be this domU, so nothing is decided while there is one.
-            if waited < NAMELESS_DOMAIN_LIMIT && has_nameless_domain(&here, &there) {
-                system.sleep_uninterrupted(Duration::from_secs(1));
+            let is_nameless_there = matches!(&there, Some(Ok(it)) if it.nameless_domain_count > 0);
+            if waited < NAMELESS_DOMAIN_LIMIT
+                && (here.nameless_domain_count > 0 || is_nameless_there)
+            {
+                system.sleep_uninterrupted(LOOK_INTERVAL);
                 continue;
             }
 
@@ -202,7 +190,8 @@ impl<'s, 'a> SettleLoop<'s, 'a> {
             if matches!(settlement.outcome, Outcome::Arrived(_)) {
                 roles::note_of_domu(system, &here);
             }
-            let is_peer_temporarily_unreachable = is_temporarily_unreachable(&there);
+            let is_peer_temporarily_unreachable =
+                matches!(&there, Some(Err(error)) if error.is_transient());
             if is_peer_temporarily_unreachable {
                 // If a step has failed, that is probably why. So its error is not reported.
                 self.step_error = None;
@@ -232,21 +221,13 @@ impl<'s, 'a> SettleLoop<'s, 'a> {
             if waited >= ANNOUNCE_WAIT_AFTER {
                 self.announce_wait(wait, is_peer_temporarily_unreachable);
             }
-            if self.pause() == SleepEnd::Interrupted {
+            // A signal ends the loop, unless one had come before the loop began.
+            if self.was_signalled_before {
+                system.sleep_uninterrupted(LOOK_INTERVAL);
+            } else if self.session.context.sleep(LOOK_INTERVAL) == SleepEnd::Interrupted {
                 return Ok(settlement);
             }
         }
-    }
-
-    /// Sleeps until the next inspection. A signal interrupts that, and so ends the loop, unless one
-    /// had come before the loop began.
-    fn pause(&self) -> SleepEnd {
-        let context = self.session.context;
-        if self.was_signalled_before {
-            context.system.sleep_uninterrupted(Duration::from_secs(1));
-            return SleepEnd::Elapsed;
-        }
-        context.sleep(Duration::from_secs(1))
     }
 
     /// Decides from the snapshots. If that settles where the domU runs, and the peer has answered,
@@ -266,7 +247,7 @@ impl<'s, 'a> SettleLoop<'s, 'a> {
         self.migration.was_suspended |=
             migrated_away.is_some_and(|snapshot| snapshot.domain.state.is_suspended());
         self.migration.now = Moment::from(self.session.context.system.now());
-        let settlement = decide(here, there, &self.migration, self.success_reported);
+        let settlement = decide(here, there, &self.migration);
         if !self.is_placement_saved
             && let Some(Ok(there)) = there
         {
@@ -314,7 +295,12 @@ impl<'s, 'a> SettleLoop<'s, 'a> {
         let session = &*self.session;
         self.attempts += 1;
         if self.attempts > MAX_ATTEMPTS {
-            self.step_error = Some(no_progress(&self.migration.to));
+            // What this host cannot finish, the peer's `recover` may.
+            self.step_error = Some(msg!(
+                "no progress after {} attempts. Please report this, and run recover on {}",
+                MAX_ATTEMPTS,
+                self.migration.to
+            ));
             return ControlFlow::Break(());
         }
         match session.execute(&self.migration.to, &settlement.steps) {
@@ -374,24 +360,9 @@ fn note_steps_tried(migration: &mut Migration, steps: &[Step]) {
     }
 }
 
-fn is_temporarily_unreachable(there: &PeerInspectionResult) -> bool {
-    matches!(there, Some(Err(error)) if error.is_transient())
-}
-
-/// Whether `xl list` shows a domain without a name on either host.
-fn has_nameless_domain(here: &DomuSnapshot, there: &PeerInspectionResult) -> bool {
-    here.nameless_domain_count > 0
-        || matches!(there, Some(Ok(there)) if there.nameless_domain_count > 0)
-}
-
 /// The decision from both snapshots. If anything is left to do and the peer could not be inspected,
 /// the first advice says how to reach it.
-fn decide(
-    here: &DomuSnapshot,
-    there: &PeerInspectionResult,
-    migration: &Migration,
-    success_reported: bool,
-) -> Settlement {
+fn decide(here: &DomuSnapshot, there: &PeerInspectionResult, migration: &Migration) -> Settlement {
     let error = there.as_ref().and_then(|there| there.as_ref().err());
     let reason = error.map(PeerError::message).unwrap_or_default();
     let peer = match there {
@@ -399,7 +370,7 @@ fn decide(
         Some(Err(_)) => PeerView::Unavailable(&reason),
         None => PeerView::NoMigrationKey,
     };
-    let mut settlement = outcome::settle(here, peer, migration, success_reported);
+    let mut settlement = outcome::settle(here, peer, migration);
     let is_anything_left = !settlement.pending.is_empty() || !settlement.advice.is_empty();
     if let Some(advice) = error.and_then(|error| error.advice.clone())
         && is_anything_left
@@ -414,14 +385,4 @@ fn decide(
         settlement.advice.push(later);
     }
     settlement
-}
-
-/// The message for a cleanup that makes no progress. What this host cannot finish, the peer's
-/// `recover` may.
-fn no_progress(peer: &HostName) -> Message {
-    msg!(
-        "no progress after {} attempts. Please report this, and run recover on {}",
-        MAX_ATTEMPTS,
-        peer
-    )
 }

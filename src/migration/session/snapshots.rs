@@ -12,7 +12,7 @@ use super::{BothSnapshots, DEAD_PEER_LIMIT, Session};
 use crate::core::migration::by_hand::recover_afterwards;
 use crate::core::migration::split_brain::{is_connected, is_standalone};
 use crate::core::report::advice::Advice;
-use crate::core::report::exit::{Exit, Failure};
+use crate::core::report::exit::{CommandResult, Exit, Failure};
 use crate::core::report::names::{DomuName, HostName, ResourceName, add_missing};
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::host::observe::inspect::{
@@ -30,13 +30,13 @@ const SSH_CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl<'a> Session<'a> {
     /// Inspects the domU on this host. The session remembers what it has seen, for its later steps.
-    pub(crate) fn inspect_here(&mut self) -> Result<DomuSnapshot, Failure> {
+    pub(crate) fn inspect_here(&mut self) -> CommandResult<DomuSnapshot> {
         let host_state = self.read_host_state(HostStateCache::inspect)?;
         self.snapshot_from(&host_state)
     }
 
     /// Like `inspect_here`, but without disks, DRBD options and config, which is quicker.
-    pub(crate) fn inspect_domains(&mut self) -> Result<DomuSnapshot, Failure> {
+    pub(crate) fn inspect_domains(&mut self) -> CommandResult<DomuSnapshot> {
         let host_state = self.read_host_state(HostStateCache::inspect_without_drbd_options)?;
         Ok(self.domains_snapshot_from(&host_state))
     }
@@ -46,7 +46,7 @@ impl<'a> Session<'a> {
     fn read_host_state(
         &mut self,
         read_with_cache: fn(HostStateCache, &dyn System) -> Result<HostState, InspectError>,
-    ) -> Result<HostState, Failure> {
+    ) -> CommandResult<HostState> {
         let (system, toolstack) = (self.context.system, self.context.toolstack);
         let host_state = match self.known_host.take() {
             Some(cache) => read_with_cache(cache, system),
@@ -57,17 +57,10 @@ impl<'a> Session<'a> {
 
     /// Makes the domU's snapshot from a state of this host that has just been read, and remembers
     /// what the later inspections and steps can use.
-    pub(crate) fn snapshot_from(
-        &mut self,
-        host_state: &HostState,
-    ) -> Result<DomuSnapshot, Failure> {
+    pub(crate) fn snapshot_from(&mut self, host_state: &HostState) -> CommandResult<DomuSnapshot> {
         let system = self.context.system;
-        let here = host_state.snapshot(
-            system,
-            &self.domu,
-            &self.resources,
-            SnapshotPurpose::Sending,
-        );
+        let purpose = SnapshotPurpose::Sending;
+        let here = host_state.snapshot(system, &self.domu, &self.resources, purpose);
         self.known_host = Some(host_state.to_cache_with_drbd_conf());
         self.drbd = Some(host_state.drbd.clone());
         let here = here.map_err(|error| self.inspection_failure(error))?;
@@ -108,12 +101,12 @@ impl<'a> Session<'a> {
         let drbd = self.drbd.as_ref();
         let observed = drbd.and_then(|drbd| drbd.query_replicas(self.context.system).ok());
         let observed = observed.unwrap_or_default();
-        let mut resources = self.resources.iter();
-        resources.all(|name| {
+        let is_connected = |name: &ResourceName| {
             observed
                 .iter()
-                .any(|r| r.resource == *name && r.is_connected())
-        })
+                .any(|it| it.resource == *name && it.is_connected())
+        };
+        self.resources.iter().all(is_connected)
     }
 
     /// Inspects the domU on the peer. `None` without a migration key.
@@ -126,20 +119,16 @@ impl<'a> Session<'a> {
     }
 
     /// Inspects the domU on both hosts at the same time.
-    pub(crate) fn inspect_both(&mut self) -> Result<BothSnapshots, Failure> {
-        let (here, there) = self.inspect_here_while(RemoteHost::inspect_while)?;
+    pub(crate) fn inspect_both(&mut self) -> CommandResult<BothSnapshots> {
+        let (here, mut there) = self.inspect_here_while(RemoteHost::inspect_while)?;
         // The peer was asked before the resources here were known, so it has shown only those of
         // its own config. If one is missing, it is asked again.
-        let lacks_one = |there: &DomuSnapshot| {
-            let mut resources = here.resources();
-            resources.any(|name| there.replica(name).is_none())
-        };
-        let is_partial = matches!(&there, Some(Ok(there)) if lacks_one(there));
-        Ok(if is_partial {
-            (here, self.inspect_peer())
-        } else {
-            (here, there)
-        })
+        if let Some(Ok(first)) = &there
+            && here.resources().any(|name| first.replica(name).is_none())
+        {
+            there = self.inspect_peer();
+        }
+        Ok((here, there))
     }
 
     /// Inspects the domU on this host while the peer answers a request, to save time.
@@ -154,7 +143,7 @@ impl<'a> Session<'a> {
             &[ResourceName],
             &mut dyn FnMut(),
         ) -> Result<DomuSnapshot, PeerError>,
-    ) -> Result<BothSnapshots, Failure> {
+    ) -> CommandResult<BothSnapshots> {
         // The peer is taken out for the time of the request, because `inspect_here` borrows all of
         // `self`.
         let Some(peer) = self.peer.take() else {

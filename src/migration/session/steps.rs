@@ -2,8 +2,11 @@
 
 use super::Session;
 use crate::core::action::{Action, Side, Step};
+use crate::core::report::advice::Advice;
+use crate::core::report::exit::{CommandResult, failed};
 use crate::core::report::message::Message;
 use crate::core::report::names::HostName;
+use crate::core::stored::state_file::StateEntry;
 use crate::host::act::actions::{self, ActionContext};
 use crate::msg;
 
@@ -28,6 +31,22 @@ impl Session<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Replaces the domU's entry in the state file here. `None` removes it.
+    pub(crate) fn set_entry(&self, entry: Option<StateEntry>) -> CommandResult<()> {
+        let action = entry.map_or(Action::RemoveStateEntry, Action::WriteStateEntry);
+        self.execute(&self.us, &[Step::here(action)])
+            .map_err(failed)
+    }
+
+    /// Has `host` end its entry of a visit that is over, or of a domU that it has forwarded. The
+    /// error says what is left to do.
+    pub(crate) fn end_visit_on(&mut self, host: &HostName) -> Result<(), Message> {
+        self.connect_peer(host);
+        let ended = self.execute(host, &[Step::there(Action::EndArrivalOrVisit)]);
+        let recover = Advice::recover(&self.domu).on(host);
+        ended.map_err(|why| msg!("Cleanup pending: {}\n  {}", why, recover))
     }
 
     fn act_here(&self, action: &Action, peer: &HostName) -> Result<(), Message> {

@@ -8,14 +8,14 @@
 //! keep its pause short.
 
 mod monitor;
-mod progress_lines;
 
-use crate::core::action::{Action, ReceiveChecks, Step};
+use crate::core::action::{Action, ReceiveChecks};
 use crate::core::config::migrate_options::CheckedOptions;
 use crate::core::config::settings::SettingsFile;
-use crate::core::migration::Migration;
+use crate::core::migration::{Migration, plan};
 use crate::core::pause::MaxPause;
 use crate::core::report::message::Message;
+use crate::core::report::names::HostName;
 use crate::core::report::xen::Toolstack;
 use crate::core::snapshot::DomuSnapshot;
 use crate::host::act::hotplug_tasks;
@@ -47,29 +47,26 @@ const QUEUE_LIMIT: Duration = Duration::from_hours(4);
 /// guest. Without `xl`, the guest would stay suspended.
 const SUSPEND_LIMIT: Duration = Duration::from_secs(140);
 
-/// One live migration, as it was planned and asked for.
-pub(crate) struct LiveTransfer<'o> {
-    pub migration: &'o Migration,
-    pub plan: &'o [Step],
-    /// The target's processor has instructions for AES.
-    pub target_has_aes: bool,
-    /// The `--max-pause` of the domU's entry on the target, which holds in both directions.
-    pub max_pause_there: Option<MaxPause>,
-    pub options: &'o CheckedOptions,
-}
-
-/// Does the steps of the plan, the last of which is `xl migrate` or `xm migrate`. Returns whether
-/// that has printed that it succeeded, which settling the migration takes into account. Where the
-/// domU is after a failure, only an inspection of both hosts can tell.
+/// Plans the migration and does its steps, the last of which is `xl migrate` or `xm migrate`.
+/// Returns whether that has printed that it succeeded, which settling the migration takes into
+/// account. Where the domU is after a failure, only an inspection of both hosts can tell.
 pub(crate) fn run<'a>(
     session: &Session<'a>,
     here: &DomuSnapshot,
-    transfer: &LiveTransfer<'_>,
+    there: Option<&DomuSnapshot>,
+    migration: &Migration,
+    options: &CheckedOptions,
     progress: &mut Progress<'a>,
 ) -> Result<bool, TransferFailure> {
-    let (context, to) = (session.context, &transfer.migration.to);
+    let (context, to) = (session.context, &migration.to);
+    // The target's table entry may limit the pause, too. A target that has asked for the domU has
+    // sent its options with the request, so its table entry is not read.
+    let max_pause_there = there
+        .filter(|_| context.asked_by.is_none())
+        .and_then(|there| pause::max_pause_in_entry(context, there));
+    let plan = plan::plan(here, there, migration);
     // Every plan ends with `SendDomu`, so neither of these two returns is reached.
-    let [before @ .., last] = transfer.plan else {
+    let [before @ .., last] = &plan[..] else {
         return Ok(false);
     };
     let Action::SendDomu(checks) = &last.action else {
@@ -77,15 +74,13 @@ pub(crate) fn run<'a>(
     };
     session.execute(to, before)?;
     if context.should_stop() {
-        return Err(TransferFailure {
-            is_ended_by_us: true,
-            ..TransferFailure::from(why_stopping(context))
-        });
+        let (why, end) = (why_stopping(context), TransferEnd::Aborted);
+        return Err(TransferFailure { why, end });
     }
     context.step(session::step_line(last, &here.host, to));
 
-    let transport = own_transport(session, here, transfer, checks);
-    let call = migrate_call(here, transfer, transport.as_deref());
+    let transport = own_transport(session, here, there, migration, checks, max_pause_there);
+    let call = migrate_call(here, to, &options.words, transport.as_deref());
 
     hotplug_tasks::spawn_demote_after_migration(context, here);
     // A timeout cannot work with `xm`, because xend goes on without it.
@@ -99,7 +94,7 @@ pub(crate) fn run<'a>(
 
     let has_printed_success = xen::is_success(&output.stderr);
     if has_printed_success || output.status == ExitStatus::Exit(0) {
-        monitor.report_figures(transfer.options);
+        monitor.report_figures(options);
         Ok(has_printed_success)
     } else {
         Err(monitor.into_failure(&output))
@@ -113,75 +108,50 @@ pub(crate) fn run<'a>(
 fn own_transport(
     session: &Session<'_>,
     here: &DomuSnapshot,
-    transfer: &LiveTransfer<'_>,
+    there: Option<&DomuSnapshot>,
+    migration: &Migration,
     checks: &ReceiveChecks,
+    max_pause_there: Option<MaxPause>,
 ) -> Option<String> {
-    let context = session.context;
+    let (context, flags) = (session.context, session.context.migrate_flags);
     let settings = settings::read(context, SettingsFile::Migrate);
-    let wire_options = context.migrate_flags.wire.or(settings.wire);
-    let pause_limit = pause_limit(context, here, transfer, settings.max_pause);
-    let is_xl = here.toolstack == Toolstack::Xl;
-    let has_migration_key = session.peer.is_some();
-    if !is_xl || !has_migration_key || transfer.options.has_custom_transport {
-        memory_stream::warn_of_options_needing_our_transport(
-            context,
-            wire_options,
-            pause_limit.is_some(),
-        );
+    let wire_options = flags.wire.or(settings.wire);
+    // The first limit that is set holds. `flags` are from the command line or a peer's request.
+    let in_entries = pause::max_pause_in_entry(context, here).or(max_pause_there);
+    let max_pause = flags.max_pause.or(in_entries).or(settings.max_pause);
+    let pause_limit = max_pause.and_then(|it| TransportPauseLimit::new(context, here, it));
+    if here.toolstack != Toolstack::Xl || !session.has_key || migration.has_custom_transport {
+        let has_limit = pause_limit.is_some();
+        memory_stream::warn_of_options_needing_our_transport(context, wire_options, has_limit);
         return None;
     }
     let transport = XlTransport {
         from: &here.host,
-        to: &transfer.migration.to,
+        to: &migration.to,
         domu: &here.domu,
         checks,
         shared: &here.shared_resources(),
-        target_has_aes: transfer.target_has_aes,
+        target_has_aes: there.is_some_and(|there| there.wire_abilities.aes),
     };
     Some(transport.command_with_pause_limit(context, wire_options, pause_limit))
 }
 
-/// The limit on the guest's pause. `None` if there is none, or the domU has no running domain.
-///
-/// The first limit that is set holds: that of the command line or of a peer's request, of the table
-/// entry here, of the table entry on the target, and of the settings.
-fn pause_limit(
-    context: Context<'_>,
-    here: &DomuSnapshot,
-    transfer: &LiveTransfer<'_>,
-    max_pause_of_settings: Option<MaxPause>,
-) -> Option<TransportPauseLimit> {
-    let max_pause_here = pause::max_pause_in_entry(context, here);
-    let max_pause = context
-        .migrate_flags
-        .max_pause
-        .or(max_pause_here)
-        .or(transfer.max_pause_there)
-        .or(max_pause_of_settings)
-        // `--max-pause 0` overrides the others, and means no limit.
-        .filter(|max_pause| max_pause.limit().is_some())?;
-    let domain = &here.running_domain()?.domain;
-    Some(TransportPauseLimit {
-        max_pause,
-        never_cancel: context.migrate_flags.never_cancel,
-        domid: domain.id,
-        vcpus: domain.vcpus.unwrap_or(1),
-    })
-}
-
 /// The call of `xl migrate` or `xm migrate`, with its time limits and its log. `transport` is our
 /// own command for `xl migrate -s`, if that is used.
-fn migrate_call(here: &DomuSnapshot, transfer: &LiveTransfer<'_>, transport: Option<&str>) -> Call {
-    let (domu, to) = (&here.domu, &transfer.migration.to);
-    let mut call = xen::argv::migrate(here.toolstack, &transfer.options.words, transport, domu, to);
+fn migrate_call(
+    here: &DomuSnapshot,
+    to: &HostName,
+    words: &[String],
+    transport: Option<&str>,
+) -> Call {
+    let domu = &here.domu;
+    let mut call = xen::argv::migrate(here.toolstack, words, transport, domu, to);
     call.silence_limit = Some(STALL_LIMIT);
     call.queue_limit = transport.is_some().then_some(QUEUE_LIMIT);
     // After it has printed that the domU runs on the target, `xl` frees the memory of the old
     // domain. It prints nothing meanwhile, so from that line on a longer limit holds.
-    call.silence_limit_after = Some(early_demotion::silence_limit_while_freeing(
-        here,
-        STALL_LIMIT,
-    ));
+    let while_freeing = early_demotion::silence_limit_while_freeing(here, STALL_LIMIT);
+    call.silence_limit_after = Some(while_freeing);
     // The domU stays locked as long as the command runs, even if this process is killed.
     call.inherited_lock = Some(domu_lock::lock_name(domu));
     call.log_file = Some(format!("/run/xen-migrate/{domu}.log"));
@@ -212,25 +182,32 @@ pub(super) fn timeout_message() -> Message {
 /// A migration that failed, as far as the source can tell.
 pub(crate) struct TransferFailure {
     pub why: Message,
-    /// xen-migrate has ended it, for whatever reason: a signal, the deadline, a lost DRBD
-    /// connection, a refused handover, or one of the reasons of `is_deliberate`.
-    pub is_ended_by_us: bool,
-    /// xen-migrate has ended it for `--max-pause` or `--timeout`, or because the target was asked
-    /// to stop. That is reported as a cancellation, and not as an error. So are a signal and the
-    /// deadline, but they do not set this: the caller sees them in `Context::should_stop`.
-    pub is_deliberate: bool,
-    /// The command has failed by itself, so its log says more.
-    pub has_log: bool,
+    pub end: TransferEnd,
 }
 
-/// `xl migrate` did not start.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum TransferEnd {
+    /// A preparing step has failed, or the command could not be run.
+    NotStarted,
+    /// The command has failed by itself, so its log says more.
+    Failed,
+    /// xen-migrate has ended it for a signal, the deadline, a lost DRBD connection or a refused
+    /// handover.
+    Aborted,
+    /// xen-migrate has ended it for `--max-pause` or `--timeout`, or because the target was asked
+    /// to stop. That is no error.
+    Cancelled,
+}
+
+impl TransferEnd {
+    pub(crate) fn is_by_us(self) -> bool {
+        matches!(self, TransferEnd::Aborted | TransferEnd::Cancelled)
+    }
+}
+
 impl From<Message> for TransferFailure {
     fn from(why: Message) -> Self {
-        TransferFailure {
-            why,
-            is_ended_by_us: false,
-            is_deliberate: false,
-            has_log: false,
-        }
+        let end = TransferEnd::NotStarted;
+        TransferFailure { why, end }
     }
 }

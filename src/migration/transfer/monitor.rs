@@ -11,8 +11,7 @@
 //! guest stays suspended meanwhile. So the monitor ends the transport then. That cannot make the
 //! guest run twice: it is `xl` that resumes it, and only if it has not told the target to start.
 
-use super::progress_lines::ProgressLines;
-use super::{TransferFailure, timeout_message, why_stopping};
+use super::{TransferEnd, TransferFailure, timeout_message, why_stopping};
 use crate::core::config::migrate_options::CheckedOptions;
 use crate::core::drbd::{DrbdVersion, ResourceConfig};
 use crate::core::memory_stream::WireTotals;
@@ -52,7 +51,6 @@ pub(super) struct TransferMonitor<'a, 'p> {
 
     // What is shown to the operator.
     progress: &'p mut Progress<'a>,
-    progress_lines: ProgressLines,
     /// What the transport has reported at the end of the stream.
     totals: Option<WireTotals>,
     /// Measures the guest's pause. If the transport ends the stream for `--max-pause`, this has the
@@ -93,7 +91,6 @@ impl<'a, 'p> TransferMonitor<'a, 'p> {
             here,
             to,
             progress,
-            progress_lines: ProgressLines::default(),
             totals: None,
             pause_watch: PauseWatch::new(context, here),
             cancel_reason: None,
@@ -107,32 +104,22 @@ impl<'a, 'p> TransferMonitor<'a, 'p> {
         }
     }
 
-    /// Runs the command to its end, and removes the progress bar.
+    /// Runs the command to its end, and removes the progress bar. If the target's sshd turns the
+    /// connection away, this waits and runs it again, once for each of the `RETRY_DELAY_SECONDS`.
     pub(super) fn run(&mut self, call: &Call) -> Result<Output, CallError> {
-        let output = self.run_until_let_in(call);
+        let (context, system) = (self.context, self.context.system);
+        let is_turned_away = |output: &Output| xen::was_rejected_by_sshd(&output.stderr);
+        let mut output = system.watch(call, &mut |event| self.on_event(event));
+        for delay in RETRY_DELAY_SECONDS {
+            if !output.as_ref().is_ok_and(is_turned_away)
+                || context.sleep(Duration::from_secs(delay)) != SleepEnd::Elapsed
+            {
+                break;
+            }
+            output = system.watch(call, &mut |event| self.on_event(event));
+        }
         self.progress.clear_bar();
         output
-    }
-
-    /// Runs the command. If the target's sshd turns the connection away, this waits and runs it
-    /// again, once for each of the `RETRY_DELAY_SECONDS`.
-    fn run_until_let_in(&mut self, call: &Call) -> Result<Output, CallError> {
-        let context = self.context;
-        let mut delays = RETRY_DELAY_SECONDS.iter();
-        loop {
-            let system = context.system;
-            let output = system.watch(call, &mut |event| self.on_event(event));
-            let is_turned_away = |output: &Output| xen::was_rejected_by_sshd(&output.stderr);
-            if !output.as_ref().is_ok_and(is_turned_away) {
-                return output;
-            }
-            let Some(delay) = delays.next() else {
-                return output;
-            };
-            if context.sleep(Duration::from_secs(*delay)) != SleepEnd::Elapsed {
-                return output;
-            }
-        }
     }
 
     /// Takes one event of `xl migrate`, and returns whether the migration goes on.
@@ -163,9 +150,9 @@ impl<'a, 'p> TransferMonitor<'a, 'p> {
         match event {
             ProgramEvent::Line(line) if xen::is_handover_line(line) => {
                 // Only the first such line is passed on as an event.
-                if let Some(events) = self.context.events.filter(|_| !self.handed_over) {
+                if !self.handed_over {
                     let domu = self.here.domu.clone();
-                    events(&Event::HandedOver { domu });
+                    self.context.emit(Event::HandedOver { domu });
                 }
                 self.handed_over = true;
             }
@@ -182,10 +169,7 @@ impl<'a, 'p> TransferMonitor<'a, 'p> {
             }
             // The second line of `watch_for_suspend` means that xl has asked the guest to suspend.
             ProgramEvent::CompanionLines(2) => self.pause_watch.on_suspend_request(),
-            ProgramEvent::BytesSent(bytes) => {
-                self.progress_lines
-                    .show(self.context, self.here, self.progress, bytes);
-            }
+            ProgramEvent::BytesSent(bytes) => self.progress.show_sent(self.here, bytes),
             ProgramEvent::CompanionLines(_) | ProgramEvent::Tick => {}
         }
     }
@@ -198,7 +182,8 @@ impl<'a, 'p> TransferMonitor<'a, 'p> {
         if !matches!(event, ProgramEvent::Tick) {
             return None;
         }
-        if self.is_past_timeout() {
+        let until = self.timeout.map(|it| self.progress.copying_since + it);
+        if until.is_some_and(|until| self.context.system.clock() >= until) {
             self.has_timed_out = true;
             return Some(timeout_message());
         }
@@ -244,24 +229,16 @@ impl<'a, 'p> TransferMonitor<'a, 'p> {
         let is_deliberate =
             self.pause_watch.cancel_reason.is_some() || self.has_timed_out || was_stopped_there;
         // After a cancellation xl only reports that its ssh has ended, which is not the reason.
-        let cancel_reason = self.cancel_reason.or(self.pause_watch.cancel_reason);
-        let cancelled = cancel_reason.is_some();
-        let why = cancel_reason.unwrap_or_else(|| {
-            let why = xen::migration_failure_reason(&output.stderr).map(Message::plain);
-            why.unwrap_or_else(|| msg!("{} migrate: {}", here.toolstack, output.status))
-        });
-        TransferFailure {
-            why,
-            is_ended_by_us: cancelled,
-            is_deliberate,
-            has_log: !cancelled,
-        }
-    }
-
-    fn is_past_timeout(&self) -> bool {
-        let now = self.context.system.clock();
-        self.timeout
-            .is_some_and(|timeout| now >= self.progress.copying_since + timeout)
+        let (why, end) = match self.cancel_reason.or(self.pause_watch.cancel_reason) {
+            Some(why) if is_deliberate => (why, TransferEnd::Cancelled),
+            Some(why) => (why, TransferEnd::Aborted),
+            None => {
+                let printed = xen::migration_failure_reason(&output.stderr).map(Message::plain);
+                let status = msg!("{} migrate: {}", here.toolstack, output.status);
+                (printed.unwrap_or(status), TransferEnd::Failed)
+            }
+        };
+        TransferFailure { why, end }
     }
 
     /// The reason to cancel, if DRBD has lost a connection that the migration needs. On the target

@@ -39,7 +39,7 @@ use crate::core::migration::outcome::{Outcome, PeerView, Settlement};
 use crate::core::migration::split_brain::{is_connected, is_either_standalone, is_standalone};
 use crate::core::report::names::ResourceName;
 use crate::core::snapshot::{DomainNameKind, DomainSnapshot, DomuSnapshot};
-use crate::core::stored::state_file::{MigrationState, StateEntry};
+use crate::core::stored::state_file::MigrationState;
 
 /// Adds the cleanup steps to `settlement`. What a person has to do for the cleanup is put before
 /// the advice that `settlement` already has, because DRBD has to be connected before the domU is
@@ -140,10 +140,9 @@ impl Cleanup<'_> {
         // The options are restored on both hosts or on neither.
         let Some(there) = self.there else { return };
         // The peer has the domU in a migration with another host, or is sending it itself.
-        let is_other_migration = |entry: &StateEntry| {
-            !entry.host.same_host(&here.host) || entry.state == MigrationState::Leaving
-        };
-        if there.state_entry.as_ref().is_some_and(is_other_migration) {
+        let is_other_migration = there.entry_with(&here.host).is_none()
+            || there.entry_state() == Some(MigrationState::Leaving);
+        if there.state_entry.is_some() && is_other_migration {
             return;
         }
         // A third host that is Primary may have the domU by now.
@@ -177,13 +176,11 @@ impl Cleanup<'_> {
 
     /// Whether the resource is StandAlone on either host, as far as they could be inspected.
     fn is_standalone_with_peer(&self, name: &ResourceName) -> bool {
-        match self.there {
-            Some(there) => is_either_standalone(name, self.here, there),
-            None => {
-                let resource = self.here.replica(name);
-                resource.is_some_and(|resource| is_standalone(resource, &self.migration.to))
-            }
+        if let Some(there) = self.there {
+            return is_either_standalone(name, self.here, there);
         }
+        let resource = self.here.replica(name);
+        resource.is_some_and(|resource| is_standalone(resource, &self.migration.to))
     }
 
     /// Whether only a person may connect this resource if it is StandAlone.
@@ -209,17 +206,9 @@ fn destroy(domain: &DomainSnapshot) -> Action {
     }
 }
 
-/// The domU's resources that are Primary on that host.
-fn primaries(end: &DomuSnapshot) -> impl Iterator<Item = &ResourceName> {
-    let replicas = end.replicas.iter().map(|resource| &resource.replica);
-    let primary = replicas.filter(|replica| replica.role == Role::Primary);
-    primary.map(|replica| &replica.resource)
-}
-
 /// The steps that demote all of the domU's resources on that host.
 fn demote_steps(side: Side, end: &DomuSnapshot) -> impl Iterator<Item = Step> {
-    primaries(end).map(move |name| Step {
-        side,
-        action: Action::Demote(name.clone()),
-    })
+    let primaries = end.resources_where(|resource| resource.replica.role == Role::Primary);
+    let actions = primaries.into_iter().map(Action::Demote);
+    actions.map(move |action| Step { side, action })
 }

@@ -5,9 +5,7 @@
 
 use super::Cleanup;
 use crate::core::migration::outcome::Outcome;
-use crate::core::migration::split_brain::{
-    self, ResourceProblem, disconnected_third_problem, is_connected,
-};
+use crate::core::migration::split_brain::{self, disconnected_third_problem, is_connected};
 use crate::core::replication::connect;
 use crate::core::report::advice::Advice;
 use crate::core::report::command::OwnCommand;
@@ -25,9 +23,9 @@ impl Cleanup<'_> {
 
     /// Reports something that needs a person, with advice. This alone does not keep the migration
     /// in the state file.
-    fn report(&mut self, problem: ResourceProblem) {
-        self.settlement.pending.push(problem.what);
-        self.settlement.advice.extend(problem.advice);
+    fn report(&mut self, what: Message, advice: impl IntoIterator<Item = Advice>) {
+        self.settlement.pending.push(what);
+        self.settlement.advice.extend(advice);
     }
 
     /// Reports a target that is still Primary. Without a migration key, that role is the only sign
@@ -35,30 +33,24 @@ impl Cleanup<'_> {
     pub(super) fn report_primary_target(&mut self) {
         let (to, tool) = (&self.migration.to, self.here.toolstack);
         let is_primary_there = |resource: &&ResourceSnapshot| {
-            let links = resource.links_towards(to);
-            links
-                .iter()
-                .any(|link| link.is_connected() && link.is_primary())
+            let mut links = resource.links_towards(to).into_iter();
+            links.any(|link| link.is_connected() && link.is_primary())
         };
         let Some(resource) = self.here.replicas.iter().find(is_primary_there) else {
             return;
         };
         let name = &resource.replica.resource;
-        self.report(ResourceProblem {
-            resource: name.clone(),
-            what: msg!("DRBD {} is still Primary on {}", name, to),
-            advice: vec![
-                Advice::See(format!("{tool} list")).on(to),
-                Advice::Do(msg!("If a paused domain stays there, destroy it.")),
-            ],
-        });
+        let see = Advice::See(format!("{tool} list")).on(to);
+        let destroy = Advice::Do(msg!("If a paused domain stays there, destroy it."));
+        let what = msg!("DRBD {} is still Primary on {}", name, to);
+        self.report(what, [see, destroy]);
     }
 
     /// Reports a resource that stays StandAlone, with advice that is complete by itself.
     pub(super) fn report_split(&mut self, resource: &ResourceSnapshot, there: &DomuSnapshot) {
         let split =
             split_brain::split_between_two(resource, self.here, Some(there), Some(self.migration));
-        self.report(split);
+        self.report(split.what, split.advice);
     }
 
     /// Reports the resources of this migration that are not connected again, with advice.
@@ -72,7 +64,7 @@ impl Cleanup<'_> {
             }
             // The state file does not wait for a third host. One that is down connects by itself.
             if let Some(problem) = disconnected_third_problem(name, self.here, there) {
-                self.report(problem);
+                self.report(problem.what, problem.advice);
             }
         }
     }
@@ -101,18 +93,15 @@ impl Cleanup<'_> {
             let name = &resource.replica.resource;
             let is_reported = splits.iter().any(|split| split.resource == *name);
             if has_arrived && !is_reported && !is_connected(resource, &self.migration.to) {
-                self.report(ResourceProblem {
-                    resource: name.clone(),
-                    what: msg!(
-                        "the shared resource {} has lost its connection, which may be a split brain",
-                        name
-                    ),
-                    advice: vec![OwnCommand::StatusOfFleet.as_see()],
-                });
+                let what = msg!(
+                    "the shared resource {} has lost its connection, which may be a split brain",
+                    name
+                );
+                self.report(what, [OwnCommand::StatusOfFleet.as_see()]);
             }
         }
         for split in splits {
-            self.report(split);
+            self.report(split.what, split.advice);
         }
     }
 }

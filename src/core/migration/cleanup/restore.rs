@@ -20,23 +20,13 @@ use crate::core::report::names::{ResourceName, unique};
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::core::stored::state_file::MigrationState;
 
-/// The steps that connect the two ends, by whether they come before or after the steps that restore
-/// the options.
-#[derive(Default)]
-struct ConnectSteps {
-    before_restoring: Vec<Step>,
-    after_restoring: Vec<Step>,
-}
-
-impl Cleanup<'_> {
+impl<'a> Cleanup<'a> {
     /// Restores the options and connections, as far as the peer can take part.
     pub(super) fn restore_options(&mut self) {
         match self.peer {
             PeerView::Inspected(there) => {
-                let connects = self.connects_for_standalone(there);
-                self.add_steps(connects.before_restoring);
-                self.restore_options_on_both_ends(there);
-                self.add_steps(connects.after_restoring);
+                let standalone = self.standalone_to_connect(there);
+                self.restore_and_connect(&standalone, there);
                 self.report_disconnected(there);
             }
             PeerView::Unavailable(why) => {
@@ -47,6 +37,28 @@ impl Cleanup<'_> {
             }
             PeerView::NoMigrationKey => self.restore_options_without_key(),
         }
+    }
+
+    /// Restores the options, and then connects these resources: on the peer, and then here.
+    fn restore_and_connect(&mut self, standalone: &[&ResourceSnapshot], there: &DomuSnapshot) {
+        // A host removes an entry in the state `Cleanup` when its last resource has been restored.
+        let restoring_clears_peer_entry = there.entry_state() == Some(MigrationState::Cleanup);
+        let (mut before_restoring, mut after_restoring) = (Vec::new(), Vec::new());
+        for resource in standalone {
+            let connect = Action::Connect(resource.replica.resource.clone());
+            if restoring_clears_peer_entry && is_standalone(resource, &there.host) {
+                // Without an entry the peer refuses to connect, so it connects before its options
+                // are restored. That is safe: this host is StandAlone, and DRBD compares nothing
+                // until it connects, too.
+                before_restoring.insert(0, Step::there(connect.clone()));
+            } else {
+                after_restoring.push(Step::there(connect.clone()));
+            }
+            after_restoring.push(Step::here(connect));
+        }
+        self.add_steps(before_restoring);
+        self.restore_options_on_both_ends(there);
+        self.add_steps(after_restoring);
     }
 
     fn restore_options_on_both_ends(&mut self, there: &DomuSnapshot) {
@@ -74,10 +86,10 @@ impl Cleanup<'_> {
         }
     }
 
-    /// The steps that connect the StandAlone resources of this migration. Those that must not be
-    /// connected are reported instead.
-    fn connects_for_standalone(&mut self, there: &DomuSnapshot) -> ConnectSteps {
-        let mut connects = ConnectSteps::default();
+    /// The StandAlone resources of this migration. Those that must not be connected are reported
+    /// instead.
+    fn standalone_to_connect(&mut self, there: &DomuSnapshot) -> Vec<&'a ResourceSnapshot> {
+        let mut to_connect = Vec::new();
         for resource in &self.here.replicas {
             let name = &resource.replica.resource;
             let needs_connect = there.replica(name).is_some()
@@ -89,7 +101,7 @@ impl Cleanup<'_> {
             if self.needs_person_to_connect(name) {
                 self.report_split(resource, there);
             } else if self.may_connect_after_steps(name, there) {
-                connects.add_for(resource, there);
+                to_connect.push(resource);
             } else {
                 // Only the present roles forbid the connect, so the migration stays in the state
                 // file. A later `recover` may find other roles, with which DRBD overwrites nothing.
@@ -97,15 +109,14 @@ impl Cleanup<'_> {
                 self.report_split(resource, there);
             }
         }
-        connects
+        to_connect
     }
 
     /// Whether the state entry of either end lists the resource, or the cleanup has tried to
     /// connect it. After that attempt the entries may lack it, because its options were restored.
     fn is_of_this_migration(&self, name: &ResourceName, there: &DomuSnapshot) -> bool {
-        let mut entries = self.here.state_entry.iter().chain(&there.state_entry);
-        self.migration.resources_tried_to_connect.contains(name)
-            || entries.any(|entry| entry.resources_to_restore.contains(name))
+        let was_tried = self.migration.resources_tried_to_connect.contains(name);
+        was_tried || self.here.has_to_restore(name) || there.has_to_restore(name)
     }
 
     /// Whether the two hosts may connect, in the roles that they have after the steps so far.
@@ -126,20 +137,13 @@ impl Cleanup<'_> {
         let Some(entry) = &self.here.state_entry else {
             return;
         };
-        if !self.is_peer_unavailable() {
-            return;
-        }
         // It is tried only once, and not while the migration that disconnected them may go on.
-        if self.migration.has_reconnected_thirds
-            || matches!(self.settlement.outcome, Outcome::InProgress(_))
-        {
+        let may_go_on = matches!(self.settlement.outcome, Outcome::InProgress(_));
+        if !self.is_peer_unavailable() || self.migration.has_reconnected_thirds || may_go_on {
             return;
         }
-        for resource in entry
-            .resources_to_restore
-            .iter()
-            .filter_map(|name| self.here.replica(name))
-        {
+        let names = entry.resources_to_restore.iter();
+        for resource in names.filter_map(|name| self.here.replica(name)) {
             // A third host that connected to a resource with two Primaries would go StandAlone.
             if resource.replica.peer_is_primary() && resource.replica.role == Role::Primary {
                 continue;
@@ -154,26 +158,6 @@ impl Cleanup<'_> {
                 }
             }
         }
-    }
-}
-
-impl ConnectSteps {
-    /// Adds the steps that connect the peer, and then this host.
-    fn add_for(&mut self, resource: &ResourceSnapshot, there: &DomuSnapshot) {
-        let connect = Action::Connect(resource.replica.resource.clone());
-        // A host removes an entry in the state `Cleanup` when its last resource has been restored.
-        let restoring_clears_peer_entry =
-            there.state_entry.as_ref().map(|entry| entry.state) == Some(MigrationState::Cleanup);
-        if restoring_clears_peer_entry && is_standalone(resource, &there.host) {
-            // Without an entry the peer refuses to connect, so it connects before its options are
-            // restored. That is safe: this host is StandAlone, and DRBD compares nothing until it
-            // connects, too.
-            self.before_restoring
-                .insert(0, Step::there(connect.clone()));
-        } else {
-            self.after_restoring.push(Step::there(connect.clone()));
-        }
-        self.after_restoring.push(Step::here(connect));
     }
 }
 

@@ -62,21 +62,10 @@ impl Cleanup<'_> {
         let unrestored = self.unrestored_resources();
         // A peer that cannot be inspected may still have to be told how the migration has ended.
         let waits_for_peer = self.is_peer_unavailable() && self.here.state_entry.is_some();
-        let is_anything_left = !unrestored.is_empty() || waits_for_peer;
-        let entry = match final_entry {
-            Some(entry) => entry,
-            // A host that will end up without an entry still needs one until all is done.
-            None if is_anything_left => {
-                let (domu, to) = (&self.here.domu, &self.migration.to);
-                self.migration
-                    .state_entry(domu, MigrationState::Cleanup, to)
-            }
-            None => return,
-        };
-        self.write_entry(StateEntry {
-            resources_to_restore: unrestored,
-            ..entry
-        });
+        if final_entry.is_some() || !unrestored.is_empty() || waits_for_peer {
+            let domu = &self.here.domu;
+            self.write_entry(self.migration.interim_entry(domu, final_entry, unrestored));
+        }
     }
 
     /// The resources that the interim entry lists: those whose options are still changed here, and
@@ -127,11 +116,8 @@ impl Cleanup<'_> {
     /// Adds the step that writes the entry, unless only its time would change.
     fn write_entry(&mut self, entry: StateEntry) {
         let since = entry.since;
-        let current = self
-            .here
-            .state_entry
-            .clone()
-            .map(|current| StateEntry { since, ..current });
+        let current = self.here.state_entry.clone();
+        let current = current.map(|current| StateEntry { since, ..current });
         if current.as_ref() != Some(&entry) {
             self.add_steps([Step::here(Action::WriteStateEntry(entry))]);
         }
@@ -166,9 +152,7 @@ impl Cleanup<'_> {
         // is this host. Now beta is back. It has no domain of web, but its entry still says
         // `Visiting`. The failover has left the entry `Cleanup` on alpha, as a reminder to have beta
         // drop that visit.
-        let entry_here = self.here.state_entry.as_ref();
-        let is_cleanup_pending =
-            entry_here.is_some_and(|entry| entry.state == MigrationState::Cleanup);
+        let is_cleanup_pending = self.here.entry_state() == Some(MigrationState::Cleanup);
         let visits = |entry: &StateEntry| entry.is_visiting_from(&self.here.host);
         let has_stale_visit =
             there.domains.is_empty() && there.state_entry.as_ref().is_some_and(visits);

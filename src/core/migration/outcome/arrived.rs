@@ -2,11 +2,10 @@
 //! whether they have all that it wrote on the source (`here`).
 
 use super::{BothHosts, Outcome, Settlement};
-use crate::core::migration::by_hand::advice_to_choose_disk;
+use crate::core::migration::by_hand::{advice_to_choose_disk, advice_to_destroy_if};
 use crate::core::migration::{Transfer, arrival, is_promoted_early, split_brain};
 use crate::core::replication::connect::{ConnectIntent, LinkEnd, may_connect};
 use crate::core::report::advice::Advice;
-use crate::core::report::command::OwnCommand;
 use crate::core::report::message::Message;
 use crate::core::report::names::{ResourceName, join};
 use crate::msg;
@@ -24,12 +23,9 @@ impl BothHosts<'_> {
         let mut problems = arrival::disk_problems(there);
         let mut advice = Vec::new();
         if !problems.is_empty() {
-            let tool = there.toolstack;
-            let destroy = format!("{tool} destroy {id}; {}", OwnCommand::Recover(&here.domu));
-            advice = vec![
-                Advice::See(format!("{tool} block-list {id}")).on(&there.host),
-                Advice::If(msg!("its disks stay disconnected"), destroy).on(&there.host),
-            ];
+            let see = format!("{} block-list {id}", there.toolstack);
+            let destroy = advice_to_destroy_if(msg!("its disks stay disconnected"), there, id);
+            advice = vec![Advice::See(see).on(&there.host), destroy];
         }
         let suspect_resources = self.resources_that_may_lack_writes();
         // If the migration was really one to this host, and has failed, the guest has never left
@@ -68,7 +64,7 @@ impl BothHosts<'_> {
     }
 
     /// Whether `cleanup` is still going to try to connect this resource, which is then not suspect
-    /// yet. The conditions follow those of `Cleanup::connects_for_standalone`, except that the
+    /// yet. The conditions follow those of `Cleanup::standalone_to_connect`, except that the
     /// cleanup also leaves it to a person if the target has no state entry.
     ///
     /// A resource also goes StandAlone if its options merely differ between the hosts. The attempt
@@ -86,8 +82,7 @@ impl BothHosts<'_> {
         if may_connect(&source, &target, ConnectIntent::KeepBothSides).is_err() {
             return false;
         }
-        let mut entries = here.state_entry.iter().chain(&there.state_entry);
-        let is_of_this_migration = entries.any(|entry| entry.resources_to_restore.contains(name));
+        let is_of_this_migration = here.has_to_restore(name) || there.has_to_restore(name);
         is_of_this_migration && split_brain::is_either_standalone(name, here, there)
     }
 }

@@ -120,13 +120,11 @@ pub(crate) enum PeerView<'a> {
     NoMigrationKey,
 }
 
-/// Decides where the domU is, and which steps come next. `success_reported`: `xl` has said that
-/// the target reported success. That counts only if the target cannot be inspected.
+/// Decides where the domU is, and which steps come next.
 pub(crate) fn settle(
     here: &DomuSnapshot,
     there: PeerView<'_>,
     migration: &Migration,
-    success_reported: bool,
 ) -> Settlement {
     let read_errors;
     let there = match there {
@@ -153,11 +151,13 @@ pub(crate) fn settle(
             on_target: DomainsByName::of(there),
         }
         .decide(),
-        PeerView::Unavailable(why) => decide_without_peer(here, why, migration, success_reported),
+        PeerView::Unavailable(why) => {
+            decide_without_peer(here, why, migration, migration.success_reported)
+        }
         PeerView::NoMigrationKey => {
             // `xm` reports no success, and the target can never be asked. So with `xm` the roles in
             // DRBD have to show the arrival.
-            let has_arrived = success_reported || xend_has_handed_over(here, migration);
+            let has_arrived = migration.success_reported || xend_has_handed_over(here, migration);
             decide_without_peer(here, &msg!("no migration key"), migration, has_arrived)
         }
     };
@@ -259,10 +259,8 @@ fn still_sending(here: &DomuSnapshot, domain: &DomainSnapshot) -> Settlement {
         Advice::If(msg!("xend.log shows that the migration has failed"), rename).on(&here.host),
         Advice::Then(OwnCommand::Recover(domu).to_string()),
     ];
-    Settlement::new(
-        Outcome::InProgress(msg!("xend is still sending {}", domu)),
-        advice,
-    )
+    let what = msg!("xend is still sending {}", domu);
+    Settlement::new(Outcome::InProgress(what), advice)
 }
 
 /// The state of a domain in a sentence: `web is shut down on dom0-beta.`

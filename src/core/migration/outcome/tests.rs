@@ -9,23 +9,12 @@ use crate::core::report::message::ToMessage;
 use crate::core::report::xen::Toolstack;
 use crate::core::stored::state_file::{MigrationState, StateEntry};
 
-fn no_answer() -> Message {
-    Message::plain("no answer")
-}
-
 /// During a migration: both state files have it, two Primaries are allowed, and both hosts are
 /// Primary.
 fn migrating() -> (DomuSnapshot, DomuSnapshot) {
     let (mut here, mut there) = pair();
-    let open = vec!["r0".parse().unwrap()];
-    here.state_entry = Some(StateEntry {
-        resources_to_restore: open.clone(),
-        ..state_entry(MigrationState::Leaving)
-    });
-    there.state_entry = Some(StateEntry {
-        resources_to_restore: open,
-        ..state_entry(MigrationState::Arriving)
-    });
+    here.state_entry = Some(entry_with_r0(MigrationState::Leaving));
+    there.state_entry = Some(entry_with_r0(MigrationState::Arriving));
     for end in [&mut here, &mut there] {
         end.domains.clear();
         end.replicas = vec![replica(Role::Primary, Role::Primary)];
@@ -36,17 +25,38 @@ fn migrating() -> (DomuSnapshot, DomuSnapshot) {
 
 /// Both hosts are seen, and xl has reported no success.
 fn settle_both(here: &DomuSnapshot, there: &DomuSnapshot) -> Settlement {
-    settle(here, PeerView::Inspected(there), &migration(), false)
+    settle(here, PeerView::Inspected(there), &migration())
 }
 
 /// Like [`settle_both`], but the target does not answer.
 fn settle_alone(here: &DomuSnapshot) -> Settlement {
-    settle(
-        here,
-        PeerView::Unavailable(&no_answer()),
-        &migration(),
-        false,
-    )
+    settle_alone_after(here, &migration())
+}
+
+fn settle_alone_after(here: &DomuSnapshot, migration: &Migration) -> Settlement {
+    let no_answer = Message::plain("no answer");
+    settle(here, PeerView::Unavailable(&no_answer), migration)
+}
+
+/// The migration after xl has reported a success.
+fn reported() -> Migration {
+    Migration {
+        success_reported: true,
+        ..migration()
+    }
+}
+
+/// On how many hosts the settlement does this action.
+fn count(s: &Settlement, action: Action) -> usize {
+    s.steps.iter().filter(|step| step.action == action).count()
+}
+
+fn restore() -> Action {
+    Action::RestoreOptions(r0())
+}
+
+fn assert_only_options(s: &Settlement, case: &str) {
+    assert!(only_options(s), "{case}: {:?}", words(&s.steps));
 }
 
 fn text(advice: &Advice) -> String {
@@ -116,11 +126,7 @@ fn xl_lost_its_connection_when_it_gave_permission() {
     there.domains.clear();
     let s = settle_both(&here, &there);
     assert!(matches!(s.outcome, Outcome::RunsNowhere(_)));
-    assert!(
-        only_options(&s),
-        "no copy is destroyed or resumed: {:?}",
-        words(&s.steps)
-    );
+    assert_only_options(&s, "no copy is destroyed or resumed");
     let is_open = |c: &Advice| matches!(c, Advice::Do(_)) || text(c).starts_with("If ");
     assert!(s.advice.iter().all(is_open));
 }
@@ -164,10 +170,7 @@ fn options_are_restored_beside_a_stopped_copy_unless_both_hosts_are_primary() {
         host: "dom0-c".parse().unwrap(),
         ..state_entry(MigrationState::Passed)
     });
-    assert!(
-        settle_both(&here, &there).steps.is_empty(),
-        "another migration"
-    );
+    assert_eq!(settle_both(&here, &there).steps, [], "another migration");
 
     let (mut here, mut there) = both_secondary();
     here.domains.push(copy(DomainNameKind::Plain, "---ss-"));
@@ -176,10 +179,7 @@ fn options_are_restored_beside_a_stopped_copy_unless_both_hosts_are_primary() {
         end.replicas[0].replica.role = Role::Primary;
         end.replicas[0].replica.peers[0].role = Role::Primary;
     }
-    assert!(
-        settle_both(&here, &there).steps.is_empty(),
-        "both are Primary"
-    );
+    assert_eq!(settle_both(&here, &there).steps, [], "both are Primary");
 }
 
 #[test]
@@ -189,15 +189,9 @@ fn a_suspended_copy_goes_on_only_where_permission_was_never_given() {
     here.domains.push(copy(DomainNameKind::Plain, "---ss-"));
     let s = settle_both(&here, &there);
     assert_eq!(words(&s.steps), ["Here: resume=7"]);
-    let s = settle(
-        &here,
-        PeerView::Inspected(&there),
-        &Migration {
-            has_tried_resume: true,
-            ..migration()
-        },
-        false,
-    );
+    let mut tried = migration();
+    tried.has_tried_resume = true;
+    let s = settle(&here, PeerView::Inspected(&there), &tried);
     assert!(matches!(s.outcome, Outcome::RunsNowhere(_)) && only_options(&s));
 
     // The migration was settled without the source, or the domU was forwarded: no domain is
@@ -215,16 +209,9 @@ fn a_suspended_copy_goes_on_only_where_permission_was_never_given() {
             (DomainNameKind::MigratedAway, Some(DomainNameKind::Plain)),
         ] {
             here.domains = vec![copy(ours, "---ss-")];
-            there.domains = theirs
-                .map(|name| copy(name, "--p---"))
-                .into_iter()
-                .collect();
+            there.domains = Vec::from_iter(theirs.map(|name| copy(name, "--p---")));
             let s = settle_both(&here, &there);
-            assert!(
-                only_options(&s),
-                "{state:?} {ours:?} {theirs:?}: {:?}",
-                words(&s.steps)
-            );
+            assert_only_options(&s, &format!("{state:?} {ours:?} {theirs:?}"));
         }
     }
     // The domU is on a third host, whose replica is Primary.
@@ -261,26 +248,13 @@ fn while_the_peer_is_unreachable_only_a_running_copy_or_a_reported_success_count
     here.domains
         .push(copy(DomainNameKind::MigratedAway, "---ss-"));
     assert!(matches!(settle_alone(&here).outcome, Outcome::Undecided(_)));
-    assert!(matches!(
-        settle(
-            &here,
-            PeerView::Unavailable(&no_answer()),
-            &migration(),
-            true
-        )
-        .outcome,
-        Outcome::Undecided(_)
-    ));
+    let s = settle_alone_after(&here, &reported());
+    assert!(matches!(s.outcome, Outcome::Undecided(_)));
     here.domains.clear();
     assert!(matches!(settle_alone(&here).outcome, Outcome::Undecided(_)));
-    let reported = settle(
-        &here,
-        PeerView::Unavailable(&no_answer()),
-        &migration(),
-        true,
-    );
-    assert_eq!(reported.outcome, Outcome::Arrived(None));
-    assert_eq!(reported.pending.len(), 1, "the options wait for the peer");
+    let s = settle_alone_after(&here, &reported());
+    assert_eq!(s.outcome, Outcome::Arrived(None));
+    assert_eq!(s.pending.len(), 1, "the options wait for the peer");
     here.domains.push(copy(DomainNameKind::Plain, "-b----"));
     assert_eq!(settle_alone(&here).outcome, Outcome::Stayed(None));
 }
@@ -307,42 +281,24 @@ fn options_are_restored_on_both_hosts_or_on_neither() {
     for end in [&mut here, &mut there] {
         end.replicas[0].replica.peers[0].connection = Connection::Connecting;
     }
-    let closes = |s: &Settlement| {
-        s.steps
-            .iter()
-            .filter(|s| matches!(s.action, Action::RestoreOptions(_)))
-            .count()
-    };
     let s = settle_both(&here, &there);
     assert_eq!(
-        closes(&s),
+        count(&s, restore()),
         2,
         "both can be reached, although DRBD is not connected"
     );
     assert!(
-        s.pending.len() == 1 && !s.steps.iter().any(|s| s.action == Action::RemoveStateEntry),
+        s.pending.len() == 1 && count(&s, Action::RemoveStateEntry) == 0,
         "there may be a split brain"
     );
-    for hidden in [
-        PeerView::Unavailable(&no_answer()),
-        PeerView::NoMigrationKey,
-    ] {
-        let s = settle(&here, hidden, &migration(), false);
-        assert_eq!((closes(&s), s.pending.len()), (0, 1));
-        assert!(
-            !s.steps.iter().any(|s| s.action == Action::RemoveStateEntry),
-            "{:?}",
-            words(&s.steps)
-        );
+    let without_key = |here: &DomuSnapshot| settle(here, PeerView::NoMigrationKey, &migration());
+    for s in [settle_alone(&here), without_key(&here)] {
+        assert_eq!((count(&s, restore()), s.pending.len()), (0, 1));
+        assert_eq!(count(&s, Action::RemoveStateEntry), 0, "{s:?}");
     }
     here.replicas[0].replica.peers[0].connection = Connection::Connected;
     assert_eq!(
-        closes(&settle(
-            &here,
-            PeerView::NoMigrationKey,
-            &migration(),
-            false
-        )),
+        count(&without_key(&here), restore()),
         1,
         "DRBD passes the option on to a connected peer"
     );
@@ -355,23 +311,13 @@ fn a_standalone_resource_is_connected_once_and_then_called_a_split_brain() {
     there.replicas[0].replica.role = Role::Secondary;
     here.replicas[0].replica.peers[0].connection = Connection::StandAlone;
     let s = settle_both(&here, &there);
-    assert_eq!(
-        s.steps
-            .iter()
-            .filter(|s| matches!(s.action, Action::Connect(_)))
-            .count(),
-        2
-    );
+    assert_eq!(count(&s, Action::Connect(r0())), 2);
     let again = Migration {
-        resources_tried_to_connect: vec!["r0".parse().unwrap()],
+        resources_tried_to_connect: vec![r0()],
         ..migration()
     };
-    let s = settle(&here, PeerView::Inspected(&there), &again, false);
-    assert!(
-        !s.steps
-            .iter()
-            .any(|s| matches!(s.action, Action::Connect(_)))
-    );
+    let s = settle(&here, PeerView::Inspected(&there), &again);
+    assert_eq!(count(&s, Action::Connect(r0())), 0);
     assert!(s.pending[0].english().contains("split brain"));
     let advice = Vec::from_iter(s.advice.iter().map(text));
     assert!(
@@ -388,15 +334,9 @@ fn a_receiver_without_a_source_is_ended_after_a_while() {
     there.receive_lock_holder = Some(LockHolder::running("pid 7"));
     let s = settle_both(&here, &there);
     assert!(matches!(s.outcome, Outcome::InProgress(_)) && s.steps.is_empty());
-    let s = settle(
-        &here,
-        PeerView::Inspected(&there),
-        &Migration {
-            has_waited_for_receiver: true,
-            ..migration()
-        },
-        false,
-    );
+    let mut waited = migration();
+    waited.has_waited_for_receiver = true;
+    let s = settle(&here, PeerView::Inspected(&there), &waited);
     assert_eq!(words(&s.steps), ["There: end-receiving"]);
 }
 
@@ -419,19 +359,13 @@ fn a_disk_that_does_not_work_on_the_target_is_not_a_success() {
     let mut dead = copy(DomainNameKind::Plain, "-b----");
     dead.block_devices.as_mut().unwrap()[0].state = 6;
     there.domains.push(dead);
-    assert!(matches!(
-        settle(&here, PeerView::Inspected(&there), &migration(), true).outcome,
-        Outcome::ArrivedWithProblems(_)
-    ));
+    let s = settle(&here, PeerView::Inspected(&there), &reported());
+    assert!(matches!(s.outcome, Outcome::ArrivedWithProblems(_)));
     there.domains = vec![copy(DomainNameKind::Plain, "-b----")];
     there.replicas[0].replica.role = Role::Secondary;
-    let s = settle(&here, PeerView::Inspected(&there), &migration(), true);
+    let s = settle(&here, PeerView::Inspected(&there), &reported());
     assert!(matches!(s.outcome, Outcome::ArrivedWithProblems(_)));
-    assert!(
-        !s.steps
-            .iter()
-            .any(|s| matches!(s.action, Action::Demote(_) | Action::RestoreOptions(_)))
-    );
+    assert_eq!(count(&s, Action::Demote(r0())) + count(&s, restore()), 0);
 }
 
 #[test]
@@ -441,13 +375,7 @@ fn options_that_are_not_in_the_state_file_are_not_restored() {
     here.state_entry = None;
     there.state_entry = None;
     let s = settle_both(&here, &there);
-    assert!(
-        !s.steps
-            .iter()
-            .any(|s| matches!(s.action, Action::RestoreOptions(_))),
-        "{:?}",
-        words(&s.steps)
-    );
+    assert_eq!(count(&s, restore()), 0, "{s:?}");
 }
 
 #[test]
@@ -458,13 +386,13 @@ fn a_visitor_leaves_a_row_only_if_its_next_host_is_not_its_home() {
         home: Some("dom0-b".parse().unwrap()),
         ..migration()
     };
-    let s = settle(&here, PeerView::Inspected(&there), &home, false);
+    let s = settle(&here, PeerView::Inspected(&there), &home);
     assert_eq!(s.steps.last().unwrap().action, Action::RemoveStateEntry);
     let on = Migration {
         home: Some("dom0-c".parse().unwrap()),
         ..migration()
     };
-    let s = settle(&here, PeerView::Inspected(&there), &on, false);
+    let s = settle(&here, PeerView::Inspected(&there), &on);
     assert!(
         matches!(&s.steps.last().unwrap().action, Action::WriteStateEntry(entry) if entry.state == MigrationState::Passed)
     );
@@ -489,34 +417,31 @@ fn every_combination_of_copies_is_safe() {
         Some("-b----"),
         Some("-----d"),
     ];
+    // Each combination of a domain under the plain name and one that is `renamed`.
+    let combinations = |renamed| {
+        let mut all = Vec::new();
+        for first in plain {
+            for second in other {
+                let first = first.map(|letters| copy(DomainNameKind::Plain, letters));
+                let second = second.map(|letters| copy(renamed, letters));
+                all.push(Vec::from_iter(first.into_iter().chain(second)));
+            }
+        }
+        all
+    };
     let mut observed = 0;
-    for toolstack in [Toolstack::Xl, Toolstack::Xm] {
-        for hp in plain {
-            for hs in other {
-                for tp in plain {
-                    for ti in other {
-                        let (mut here, mut there) = migrating();
-                        here.toolstack = toolstack;
-                        there.toolstack = toolstack;
-                        let sent = if toolstack == Toolstack::Xl {
-                            DomainNameKind::MigratedAway
-                        } else {
-                            DomainNameKind::Migrating
-                        };
-                        here.domains
-                            .extend(hp.map(|l| copy(DomainNameKind::Plain, l)));
-                        here.domains.extend(hs.map(|l| copy(sent, l)));
-                        there
-                            .domains
-                            .extend(tp.map(|l| copy(DomainNameKind::Plain, l)));
-                        there
-                            .domains
-                            .extend(ti.map(|l| copy(DomainNameKind::Incoming, l)));
-                        let s = settle(&here, PeerView::Inspected(&there), &migration(), true);
-                        assert_safe(&here, &there, &s);
-                        observed += 1;
-                    }
-                }
+    for (toolstack, sent) in [
+        (Toolstack::Xl, DomainNameKind::MigratedAway),
+        (Toolstack::Xm, DomainNameKind::Migrating),
+    ] {
+        let (mut here, mut there) = migrating();
+        (here.toolstack, there.toolstack) = (toolstack, toolstack);
+        for on_source in combinations(sent) {
+            for on_target in combinations(DomainNameKind::Incoming) {
+                (here.domains, there.domains) = (on_source.clone(), on_target);
+                let s = settle(&here, PeerView::Inspected(&there), &reported());
+                assert_safe(&here, &there, &s);
+                observed += 1;
             }
         }
     }
@@ -524,110 +449,59 @@ fn every_combination_of_copies_is_safe() {
 }
 
 fn assert_safe(here: &DomuSnapshot, there: &DomuSnapshot, s: &Settlement) {
-    let case = || {
-        format!(
-            "{:?} | {:?} -> {:?} {:?}",
-            here.describe_domains(),
-            there.describe_domains(),
-            s.outcome,
-            words(&s.steps)
-        )
-    };
+    let (ours, theirs) = (here.describe_domains(), there.describe_domains());
+    let steps = words(&s.steps);
+    let case = format!("{ours:?} | {theirs:?} -> {:?} {steps:?}", s.outcome);
     let executes = |end: &DomuSnapshot| end.domains.iter().any(|c| c.domain.state.is_executing());
+    let is_empty = |end: &DomuSnapshot| end.domains.iter().all(|c| c.domain.state.dying);
+    let has_plain = |end: &DomuSnapshot| end.domain_named(DomainNameKind::Plain).is_some();
+    let keeps_plain = |end: &DomuSnapshot| {
+        let plain = end.domain_named(DomainNameKind::Plain);
+        plain.is_some_and(|c| !c.domain.state.dying)
+    };
     let (h, t) = (executes(here), executes(there));
     for step in &s.steps {
         match (&step.side, &step.action) {
             (Side::There, Action::AdoptIncoming { .. } | Action::Unpause { .. }) => {
-                assert!(!h && !t, "starts a second copy: {}", case());
-                assert_eq!(here.toolstack, Toolstack::Xl, "only xend may: {}", case());
+                assert!(!h && !t, "starts a second copy: {case}");
+                assert_eq!(here.toolstack, Toolstack::Xl, "only xend may: {case}");
             }
             (Side::Here, Action::Resume { .. }) => {
-                assert!(
-                    !h && !t && there.domains.iter().all(|c| c.domain.state.dying),
-                    "starts a second copy: {}",
-                    case()
-                );
+                assert!(!h && !t && is_empty(there), "starts a second copy: {case}");
             }
-            (
-                Side::There,
-                Action::Destroy {
-                    name_kind: called, ..
-                },
-            ) => {
-                assert_eq!(*called, DomainNameKind::Incoming);
+            (Side::There, Action::Destroy { name_kind, .. }) => {
+                assert_eq!(*name_kind, DomainNameKind::Incoming);
                 // Without a domain on the source nothing shows that this one is complete and
                 // recent.
-                let is_of_no_use = here.domains.iter().all(|c| c.domain.state.dying);
-                let source = here.domain_named(DomainNameKind::Plain);
+                let is_of_no_use = is_empty(here);
                 assert!(
-                    is_of_no_use || source.is_some_and(|c| !c.domain.state.dying),
-                    "destroys the last copy: {}",
-                    case()
+                    is_of_no_use || keeps_plain(here),
+                    "destroys the last copy: {case}"
                 );
             }
-            (
-                Side::Here,
-                Action::Destroy {
-                    name_kind: called, ..
-                },
-            ) => {
-                assert_ne!(*called, DomainNameKind::Plain, "{}", case());
-                assert!(
-                    there
-                        .domain_named(DomainNameKind::Plain)
-                        .is_some_and(|c| !c.domain.state.dying),
-                    "destroys the last copy: {}",
-                    case()
-                );
-                assert!(
-                    !here
-                        .domain_named(*called)
-                        .unwrap()
-                        .domain
-                        .state
-                        .is_executing(),
-                    "{}",
-                    case()
-                );
+            (Side::Here, Action::Destroy { name_kind, .. }) => {
+                assert_ne!(*name_kind, DomainNameKind::Plain, "{case}");
+                assert!(keeps_plain(there), "destroys the last copy: {case}");
+                let destroyed = here.domain_named(*name_kind).unwrap();
+                assert!(!destroyed.domain.state.is_executing(), "{case}");
             }
-            (Side::Here, Action::Demote(_)) => assert!(!h, "{}", case()),
-            (Side::There, Action::Demote(_)) => assert!(!t, "{}", case()),
+            (Side::Here, Action::Demote(_)) => assert!(!h, "{case}"),
+            (Side::There, Action::Demote(_)) => assert!(!t, "{case}"),
             _ => {}
         }
     }
     match &s.outcome {
-        Outcome::Arrived(_) => assert!(
-            !h && there.domain_named(DomainNameKind::Plain).is_some(),
-            "{}",
-            case()
-        ),
-        Outcome::Stayed(_) => assert!(
-            !t && here.domain_named(DomainNameKind::Plain).is_some(),
-            "{}",
-            case()
-        ),
-        Outcome::Undecided(_) => {
-            assert!(!s.advice.is_empty() && s.steps.is_empty(), "{}", case())
-        }
+        Outcome::Arrived(_) => assert!(!h && has_plain(there), "{case}"),
+        Outcome::Stayed(_) => assert!(!t && has_plain(here), "{case}"),
+        Outcome::Undecided(_) => assert!(!s.advice.is_empty() && s.steps.is_empty(), "{case}"),
         Outcome::RunsNowhere(_) => {
-            let is_empty = |end: &DomuSnapshot| end.domains.iter().all(|c| c.domain.state.dying);
-            assert!(is_empty(here) || is_empty(there), "{}", case());
-            let harmless = |s: &Step| {
-                matches!(
-                    s.action,
-                    Action::Demote(_) | Action::RestoreOptions(_) | Action::Connect(_)
-                )
-            };
-            assert!(
-                !s.advice.is_empty() && s.steps.iter().all(harmless),
-                "{}",
-                case()
-            );
+            assert!(is_empty(here) || is_empty(there), "{case}");
+            assert!(!s.advice.is_empty() && only_options(s), "{case}");
         }
         Outcome::InProgress(_) | Outcome::ArrivedWithProblems(_) => {}
     }
     if h && t {
-        assert!(matches!(s.outcome, Outcome::Undecided(_)), "{}", case());
+        assert!(matches!(s.outcome, Outcome::Undecided(_)), "{case}");
     }
 }
 
@@ -638,16 +512,9 @@ fn the_source_resumes_its_copy_if_that_on_the_target_never_ran() {
     there.domains.clear();
     there.state_entry = Some(state_entry(MigrationState::Arriving));
     let resumes = |here: &DomuSnapshot, there: &DomuSnapshot| {
-        let verdict = settle(here, PeerView::Inspected(there), &migration(), false);
-        verdict.steps.iter().any(|s| {
-            matches!(
-                s.action,
-                Action::Resume {
-                    name_kind: DomainNameKind::MigratedAway,
-                    ..
-                }
-            )
-        })
+        let name_kind = DomainNameKind::MigratedAway;
+        let resume = Action::Resume { name_kind, id: 7 };
+        count(&settle_both(here, there), resume) > 0
     };
     assert!(!resumes(&here, &there), "it may have run there, and ended");
     there.state_entry.as_mut().unwrap().never_ran_here = true;
@@ -658,46 +525,29 @@ fn the_source_resumes_its_copy_if_that_on_the_target_never_ran() {
 
 #[test]
 fn the_state_file_does_not_wait_for_a_third_replica() {
-    let (here, mut there) = migrating();
+    let (mut here, mut there) = migrating();
     let (a, b) = three_replicas();
-    let (mut here, b) = (
-        DomuSnapshot {
-            replicas: a.replicas,
-            drbd_version: a.drbd_version,
-            ..here
-        },
-        b.replicas,
-    );
-    there.replicas = b;
+    (here.replicas, there.replicas) = (a.replicas, b.replicas);
+    here.drbd_version = a.drbd_version;
+    let left = |s: &Settlement| (s.pending.len(), s.needs_later_recover);
+    let is_final = |s: &Settlement| words(&s.steps).contains(&"Here: write web away dom0-b".into());
     there.domains.push(copy(DomainNameKind::Plain, "-b----"));
     here.replicas[0].replica.role = Role::Secondary;
     there.replicas[0].replica.role = Role::Primary;
     let s = settle_both(&here, &there);
-    assert_eq!(
-        (s.pending.len(), s.needs_later_recover),
-        (0, false),
-        "{s:?}"
-    );
+    assert_eq!(left(&s), (0, false), "{s:?}");
 
     // A replica that is only away joins again by itself, so nothing is left to do.
     here.replicas[0].replica.peers[1].connection = Connection::Connecting;
     let s = settle_both(&here, &there);
     assert_eq!(s.outcome, Outcome::Arrived(None));
-    assert_eq!(
-        (s.pending.len(), s.needs_later_recover),
-        (0, false),
-        "{s:?}"
-    );
-    assert!(words(&s.steps).contains(&"Here: write web away dom0-b".to_string()));
+    assert_eq!(left(&s), (0, false), "{s:?}");
+    assert!(is_final(&s));
 
     here.replicas[0].replica.peers[1].connection = Connection::StandAlone;
     let s = settle_both(&here, &there);
     assert_eq!(s.outcome, Outcome::Arrived(None));
-    assert_eq!(
-        (s.pending.len(), s.needs_later_recover),
-        (1, false),
-        "{s:?}"
-    );
+    assert_eq!(left(&s), (1, false), "{s:?}");
     assert_eq!(
         s.advice[0],
         Advice::Fix("drbdadm adjust r0".to_string()).on(&"dom0-c".parse().unwrap())
@@ -710,17 +560,9 @@ fn the_state_file_does_not_wait_for_a_third_replica() {
     let last = text(&last[0]);
     assert!(last.contains("it is StandAlone again"), "{last}");
     assert!(last.contains("xen-migrate recover"), "{last}");
-    assert!(
-        words(&s.steps).contains(&"Here: write web away dom0-b".to_string()),
-        "{:?}",
-        words(&s.steps)
-    );
+    assert!(is_final(&s), "{s:?}");
     // It does wait for the connection between source and target.
     here.replicas[0].replica.peers[0].connection = Connection::Connecting;
     let s = settle_both(&here, &there);
-    assert!(
-        s.needs_later_recover
-            && !words(&s.steps).contains(&"Here: write web away dom0-b".to_string()),
-        "{s:?}"
-    );
+    assert!(s.needs_later_recover && !is_final(&s), "{s:?}");
 }

@@ -4,7 +4,8 @@ use super::{BothHosts, Liveness, Outcome, Settlement, advice_to_destroy};
 use crate::core::drbd::Role;
 use crate::core::migration::arrival;
 use crate::core::migration::by_hand::{
-    advice_to_choose_domain, advice_to_resume_or_restart, recover_afterwards,
+    advice_to_choose_domain, advice_to_resume_or_restart, advice_to_unpause_if_kept,
+    recover_afterwards,
 };
 use crate::core::report::advice::Advice;
 use crate::core::report::message::Message;
@@ -90,11 +91,6 @@ impl BothHosts<'_> {
             .iter()
             .filter(|resource| arrival::may_have_disk_on(there, &resource.replica.resource))
             .all(|resource| resource.replica.role == Role::Primary);
-        if !is_last || !is_paused || !are_disks_primary {
-            return None;
-        }
-        let keep = msg!("{} has the data to keep", there.host);
-        let unpause = format!("{} unpause {}", there.toolstack, there.domu);
-        Some(Advice::If(keep, unpause).on(&there.host))
+        (is_last && is_paused && are_disks_primary).then(|| advice_to_unpause_if_kept(there))
     }
 }

@@ -8,13 +8,12 @@ use super::{
 use crate::core::action::{Action, Step};
 use crate::core::fleet::third_primary;
 use crate::core::migration::by_hand::{
-    advice_to_resume_or_restart, advice_to_start_again, recover_afterwards,
+    advice_to_destroy_if, advice_to_resume_or_restart, advice_to_start_again, recover_afterwards,
 };
 use crate::core::report::advice::{Advice, advice_to_pause_all};
 use crate::core::report::command::OwnCommand;
 use crate::core::report::xen::Toolstack;
 use crate::core::snapshot::{DomainNameKind, DomainSnapshot, DomuSnapshot};
-use crate::core::stored::state_file::StateEntry;
 use crate::msg;
 
 /// The domain that a host has under one name, if it has one.
@@ -23,11 +22,8 @@ type DomainUnderName<'a> = Option<(&'a DomainSnapshot, Liveness)>;
 impl BothHosts<'_> {
     /// Decides where the domU is. The first rule that applies gives the outcome.
     pub(super) fn decide(&self) -> Settlement {
-        if let Some(running_twice) = self.running_twice() {
-            return running_twice;
-        }
-        if let Some(in_progress) = self.in_progress() {
-            return in_progress;
+        if let Some(settlement) = self.running_twice().or_else(|| self.in_progress()) {
+            return settlement;
         }
         if self.has_foreign_domains() {
             return self.unclear_outcome();
@@ -59,11 +55,8 @@ impl BothHosts<'_> {
     fn in_progress(&self) -> Option<Settlement> {
         let (here, there) = (self.here, self.there);
         if let Some(holder) = &here.domu_lock_holder {
-            return Some(still_in_progress(msg!(
-                "{} is locked by {}",
-                here.domu,
-                holder
-            )));
+            let what = msg!("{} is locked by {}", here.domu, holder);
+            return Some(still_in_progress(what));
         }
         if there.receive_lock_holder.is_some() {
             // No other process holds the domU's lock on the source, so `xl migrate` has ended. The
@@ -106,9 +99,7 @@ impl BothHosts<'_> {
     /// still expects the domU, but that runs on the other host. The outcome is then the same as if
     /// the domU had migrated from here, and had arrived there.
     pub(super) fn has_migration_to_here_failed(&self) -> bool {
-        let entry = self.here.state_entry.as_ref();
-        let was_target = entry.is_some_and(|entry| entry.state.is_incoming());
-        was_target && matches!(self.on_target.plain, Some((_, Liveness::Executing)))
+        self.here.expects_domu() && matches!(self.on_target.plain, Some((_, Liveness::Executing)))
     }
 
     /// The columns of the three tables below: the source's domain under its plain name, and renamed
@@ -227,11 +218,7 @@ impl BothHosts<'_> {
             [None, None, None, Some((domain, Liveness::Paused))]
                 if self.is_expected_on_target() =>
             {
-                let destroy = Action::Destroy {
-                    name_kind: DomainNameKind::Incoming,
-                    id: domain.domain.id,
-                };
-                single_step(here, Step::there(destroy))
+                self.destroy_incoming(domain)
             }
             // Any other incoming domain is left to a person.
             [None, None, None, Some((domain, _))] => {
@@ -254,9 +241,7 @@ impl BothHosts<'_> {
     /// migration was settled without this host, and the domU may have run elsewhere since. No
     /// domain is then resumed, unpaused or destroyed by these rules.
     fn is_expected_on_target(&self) -> bool {
-        let expects =
-            |entry: &StateEntry| entry.state.is_incoming() && entry.host.same_host(&self.here.host);
-        self.there.state_entry.as_ref().is_some_and(expects)
+        self.there.expects_domu_from(&self.here.host)
     }
 
     /// The outcome when the source has a suspended domain: it is resumed if that is safe.
@@ -266,10 +251,7 @@ impl BothHosts<'_> {
         let (name_kind, id) = (domain.name_kind, domain.domain.id);
         match incoming {
             // The target's domain goes first, so that there is only one when this one is resumed.
-            Some((incoming, Liveness::Paused)) if may_resume => {
-                let (name_kind, id) = (DomainNameKind::Incoming, incoming.domain.id);
-                single_step(here, Step::there(Action::Destroy { name_kind, id }))
-            }
+            Some((incoming, Liveness::Paused)) if may_resume => self.destroy_incoming(incoming),
             Some(_) => self.unclear_outcome(),
             None if may_resume && !self.migration.has_tried_resume => {
                 single_step(here, Step::here(Action::Resume { name_kind, id }))
@@ -277,12 +259,15 @@ impl BothHosts<'_> {
             // It must not be resumed, or that has been tried in vain.
             None => self.on_third_host(Some(domain)).unwrap_or_else(|| {
                 let what = msg!("{} is suspended on {}", here.domu, here.host);
-                Settlement::new(
-                    Outcome::RunsNowhere(what),
-                    advice_to_resume_or_restart(here, domain),
-                )
+                let advice = advice_to_resume_or_restart(here, domain);
+                Settlement::new(Outcome::RunsNowhere(what), advice)
             }),
         }
+    }
+
+    fn destroy_incoming(&self, domain: &DomainSnapshot) -> Settlement {
+        let (name_kind, id) = (DomainNameKind::Incoming, domain.domain.id);
+        single_step(self.here, Step::there(Action::Destroy { name_kind, id }))
     }
 
     /// Whether the source's suspended domain may be resumed. The domU must not have run anywhere
@@ -310,25 +295,21 @@ impl BothHosts<'_> {
     /// The outcome when the domU is on a third host, by the peer's state file or by DRBD. `None`
     /// if neither says so. `stale` is its domain here, which can never run again.
     fn on_third_host(&self, stale: Option<&DomainSnapshot>) -> Option<Settlement> {
-        let (here, there) = (self.here, self.there);
-        let forwarded_to = there
-            .migrated_to()
-            .filter(|next| !next.same_host(&here.host));
-        let third = match forwarded_to {
-            Some(next) => next.to_string(),
-            None => third_primary(here, there)?.display_name(),
+        let (here, there, domu) = (self.here, self.there, &self.here.domu);
+        let what = match there.migrated_to() {
+            Some(next) if *next != here.host => {
+                msg!("{} forwarded {} to {}", there.host, domu, next)
+            }
+            _ => {
+                let third = third_primary(here, there)?.display_name();
+                msg!("{} may be running on {}", domu, third)
+            }
         };
-        let domu = &here.domu;
         let mut advice = vec![OwnCommand::Where(domu).as_see()];
-        advice.extend(stale.map(|domain| {
-            let (tool, id) = (here.toolstack, domain.domain.id);
-            let destroy = format!("{tool} destroy {id}; {}", OwnCommand::Recover(domu));
-            Advice::If(msg!("it is running there"), destroy).on(&here.host)
-        }));
-        let what = match forwarded_to {
-            Some(next) => msg!("{} forwarded {} to {}", there.host, domu, next),
-            None => msg!("{} may be running on {}", domu, third),
-        };
+        if let Some(stale) = stale {
+            let runs_there = msg!("it is running there");
+            advice.push(advice_to_destroy_if(runs_there, here, stale.domain.id));
+        }
         Some(Settlement::new(Outcome::Undecided(what), advice))
     }
 }

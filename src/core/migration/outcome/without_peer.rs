@@ -34,11 +34,10 @@ pub(super) fn xend_has_handed_over(here: &DomuSnapshot, migration: &Migration) -
     };
     // A config may name further disks, which the guest does not use.
     let is_unused = |resource: &ResourceSnapshot| {
-        !migration
-            .affected_resources
-            .contains(&resource.replica.resource)
-            && resource.replica.role != Role::Primary
-            && !resource.replica.peer_is_primary()
+        let replica = &resource.replica;
+        !migration.affected_resources.contains(&replica.resource)
+            && replica.role != Role::Primary
+            && !replica.peer_is_primary()
     };
     let is_handed_over_or_unused =
         |resource: &ResourceSnapshot| is_handed_over(resource) || is_unused(resource);
@@ -63,7 +62,15 @@ pub(super) fn decide_without_peer(
         // It runs here. But the state file says that it went to another host, and DRBD does not
         // show that all other hosts are Secondary.
         (Some((_, Liveness::Executing)), None) if may_be_elsewhere(here) => {
-            may_run_twice(here, migration)
+            let to = &migration.to;
+            let what = msg!(
+                "{} is running here; it is unknown whether it is running on {}, too",
+                domu,
+                to
+            );
+            let list = Advice::See(format!("{} list", here.toolstack)).on(to);
+            let advice = vec![list, recover_afterwards(domu)];
+            Settlement::new(Outcome::Undecided(what), advice)
         }
         // A migration suspends the domain before the target may run the domU. This one is running,
         // paused or has ended, so it was not handed over.
@@ -79,21 +86,6 @@ pub(super) fn decide_without_peer(
         // target may have been given permission to run the domU.
         _ => may_run_on_target(here, &on_source, why_not_inspected, migration),
     }
-}
-
-/// The outcome for a domU that runs here, and perhaps on the target as well.
-fn may_run_twice(here: &DomuSnapshot, migration: &Migration) -> Settlement {
-    let (domu, to) = (&here.domu, &migration.to);
-    let what = msg!(
-        "{} is running here; it is unknown whether it is running on {}, too",
-        domu,
-        to
-    );
-    let list = Advice::See(format!("{} list", here.toolstack)).on(to);
-    Settlement::new(
-        Outcome::Undecided(what),
-        vec![list, recover_afterwards(domu)],
-    )
 }
 
 /// The outcome for a domU that the target may or may not have taken, with advice for each case.
@@ -140,12 +132,9 @@ fn may_run_on_target(
     // A failover is offered only if DRBD is not connected, because otherwise the peer is not dead.
     // `failover` starts the domU from its disk, and not from a suspended domain: if the domU ran on
     // the peer, the domain's memory is older than the disk.
-    if !here
-        .all_replicas()
-        .any(|r| split_brain::is_connected(r, to))
-    {
-        let failover = failover::advice_if_dead(here, to);
-        advice.push(failover.on(&here.host));
+    let mut replicas = here.all_replicas();
+    if !replicas.any(|resource| split_brain::is_connected(resource, to)) {
+        advice.push(failover::advice_if_dead(here, to).on(&here.host));
     }
     Settlement::new(Outcome::Undecided(what), advice)
 }

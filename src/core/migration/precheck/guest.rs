@@ -24,8 +24,7 @@ impl Checks<'_> {
         if here.offers.as_ref().is_some_and(|offers| offers.is_arm) {
             let what = msg!("Xen on ARM cannot migrate a running domU");
             let cold = Advice::Do(msg!("Move it with --cold."));
-            self.objections
-                .push(Objection::new(Check::Versions, what, cold).unignorable());
+            self.add_unignorable(Check::Versions, what, cold);
         }
         if guest_type(here) == Some("pv") && here.can_live_migrate_pv == Some(false) {
             let what = msg!("this Xen cannot migrate PV domUs (no shadow paging)");
@@ -33,8 +32,7 @@ impl Checks<'_> {
                 "Set type=\"pvh\" in the config of {}, and restart it.",
                 domu
             );
-            let objection = Objection::new(Check::Versions, what, Advice::Do(set));
-            self.objections.push(objection.unignorable());
+            self.add_unignorable(Check::Versions, what, Advice::Do(set));
         }
         if !here.needs.pci.is_empty() {
             let devices = join(&here.needs.pci, ", ");
@@ -65,8 +63,7 @@ impl Checks<'_> {
                 path
             );
             let advice = msg!("For live migrations, give it a raw disk without backendtype=qdisk.");
-            let objection = Objection::new(Check::Disks, what, Advice::Do(advice));
-            self.objections.push(objection.unignorable());
+            self.add_unignorable(Check::Disks, what, Advice::Do(advice));
         }
     }
 

@@ -93,11 +93,8 @@ pub(crate) fn all_objections(
 /// The objection that the other host has a guest of its own under the domU's name.
 pub(crate) fn namesake_objection(here: &DomuSnapshot, there: &DomuSnapshot) -> Option<Objection> {
     let namesake = Namesake::on_other_host(here, there)?;
-    Some(Objection::new(
-        Check::Name,
-        namesake.describe(),
-        Namesake::advice(),
-    ))
+    let (what, advice) = (namesake.describe(), Namesake::advice());
+    Some(Objection::new(Check::Name, what, advice))
 }
 
 /// The two hosts of a migration, and the objections found so far. Each method that checks something
@@ -133,6 +130,12 @@ impl<'a> Checks<'a> {
 
     fn add_objection(&mut self, check: Check, what: Message, advice: Advice) {
         self.objections.push(Objection::new(check, what, advice));
+    }
+
+    /// Adds an objection that `--ignore` does not apply to.
+    fn add_unignorable(&mut self, check: Check, what: Message, advice: Advice) {
+        let objection = Objection::new(check, what, advice);
+        self.objections.push(objection.unignorable());
     }
 }
 

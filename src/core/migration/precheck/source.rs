@@ -17,31 +17,24 @@ impl Checks<'_> {
     /// Checks the source: the domU runs there, and has no unfinished migration.
     pub(super) fn check_source(&mut self) {
         let (here, to) = (self.here, &self.migration.to);
-        if to.same_host(&here.host) {
+        if *to == here.host {
             self.objections.push(target_is_this_host(to));
         }
         self.check_source_is_idle();
         self.check_source_domain();
         self.check_snapshots_are_complete();
         for what in &here.read_errors {
-            self.add_objection(
-                Check::Domu,
-                msg!("{}: {}", here.host, what),
-                fix_that_and_retry(),
-            );
+            let what = msg!("{}: {}", here.host, what);
+            self.add_objection(Check::Domu, what, fix_that_and_retry());
         }
     }
 
     /// Checks that the domU is in no other migration, and that no other command has its lock.
     fn check_source_is_idle(&mut self) {
         let (here, domu) = (self.here, &self.here.domu);
-        if let Some(entry) = here
-            .state_entry
-            .as_ref()
-            .filter(|entry| entry.is_unfinished())
-        {
+        if let Some(entry) = here.entry_to_recover() {
             let advice = match self.there {
-                Some(there) if there.host.same_host(&entry.host) => Advice::recover(domu),
+                Some(there) if there.host == entry.host => Advice::recover(domu),
                 _ => DomuOnHost::of(here).how_to_end_migration(domu),
             };
             self.add_objection(Check::Interrupted, describe_unfinished(entry), advice);
@@ -84,11 +77,8 @@ impl Checks<'_> {
                 let is_on_target = self.there.is_some_and(|there| !there.domains.is_empty());
                 if !(paused && is_on_target) {
                     let what = msg!("{} is {}", domu, state.to_message());
-                    self.add_objection(
-                        Check::Domu,
-                        what,
-                        advice_to_unpause_or_destroy(here, domain),
-                    );
+                    let advice = advice_to_unpause_or_destroy(here, domain);
+                    self.add_objection(Check::Domu, what, advice);
                 }
             }
         }

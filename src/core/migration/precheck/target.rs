@@ -15,11 +15,10 @@ use crate::core::placement::HostRecords;
 use crate::core::report::advice::Advice;
 use crate::core::report::check::Check;
 use crate::core::report::command::OwnCommand;
-use crate::core::report::names::has_host;
 use crate::core::report::xen::Toolstack;
 use crate::core::snapshot::{ConfigSnapshot, DomainNameKind, DomuSnapshot};
 use crate::core::storage::Promoter;
-use crate::core::stored::state_file::{MigrationState, StateEntry};
+use crate::core::stored::state_file::MigrationState;
 use crate::msg;
 
 impl Checks<'_> {
@@ -42,8 +41,8 @@ impl Checks<'_> {
         let disk_promoted_by = |promoter| here.disks.iter().find(|disk| disk.promoter == promoter);
         // Xen does not promote a `phy:` disk, so `migrate2` has to. But with the operator's own
         // transport (option `-s`), `migrate2` does not run.
-        if let Some(disk) =
-            disk_promoted_by(Promoter::Nobody).filter(|disk| disk.resource.is_some())
+        if let Some(disk) = disk_promoted_by(Promoter::Nobody)
+            && disk.resource.is_some()
             && self.migration.has_custom_transport
         {
             let vdev = &disk.vdev;
@@ -53,11 +52,9 @@ impl Checks<'_> {
         }
         // Disks with `drbd:` need the hotplug script on both hosts. On the source it demotes the
         // disk when the domU has gone.
-        let end_without_script = [here, there].into_iter().find(|end| end.no_block_drbd);
-        if let (Some(disk), Some(end)) = (
-            disk_promoted_by(Promoter::HotplugScript),
-            end_without_script,
-        ) {
+        if let Some(disk) = disk_promoted_by(Promoter::HotplugScript)
+            && let Some(end) = [here, there].into_iter().find(|end| end.no_block_drbd)
+        {
             let (vdev, host) = (&disk.vdev, &end.host);
             let what = msg!("block-drbd for disk {} is missing on {}", vdev, host);
             let advice = Advice::Do(msg!(
@@ -72,14 +69,11 @@ impl Checks<'_> {
     fn check_listed_home(&mut self, there: &DomuSnapshot) {
         let goes_by_list = !self.migration.is_reverse
             && self.here.takeover().is_none()
-            && has_host(&self.here.listed_homes, &there.host);
+            && self.here.listed_homes.contains(&there.host);
         if goes_by_list && !HostRecords::of(there).is_home() {
             let what = msg!("{} is no longer the home of {}", there.host, there.domu);
-            self.add_objection(
-                Check::Host,
-                what,
-                OwnCommand::Rebalance.as_fix_if(msg!("it should go home")),
-            );
+            let advice = OwnCommand::Rebalance.as_fix_if(msg!("it should go home"));
+            self.add_objection(Check::Host, what, advice);
         }
     }
 
@@ -88,8 +82,7 @@ impl Checks<'_> {
         let (here, to) = (self.here, &self.migration.to);
         // The name in the table may lead to another machine than is meant, or to this one. An
         // address cannot be compared with the target's names.
-        let is_other_machine =
-            !there.host.same_host(to) && !to.is_address() && there.fqdn != to.as_str();
+        let is_other_machine = there.host != *to && !to.is_address() && there.fqdn != to.as_str();
         if is_other_machine || there.host == here.host {
             let getent = Advice::See(format!("getent hosts {to}")).on(&here.host);
             self.add_objection(Check::Host, msg!("{} leads to {}", to, there.host), getent);
@@ -109,11 +102,8 @@ impl Checks<'_> {
         let evacuated = OwnCommand::ReverseEvacuated.to_string();
         let stay_up = Advice::If(msg!("{} stays up", there.host), evacuated).on(&there.host);
         if there.shutting_down {
-            self.add_objection(
-                Check::Host,
-                msg!("{} is shutting down", there.host),
-                stay_up,
-            );
+            let what = msg!("{} is shutting down", there.host);
+            self.add_objection(Check::Host, what, stay_up);
         } else if there.was_just_emptied && self.migration.is_typed_migrate_all {
             // Only a typed `migrate ALL` is refused, which does no harm. For an evacuation at
             // shutdown, such a target is better than none.
@@ -132,11 +122,8 @@ impl Checks<'_> {
             self.add_objection(Check::Toolstack, what, advice);
         }
         for what in &there.read_errors {
-            self.add_objection(
-                Check::Host,
-                msg!("{}: {}", there.host, what),
-                fix_that_and_retry(),
-            );
+            let what = msg!("{}: {}", there.host, what);
+            self.add_objection(Check::Host, what, fix_that_and_retry());
         }
     }
 
@@ -189,21 +176,16 @@ impl Checks<'_> {
         }
         // If `reverse` on the target has asked for this migration, its entry and its lock there are
         // no obstacles. It holds the lock while it waits.
-        let has_asked_for_it = |entry: &StateEntry| {
-            entry.state == MigrationState::Returning && entry.host.same_host(&here.host)
-        };
-        if there.state_entry.as_ref().is_some_and(has_asked_for_it) {
+        if there.state_with(&here.host) == Some(MigrationState::Returning) {
             return;
         }
-        if let Some(entry) = there
-            .state_entry
-            .as_ref()
-            .filter(|entry| entry.state.is_in_flight())
+        if let Some(entry) = &there.state_entry
+            && entry.state.is_in_flight()
         {
             let what = msg!("interrupted migration on {} ({})", to, entry.describe());
             // A migration between two other hosts has to be recovered there. This host knows
             // nothing of it.
-            let advice = if entry.host.same_host(&here.host) {
+            let advice = if entry.host == here.host {
                 Advice::recover(domu)
             } else {
                 Advice::recover(domu).on(to)
@@ -233,22 +215,18 @@ impl Checks<'_> {
         let Some(source_config) = here.config.found().filter(|c| c.read_error.is_none()) else {
             return;
         };
-        match there.config.found() {
-            // `migrate` copies the config to the target.
-            None if here.should_send_config_to(there) => {}
-            // xend needs no config to receive or to reboot a domU, see [`super::cautions`].
-            None if here.toolstack == Toolstack::Xm => {}
-            None => self
-                .objections
-                .push(no_config_objection(here, source_config, &there.host)),
-            Some(_) => {}
+        // `migrate` may copy the config to the target. And xend needs none to receive or to reboot
+        // a domU, see [`super::cautions`].
+        let is_needed = !here.should_send_config_to(there) && here.toolstack != Toolstack::Xm;
+        if there.config.found().is_none() && is_needed {
+            let objection = no_config_objection(here, source_config, &there.host);
+            self.objections.push(objection);
         }
     }
 
     /// Whether the target is known to be the domU's home.
     fn comes_home_to(&self, there: &DomuSnapshot) -> bool {
-        let home = self.migration.home.as_ref();
-        if home.is_none_or(|home| !home.same_host(&there.host)) {
+        if self.migration.home.as_ref() != Some(&there.host) {
             return false;
         }
         // If a takeover has recorded no home, `Migration::planned` only assumes that the target is

@@ -1,5 +1,5 @@
 use super::*;
-use crate::core::drbd::{Connection, Disk, DrbdVersion, Fencing, Options, Replication, Role};
+use crate::core::drbd::{Connection, Disk, DrbdVersion, Replication, Role};
 use crate::core::host_facts::asked::IfRequested;
 use crate::core::host_facts::lock_holder::LockHolder;
 use crate::core::migration::testing::*;
@@ -114,11 +114,8 @@ fn each_problem_fails_its_check() {
     for (name, check, spoil) in cases {
         let (mut here, mut there) = pair();
         spoil(&mut here, &mut there);
-        assert!(
-            checks(&here, Some(&there)).contains(&check),
-            "{name}: {:?}",
-            checks(&here, Some(&there))
-        );
+        let failed = checks(&here, Some(&there));
+        assert!(failed.contains(&check), "{name}: {failed:?}");
     }
 }
 
@@ -194,10 +191,7 @@ fn drbd_8_3_needs_the_file_to_allow_two_primaries() {
     here.drbd_version = Some(DrbdVersion::V83);
     assert_eq!(checks(&here, Some(&there)), [Check::DualPrimary]);
     for end in [&mut here, &mut there] {
-        end.replicas[0].options = Some(Options {
-            two_primaries: true,
-            fencing: Fencing::DontCare,
-        });
+        end.replicas[0].options = Some(without_fencing());
         end.replicas[0].configured.options.two_primaries = true;
     }
     assert_eq!(checks(&here, Some(&there)), []);

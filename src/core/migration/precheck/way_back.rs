@@ -8,7 +8,6 @@ use crate::core::report::advice::Advice;
 use crate::core::report::check::Check;
 use crate::core::report::names::HostName;
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::storage::Promoter;
 use crate::msg;
 
 /// For `reverse`: the objection that `migrate2` on the host that has the domU would not send it to
@@ -33,13 +32,9 @@ pub(crate) fn refusal_to_send(there: &DomuSnapshot, us: &HostName) -> Option<Obj
 ///
 /// A host without a key sends over root's own ssh, or with xend, so `migrate2` takes no part.
 pub(crate) fn has_no_way_back(here: &DomuSnapshot, there: &DomuSnapshot) -> bool {
-    // If neither `block-drbd` nor DRBD itself promotes a disk, only `migrate2` does so on the
-    // target. It also has to check a shared resource.
-    let needs_migrate2 = here
-        .disks
-        .iter()
-        .any(|disk| disk.resource.is_some() && disk.promoter == Promoter::Nobody)
-        || !here.shared_resources().is_empty();
+    // `migrate2` also has to check a shared resource.
+    let needs_migrate2 =
+        here.disk_needing_migrate2().is_some() || !here.shared_resources().is_empty();
     let has_no_root_ssh = there
         .details()
         .is_some_and(|details| details.root_ssh == Some(false));

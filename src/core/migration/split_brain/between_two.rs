@@ -12,7 +12,7 @@ use super::commands::{advice_to_connect, advice_to_discard_here, link_ends, othe
 use super::{ResourceProblem, are_unrelated, as_shared_split, inspected_ends};
 use crate::core::drbd::DrbdVersion;
 use crate::core::fleet::{DiskOnHost, DomuOnHost, is_useless_migration_domain};
-use crate::core::migration::by_hand::recover_afterwards;
+use crate::core::migration::by_hand::{advice_to_unpause_if_kept, recover_afterwards};
 use crate::core::migration::{Migration, is_promoted_early};
 use crate::core::replication::connect::{
     ConnectIntent, ConnectRefusal, guard_connect_advice, may_connect,
@@ -38,16 +38,12 @@ pub(crate) fn split_between_two(
         return shared;
     }
     let [local_end, peer_end] = link_ends(resource, here, there);
-    let (with_domain, without_domain): (Vec<&DomuSnapshot>, Vec<&DomuSnapshot>) =
-        ends.iter().copied().partition(|end| has_live_domain(end));
     let split = SplitOfTwo {
         name,
         resource,
         here,
         there,
         ends,
-        with_domain,
-        without_domain,
         migration,
         is_known_split_brain: migration
             .is_some_and(|migration| migration.resources_tried_to_connect.contains(name)),
@@ -78,10 +74,6 @@ struct SplitOfTwo<'a> {
     there: Option<&'a DomuSnapshot>,
     /// `here`, and `there` if it was inspected.
     ends: Vec<&'a DomuSnapshot>,
-    /// The ends where the domU is running or paused.
-    with_domain: Vec<&'a DomuSnapshot>,
-    /// The rest of `ends`.
-    without_domain: Vec<&'a DomuSnapshot>,
 
     /// The migration from `here` to `there`, if one is being cleaned up.
     migration: Option<&'a Migration>,
@@ -127,7 +119,7 @@ impl<'a> SplitOfTwo<'a> {
             let stop = advice_to_stop_and_connect(&end.host);
             return [vec![rescue], self.plain_connect(), vec![stop]].concat();
         }
-        let mut with_domain = self.with_domain.iter();
+        let mut with_domain = self.ends.iter().filter(|end| has_live_domain(end));
         if let Some(end) = with_domain.find(|end| is_diskless_on_purpose(end, name)) {
             // The guest's data is on the other hosts, so none of them is to be discarded for it.
             let stop = advice_to_stop_and_connect(&end.host);
@@ -136,7 +128,10 @@ impl<'a> SplitOfTwo<'a> {
         let Some(there) = self.there else {
             return self.advice_without_other_end();
         };
-        if let Some((loser, why)) = self.loser_without_changes() {
+        let mut choices = [(self.here, there), (there, self.here)].into_iter();
+        let lossless = choices
+            .find_map(|(loser, keeper)| Some((loser, self.why_nothing_is_lost(loser, keeper)?)));
+        if let Some((loser, why)) = lossless {
             // Without a quorum of its own, a plain connect could overwrite the keeper.
             let refusal = self.connect_refusal.as_ref();
             let mut advice = match refusal.filter(|refusal| !refusal.is_by_policy()) {
@@ -161,31 +156,25 @@ impl<'a> SplitOfTwo<'a> {
         guard_connect_advice(advice, self.connect_refusal.as_ref())
     }
 
-    /// The end that loses nothing when it gets the data of the other, and a sentence that says why.
-    /// An end that has the domU is never proposed, because a discard would destroy its domain.
-    fn loser_without_changes(&self) -> Option<(&'a DomuSnapshot, Message)> {
-        let (name, here) = (self.name, self.here);
-        for &end in &self.without_domain {
-            let Some(other) = other_end(&self.ends, end) else {
-                continue;
-            };
-            if end.host == here.host && self.is_source_without_changes() {
-                let why = msg!(
-                    "No data will be lost: {} was suspended on {} all the time.",
-                    here.domu,
-                    end.host
-                );
-                return Some((end, why));
-            }
-            if has_written_nothing(name, end, other) {
-                let why = msg!(
-                    "No data will be lost: {} has written nothing since the two were last equal.",
-                    end.host
-                );
-                return Some((end, why));
-            }
+    /// A sentence that says why `loser` loses nothing when it gets the data of `keeper`, if that is
+    /// so. A host that has the domU would lose its domain.
+    fn why_nothing_is_lost(&self, loser: &DomuSnapshot, keeper: &DomuSnapshot) -> Option<Message> {
+        if has_live_domain(loser) || loser.host == keeper.host {
+            None
+        } else if loser.host == self.here.host && self.is_source_without_changes() {
+            Some(msg!(
+                "No data will be lost: {} was suspended on {} all the time.",
+                loser.domu,
+                loser.host
+            ))
+        } else if has_written_nothing(self.name, loser, keeper) {
+            Some(msg!(
+                "No data will be lost: {} has written nothing since the two were last equal.",
+                loser.host
+            ))
+        } else {
+            None
         }
-        None
     }
 
     /// Whether the course of the migration shows that its source, `here`, has no changes of its
@@ -220,19 +209,18 @@ impl<'a> SplitOfTwo<'a> {
             }
             advice.extend(describe_writes_of_both(name, here, there));
         }
-        let ([keeper], [loser]) = (&self.with_domain[..], &self.without_domain[..]) else {
+        let (keeper, loser) = match (has_live_domain(here), has_live_domain(there)) {
+            (true, false) => (here, there),
+            (false, true) => (there, here),
             // Nothing speaks for one end, so each is offered.
-            advice.extend(self.advice_to_discard(&self.ends));
-            return advice;
+            _ => return [advice, self.advice_to_discard(&self.ends)].concat(),
         };
         // A paused guest on the keeper can go on at once. It need not wait for the resync.
         let domain = keeper.domain_named(DomainNameKind::Plain);
         if domain.is_some_and(|domain| domain.domain.state.paused) {
-            let unpause = format!("{} unpause {}", keeper.toolstack, here.domu);
-            let keep = msg!("{} has the data to keep", keeper.host);
-            advice.push(Advice::If(keep, unpause).on(&keeper.host));
+            advice.push(advice_to_unpause_if_kept(keeper));
         }
-        advice.extend(self.advice_to_discard(&[*loser]));
+        advice.extend(self.advice_to_discard(&[loser]));
         // The opposite choice is offered too, unless the loser's domain has written nothing.
         if !has_unused_migration_domain(loser) {
             advice.push(advice_to_keep_other_data(loser, keeper));

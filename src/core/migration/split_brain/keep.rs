@@ -214,7 +214,7 @@ impl Discard {
         ends: &'a [DomuSnapshot],
     ) -> Option<(&'a ResourceSnapshot, &'a ResourceSnapshot)> {
         let on = |host: &HostName| {
-            let end = ends.iter().find(|end| end.host.same_host(host))?;
+            let end = ends.iter().find(|end| end.host == *host)?;
             end.replica(&self.resource)
         };
         on(keeper).zip(on(&self.loser))
@@ -245,9 +245,7 @@ pub(crate) fn plan(
 ) -> Result<KeepPlan, Note> {
     check_is_not_shared(ends)?;
     let mut plan = KeepPlan::default();
-    let on_keeper = record
-        .of_failovers()
-        .filter(|it| it.host.same_host(&keeper.host));
+    let on_keeper = record.of_failovers().filter(|it| it.host == keeper.host);
     plan.left_by_failovers = on_keeper.cloned().collect();
     let (mut leaves, mut connects) = (Vec::new(), Vec::new());
     let mut without_own_data = Vec::new();

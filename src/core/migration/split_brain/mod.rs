@@ -25,7 +25,8 @@ pub(crate) use self::between_two::split_between_two;
 pub(super) use self::commands::{connect_command, discard_commands};
 pub(crate) use self::third_hosts::{disconnected_third_problem, standalone_replica_problem};
 
-use crate::core::drbd::{Connection, Peer, ResourceConfig};
+use crate::core::drbd::links::DrbdLink;
+use crate::core::drbd::{Connection, ResourceConfig};
 use crate::core::replication::shared::SharedSplitBrain;
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::message::Message;
@@ -156,9 +157,8 @@ pub(crate) fn unused_primary_problem(
 
 /// Whether the resource is StandAlone towards that host.
 pub(crate) fn is_standalone(resource: &ResourceSnapshot, host: &HostName) -> bool {
-    peers_towards(resource, host)
-        .iter()
-        .any(|p| p.connection == Connection::StandAlone)
+    let links = resource.links_towards(host);
+    links.iter().any(DrbdLink::is_standalone)
 }
 
 /// Whether the resource is StandAlone on one of the two hosts towards the other.
@@ -180,14 +180,8 @@ pub(crate) fn are_unrelated(one: &ResourceSnapshot, other: &ResourceSnapshot) ->
 
 /// Whether the resource is connected to that host.
 pub(crate) fn is_connected(resource: &ResourceSnapshot, host: &HostName) -> bool {
-    let peers = peers_towards(resource, host);
-    !peers.is_empty() && peers.iter().all(|p| p.connection == Connection::Connected)
-}
-
-/// The replica's connections to that host, or all of them if none is known to lead there.
-fn peers_towards<'a>(resource: &'a ResourceSnapshot, host: &HostName) -> Vec<&'a Peer> {
     let links = resource.links_towards(host);
-    links.iter().filter_map(|link| link.peer).collect()
+    !links.is_empty() && links.iter().all(DrbdLink::is_connected)
 }
 
 /// `here`, and `there` if it was inspected.

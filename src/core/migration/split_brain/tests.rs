@@ -15,6 +15,11 @@ fn two() -> (DomuSnapshot, DomuSnapshot) {
     (here, there)
 }
 
+fn lines(split: &ResourceProblem) -> Vec<String> {
+    let advice = split.advice.iter();
+    advice.map(|it| it.to_message().english()).collect()
+}
+
 fn discards_on(host: &str, split: &ResourceProblem) -> bool {
     let keeper = if host == "dom0-a" { "dom0-b" } else { "dom0-a" };
     let keep = Advice::keep_data_of(&keeper.parse().unwrap(), "web");
@@ -74,7 +79,7 @@ fn only_an_idle_side_that_was_seen_in_full_is_discarded() {
 /// How to keep the data of that host.
 fn keeps(host: &str, split: &ResourceProblem) -> bool {
     let other = if host == "dom0-a" { "dom0-b" } else { "dom0-a" };
-    let mut told = split.advice.iter().map(|c| c.to_message().english());
+    let mut told = lines(split).into_iter();
     discards_on(other, split)
         || told.any(|line| line.starts_with(&format!("To keep {host}'s data instead, ")))
 }
@@ -121,8 +126,7 @@ fn what_an_unreachable_peer_has_is_discarded_there() {
     let mut commands = split.advice.iter().filter_map(Advice::command);
     assert!(commands.any(|it| it.starts_with("xl destroy web; drbdadm disconnect r0")));
     let there = "If dom0-a has the data to keep (on dom0-b): xen-migrate recover web";
-    let last = split.advice.last().unwrap().to_message().english();
-    assert_eq!(last, there);
+    assert_eq!(lines(&split).last().unwrap(), there);
 }
 
 #[test]
@@ -135,10 +139,8 @@ fn what_was_suspended_all_the_time_has_no_changes() {
         ..migration()
     };
     let printed = |here: &DomuSnapshot, migration: &Migration| {
-        let observed = &here.replicas[0];
-        let split = split_between_two(observed, here, Some(&there), Some(migration));
-        let lines = split.advice.iter().map(|c| c.to_message().english());
-        lines.collect::<Vec<_>>()
+        let split = split_between_two(&here.replicas[0], here, Some(&there), Some(migration));
+        lines(&split)
     };
     let fix = "No data will be lost: web was suspended on dom0-a all the time.".to_string();
     assert!(printed(&here, &recovered).contains(&fix));
@@ -158,9 +160,7 @@ fn a_host_that_has_written_nothing_can_take_the_data_of_the_other() {
         here.replicas[0].replica.peers[0].volumes[0].out_of_sync_kib = Some(200);
         there.replicas[0].replica.peers[0].volumes[0].out_of_sync_kib = Some(written);
         there.replicas[0].replica.volumes[0].disk = disk;
-        let split = standalone_problems(&here, Some(&there)).pop().unwrap();
-        let lines = split.advice.iter().map(|c| c.to_message().english());
-        lines.collect::<Vec<_>>().join("\n")
+        lines(&standalone_problems(&here, Some(&there)).pop().unwrap()).join("\n")
     };
     let safe = "No data will be lost: dom0-b has written nothing";
     assert!(printed(0, Disk::UpToDate).contains(safe));
@@ -180,28 +180,12 @@ fn a_standalone_third_replica_is_no_split_brain_of_the_two() {
     for far in [Some(&there), None] {
         let text = standalone_problems(&here, far);
         assert_eq!(text.len(), 1, "{text:?}");
-        assert!(
-            text[0].advice.contains(&advice_on(
-                "dom0-c",
-                Advice::Fix("drbdadm adjust r0".to_string())
-            )),
-            "{text:?}"
-        );
-        assert!(
-            text[0]
-                .advice
-                .iter()
-                .all(|c| !c.to_message().english().contains("discard")),
-            "{text:?}"
-        );
+        let adjust = advice_on("dom0-c", Advice::Fix("drbdadm adjust r0".to_string()));
+        assert!(text[0].advice.contains(&adjust), "{text:?}");
+        assert!(!lines(&text[0]).join("\n").contains("discard"), "{text:?}");
     }
-    assert!(
-        standalone_problems(&there, Some(&here))[0]
-            .what
-            .english()
-            .contains("dom0-c"),
-        "seen from the other host"
-    );
+    let what = standalone_problems(&there, Some(&here))[0].what.english();
+    assert!(what.contains("dom0-c"), "seen from the other host");
     assert!(
         is_connected(&here.replicas[0], &there.host)
             && !is_standalone(&here.replicas[0], &there.host)

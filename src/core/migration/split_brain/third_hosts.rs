@@ -34,14 +34,16 @@ pub(crate) fn disconnected_third_problem(
     let replica = ends.find_map(|(end, other)| {
         let resource = end.replica(name)?;
         let thirds = resource.standalone_thirds(&other.host);
-        ReplicaWithThirds::new(resource, &end.host, thirds)
+        let host = &end.host;
+        (!thirds.is_empty()).then_some(ReplicaWithThirds {
+            resource,
+            host,
+            thirds,
+        })
     })?;
     // If a host knows of domUs with volumes on the resource, it is shared. That needs other advice,
     // because a discard would lose the data of them all.
-    if let Some(shared_problem) = as_shared_split(name, &[here, there]) {
-        return Some(shared_problem);
-    }
-    Some(replica.problem(Some(&here.domu)))
+    as_shared_split(name, &[here, there]).or_else(|| Some(replica.problem(Some(&here.domu))))
 }
 
 /// The same if only `host` was inspected: the problem and the advice if its replica has several
@@ -52,15 +54,18 @@ pub(crate) fn standalone_replica_problem(
     domu: Option<&DomuName>,
 ) -> Option<ResourceProblem> {
     let peers = &resource.replica.peers;
+    let is_standalone = |peer: &&Peer| peer.connection == Connection::StandAlone;
+    let thirds = Vec::from_iter(peers.iter().filter(is_standalone));
     // With a single peer, the resource has no third host.
-    if peers.len() <= 1 {
+    if peers.len() <= 1 || thirds.is_empty() {
         return None;
     }
-    let thirds = peers
-        .iter()
-        .filter(|peer| peer.connection == Connection::StandAlone)
-        .collect();
-    Some(ReplicaWithThirds::new(resource, host, thirds)?.problem(domu))
+    let replica = ReplicaWithThirds {
+        resource,
+        host,
+        thirds,
+    };
+    Some(replica.problem(domu))
 }
 
 /// A replica that is StandAlone towards some third hosts.
@@ -74,22 +79,6 @@ struct ReplicaWithThirds<'a> {
 }
 
 impl<'a> ReplicaWithThirds<'a> {
-    /// `None` if there are no `thirds`.
-    fn new(
-        resource: &'a ResourceSnapshot,
-        host: &'a HostName,
-        thirds: Vec<&'a Peer>,
-    ) -> Option<ReplicaWithThirds<'a>> {
-        if thirds.is_empty() {
-            return None;
-        }
-        Some(ReplicaWithThirds {
-            resource,
-            host,
-            thirds,
-        })
-    }
-
     fn problem(&self, domu: Option<&DomuName>) -> ResourceProblem {
         // If a plain connect could overwrite changes, safer advice takes the place of its commands.
         let refusal = self.why_connect_is_unsafe();
@@ -200,7 +189,7 @@ impl<'a> ReplicaWithThirds<'a> {
         let all = connect::commands_for_links(name, Some(&resource.configured), &resource.links());
         let command = format!("drbdadm disconnect {name}; {all}");
         let advice = Advice::If(msg!("that does not help"), command);
-        Some(advice_on(self.host.as_str(), advice))
+        Some(advice.on(self.host))
     }
 
     /// Offers the choice of the side to keep. That is done only if this replica is
@@ -213,9 +202,9 @@ impl<'a> ReplicaWithThirds<'a> {
         let mut advice = vec![Advice::Do(decide), Advice::keep_data_of(self.host, domus)];
         // Only a Secondary can give up its changes.
         for link in self.resource.links() {
-            if let Some(other) = link
-                .host()
-                .filter(|_| self.is_secondary() && !link.is_diskless)
+            if let Some(other) = link.host()
+                && self.is_secondary()
+                && !link.is_diskless
             {
                 advice.push(Advice::keep_data_of(other, domus));
             }

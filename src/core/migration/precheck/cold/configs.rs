@@ -8,7 +8,7 @@
 
 use super::config_owner;
 use crate::core::lifecycle::configs;
-use crate::core::migration::precheck::{self, Checks, Objection};
+use crate::core::migration::precheck::{self, Checks};
 use crate::core::report::advice::Advice;
 use crate::core::report::check::Check;
 use crate::core::report::names::ResourceName;
@@ -65,8 +65,7 @@ impl Checks<'_> {
             } else {
                 continue;
             };
-            self.objections
-                .push(Objection::new(Check::Config, what, advice).unignorable());
+            self.add_unignorable(Check::Config, what, advice);
         }
     }
 
@@ -92,9 +91,7 @@ impl Checks<'_> {
                 let advice = Advice::Do(msg!(
                     "Remove it there, or first stop and start the domU with it."
                 ));
-                self.objections
-                    .push(Objection::new(Check::Config, what, advice).unignorable());
-                return;
+                return self.add_unignorable(Check::Config, what, advice);
             }
         }
     }

@@ -72,7 +72,12 @@ pub(super) fn objections(
     // The gate is asked only if `--ignore` could get past all objections so far. Otherwise it would
     // repeat what is wrong with the disks in use.
     if checks.objections.iter().all(Objection::can_be_ignored) {
-        checks.check_peer_does_its_part(source, target);
+        // The host that does not run this command has to accept the request for its part.
+        checks.objections.extend(if migration.is_reverse {
+            permission::refusal_to_halt(source, &target.host)
+        } else {
+            permission::refusal_to_boot(source, target, migration)
+        });
         checks.check_both_starts(source, target);
     }
     // A config that is wrong in itself has to be corrected before a comparison is of use.
@@ -120,20 +125,12 @@ pub(crate) fn mark_if_cold_works(
 ) {
     // A cold move is not suggested if drbd.conf only rules out dual-primary mode. That is better
     // corrected than worked around.
-    if migration.transfer == Transfer::Cold
-        || found
-            .iter()
-            .all(|objection| objection.check == Check::DualPrimary)
-    {
+    let is_only_dual_primary = found.iter().all(|it| it.check == Check::DualPrimary);
+    if migration.transfer == Transfer::Cold || is_only_dual_primary {
         return;
     }
-    let mut cold = Migration::planned(
-        source,
-        &migration.to,
-        migration.is_reverse,
-        Transfer::Cold,
-        migration.now,
-    );
+    let (to, now) = (&migration.to, migration.now);
+    let mut cold = Migration::planned(source, to, migration.is_reverse, Transfer::Cold, now);
     cold.is_typed_migrate_all = migration.is_typed_migrate_all;
     let works = precheck::objections(source, Some(target), &cold, ignored).is_empty();
     for objection in found {
@@ -145,7 +142,7 @@ pub(crate) fn mark_if_cold_works(
 /// asks for more memory than the source will have free. This does not refuse the move: more memory
 /// may be the very reason for it.
 pub(crate) fn no_room_for_rollback(source: &DomuSnapshot) -> Option<Message> {
-    let wanted = source.config.found()?.settings.as_ref()?.memory()?;
+    let wanted = config_memory(source)?;
     let freed = source.running_domain()?.domain.memory;
     let room = source.memory_available().saturating_add(freed);
     (wanted > room).then(|| {
@@ -171,7 +168,11 @@ pub(super) fn as_it_will_boot(
     // The Xen that builds the domain decides how large its page tables are.
     booted.xen_version.clone_from(&target.xen_version);
     apply_config_requirements(&mut booted, owner);
-    apply_config_memory(&mut booted, owner);
+    if let Some(memory) = config_memory(owner) {
+        for domain in &mut booted.domains {
+            domain.domain.memory = memory;
+        }
+    }
     // The snapshot may also have resources that only the config names. The checks of a live
     // migration are for those that the guest uses. `check_both_starts` covers the others.
     if source.running_domain().is_some() {
@@ -205,17 +206,9 @@ fn apply_config_requirements(booted: &mut DomuSnapshot, owner: &DomuSnapshot) {
     in_use.extend(new_local_disks);
 }
 
-/// Gives the domains of `booted` the memory that the config on `owner` asks for, if that is known.
-fn apply_config_memory(booted: &mut DomuSnapshot, owner: &DomuSnapshot) {
-    let settings = owner
-        .config
-        .found()
-        .and_then(|config| config.settings.as_ref());
-    if let Some(memory) = settings.and_then(|settings| settings.memory()) {
-        for domain in &mut booted.domains {
-            domain.domain.memory = memory;
-        }
-    }
+/// The memory that the config on that host asks for, if that is known.
+fn config_memory(host: &DomuSnapshot) -> Option<u64> {
+    host.config.found()?.settings.as_ref()?.memory()
 }
 
 /// Removes from the snapshot what would stop a live migration, but does not stop a cold move.
@@ -287,18 +280,6 @@ impl Checks<'_> {
             }
         }
     }
-
-    /// Checks that the host which does not run this command would accept the request for its part.
-    fn check_peer_does_its_part(&mut self, source: &DomuSnapshot, target: &DomuSnapshot) {
-        let refusal = if self.migration.is_reverse {
-            // `reverse` runs on the target, and asks the source to shut the domU down.
-            permission::refusal_to_halt(source, &target.host)
-        } else {
-            // `migrate` runs on the source, and asks the target to start the domU.
-            permission::refusal_to_boot(source, target, self.migration)
-        };
-        self.objections.extend(refusal);
-    }
 }
 
 #[cfg(test)]
@@ -330,13 +311,8 @@ mod tests {
     }
 
     fn boot(host: &mut DomuSnapshot) -> &mut ConfigRequirements {
-        host.config
-            .to_mut()
-            .as_mut()
-            .unwrap()
-            .requirements
-            .as_mut()
-            .unwrap()
+        let config = host.config.to_mut().as_mut().unwrap();
+        config.requirements.as_mut().unwrap()
     }
 
     type Spoil = fn(&mut DomuSnapshot, &mut DomuSnapshot);

@@ -19,7 +19,18 @@ pub(super) fn refusal_to_boot(
     migration: &Migration,
 ) -> Option<Objection> {
     let (domu, from, to) = (&source.domu, &source.host, &target.host);
-    let announced = target_after_announcement(source, target, migration);
+    // When the target gets the request, the move has been announced to it. So it has a state entry.
+    let mut announced = target.clone();
+    announced.state_entry = Some(StateEntry {
+        home: Some(migration.home.clone().unwrap_or_else(|| from.clone())),
+        ..StateEntry::new(domu, MigrationState::Arriving, from, migration.now)
+    });
+    // It knows the domU's resources then, too. Without a config it lists none yet, so those that it
+    // has shown in its answer to the inquiry are added. Which of its two lists gets them makes no
+    // difference to `may_come_from`.
+    if let Some(details) = target.details() {
+        announced.shared_replicas.extend(details.replicas.clone());
+    }
     if may_come_from(&announced, from) {
         return None;
     }
@@ -32,47 +43,15 @@ pub(super) fn refusal_to_boot(
     Some(Objection::new(Check::Host, what, Advice::Do(advice)))
 }
 
-/// The target as it will be when it gets the request to start the domU: the move has been announced
-/// to it, so it has a state entry, and knows the domU's resources.
-fn target_after_announcement(
-    source: &DomuSnapshot,
-    target: &DomuSnapshot,
-    migration: &Migration,
-) -> DomuSnapshot {
-    let (domu, from) = (&source.domu, &source.host);
-    let mut announced = target.clone();
-    // A target that has no config yet lists no replicas of the domU. Those that it has shown in its
-    // answer to the inquiry are added. Which of its two lists gets them makes no difference to
-    // `may_come_from`.
-    let inquired_replicas = target
-        .details()
-        .into_iter()
-        .flat_map(|details| &details.replicas);
-    announced.shared_replicas.extend(inquired_replicas.cloned());
-    announced.state_entry = Some(StateEntry {
-        home: Some(migration.home.clone().unwrap_or_else(|| from.clone())),
-        ..StateEntry::new(domu, MigrationState::Arriving, from, migration.now)
-    });
-    announced
-}
-
 /// Why `source` would refuse to shut the domU down for a cold move that `target` asks for: it does
 /// not take the domU for the target's. The advice is to send it from the source instead.
 pub(super) fn refusal_to_halt(source: &DomuSnapshot, target: &HostName) -> Option<Objection> {
     if belongs_to(source, target) {
         return None;
     }
-    let what = msg!("{} has {} as its own", source.host, source.domu);
-    let command = format!(
-        "{} --cold",
-        OwnCommand::Migrate {
-            domu: &source.domu,
-            to: target
-        }
-    );
-    Some(Objection::new(
-        Check::Host,
-        what,
-        Advice::Fix(command).on(&source.host),
-    ))
+    let domu = &source.domu;
+    let what = msg!("{} has {} as its own", source.host, domu);
+    let command = format!("{} --cold", OwnCommand::Migrate { domu, to: target });
+    let advice = Advice::Fix(command).on(&source.host);
+    Some(Objection::new(Check::Host, what, advice))
 }

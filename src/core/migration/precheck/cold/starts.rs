@@ -99,13 +99,7 @@ impl ForeseenStart<'_> {
     /// The objection if the gate would refuse this start after the shutdown. On the resources
     /// `with_absent_thirds`, the absent hosts will have been disconnected by then.
     fn objection(&self, with_absent_thirds: &[ResourceName]) -> Option<Objection> {
-        let ForeseenStart {
-            host,
-            partner,
-            disks,
-            entry,
-            cause,
-        } = *self;
+        let host = self.host;
         let (replicas, configured): (Vec<_>, Vec<_>) = self
             .resources(with_absent_thirds)
             .into_iter()
@@ -113,17 +107,17 @@ impl ForeseenStart<'_> {
             .unzip();
         let partner_without_domu = vec![DomuSnapshot {
             domains: Vec::new(),
-            ..partner.clone()
+            ..self.partner.clone()
         }];
         // The guest will be down, so neither host has a domain. The facts that are left empty are
         // not foreseen: the real start asks the gate again, with all of them.
         let permit = may_start(&StartFacts {
-            cause,
+            cause: self.cause,
             domu: &host.domu,
-            disks,
+            disks: self.disks,
             placement: Placement::UNKNOWN,
             domains: vec![],
-            state_entry: Some(entry),
+            state_entry: Some(self.entry),
             why_host_takes_no_domus: None,
             replicas: &replicas,
             interrupted_claims: &[],
@@ -145,8 +139,7 @@ impl ForeseenStart<'_> {
                 ..PeerAnswers::default()
             },
         });
-        let decision = permit.err()?;
-        Some(self.objection_for(decision.evidence()))
+        Some(self.objection_for(permit.err()?.evidence()))
     }
 
     /// All resources that the host's snapshot has, since the config may name any of them. On the

@@ -31,7 +31,6 @@ use crate::core::report::advice::Advice;
 use crate::core::report::check::Check;
 use crate::core::report::message::Message;
 use crate::core::snapshot::ResourceSnapshot;
-use crate::core::storage::{DiskSnapshot, Promoter};
 use crate::msg;
 
 /// What is wrong, and what to do.
@@ -165,13 +164,9 @@ impl Checks<'_> {
         }
     }
 
-    /// A further check, for a source without a migration key. It objects to a `phy:` disk that
-    /// neither `block-drbd` nor DRBD's `auto-promote` would promote on the target. Only `migrate2`
-    /// could do that, and it takes the key to call it.
+    /// A further check, for a source without a migration key, which it takes to call `migrate2`.
     pub(super) fn check_disks_without_key(&mut self) {
-        let needs_migrate2 =
-            |disk: &&DiskSnapshot| disk.promoter == Promoter::Nobody && disk.resource.is_some();
-        if let Some(phy) = self.here.disks.iter().find(needs_migrate2) {
+        if let Some(phy) = self.here.disk_needing_migrate2() {
             let what = msg!("disk {} is phy:, which needs the migration key", phy.vdev);
             let setup = self.here.key_advice(&self.migration.to);
             self.add_objection(Check::Drbd, what, setup.on(&self.here.host));

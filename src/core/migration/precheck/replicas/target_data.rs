@@ -84,7 +84,7 @@ pub(super) fn sector_problem(
         to
     );
     let advice = msg!("Use disks with the same logical sector size on all its hosts.");
-    let has_run_there = source.is_visiting() && source.state_entry.as_ref()?.host.same_host(to);
+    let has_run_there = source.is_visiting() && source.state_entry.as_ref()?.host == *to;
     (own < theirs && !has_run_there).then_some((what, Advice::Do(advice)))
 }
 
@@ -146,7 +146,7 @@ pub(crate) fn objections_of_thirds(
 ) -> Vec<Objection> {
     let mut objections = Vec::new();
     for (name, host) in thirds_to_ask(source, target) {
-        let Some(third) = answers.iter().find(|third| third.host.same_host(&host)) else {
+        let Some(third) = answers.iter().find(|third| third.host == host) else {
             let what = msg!(
                 "only {} knows whether {} has every write to {}, and it does not answer",
                 host,

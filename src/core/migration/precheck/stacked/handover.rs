@@ -40,11 +40,10 @@ impl Checks<'_> {
             || self.migration.has_custom_transport
             || is_older_xen(&here.xen_version, "4.6")
         {
-            self.add_objection(
-                Check::Disks,
-                unguarded_handover_message(),
-                Advice::Do(msg!("Move it with --cold.")),
+            let what = msg!(
+                "with xm, option -s or Xen before 4.6, a split brain of a shared resource during the move is not noticed, and loses the guest's last writes"
             );
+            self.add_objection(Check::Disks, what, Advice::Do(msg!("Move it with --cold.")));
         }
     }
 
@@ -72,10 +71,4 @@ fn missing_key_problem(end: &DomuSnapshot, other: &DomuSnapshot) -> Option<(Mess
     let what = msg!("{} has no migration key", end.host);
     let setup = end.key_advice(&other.host);
     Some((what, setup.on(&end.host)))
-}
-
-fn unguarded_handover_message() -> Message {
-    msg!(
-        "with xm, option -s or Xen before 4.6, a split brain of a shared resource during the move is not noticed, and loses the guest's last writes"
-    )
 }

@@ -77,11 +77,6 @@ impl<'a> Checks<'a> {
         stack: &DiskStack,
         why: &SingleHostReason,
     ) {
-        let objection = Objection::new(
-            Check::Disks,
-            disk.why_unusable_elsewhere(),
-            own_resource_advice(),
-        );
         let may_be_exported = match self.disk_there(disk) {
             // An LVM pool keeps its state in one host's memory, however the target reaches it.
             _ if *why == SingleHostReason::LvmPool => false,
@@ -95,11 +90,10 @@ impl<'a> Checks<'a> {
             // A target that is unable to describe its disks gets the benefit of the doubt.
             None => self.there.is_none(),
         };
-        self.objections.push(if may_be_exported {
-            objection
-        } else {
-            objection.unignorable()
-        });
+        let what = disk.why_unusable_elsewhere();
+        let mut objection = Objection::new(Check::Disks, what, own_resource_advice());
+        objection.is_unignorable = !may_be_exported;
+        self.objections.push(objection);
     }
 
     /// Objects to a writable disk outside DRBD. The exception is a cold move with a disk that is
@@ -121,8 +115,7 @@ impl<'a> Checks<'a> {
         };
         let details = self.there.and_then(DomuSnapshot::details);
         let exists_there = details.and_then(|details| details.files.get(path));
-        let objection = Objection::new(Check::Disks, disk.why_unusable_elsewhere(), advice.clone());
-        self.objections.push(objection);
+        self.add_objection(Check::Disks, disk.why_unusable_elsewhere(), advice.clone());
         // `--ignore disks` overrules that objection, but must not let a missing disk pass.
         if exists_there == Some(&false) {
             self.add_objection(Check::Files, msg!("{} has no {}", to, path), advice);

@@ -98,15 +98,9 @@ impl Checks<'_> {
     fn object_to_undescribed_disk(&mut self, disk: &DiskSnapshot) {
         let to = &self.migration.to;
         let what = msg!("{} has not shown what {} is there", to, disk.target);
-        let advice = match self.there {
-            None => self.here.key_advice(to),
-            Some(_) => try_later(),
-        };
-        let objection = Objection::new(Check::Disks, what, advice);
-        self.objections.push(if self.there.is_some() {
-            objection.unignorable()
-        } else {
-            objection
-        });
+        match self.there {
+            None => self.add_objection(Check::Disks, what, self.here.key_advice(to)),
+            Some(_) => self.add_unignorable(Check::Disks, what, try_later()),
+        }
     }
 }
