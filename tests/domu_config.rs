@@ -202,7 +202,7 @@ fn a_file_says_the_same_whatever_editor_has_saved_it() {
         assert_eq!(read.entries.len(), 2, "{editor}");
         for (entry, clean) in read.entries.iter().zip(&clean.entries) {
             let mut hosts = entry.hosts.iter().zip(&clean.hosts);
-            assert!(hosts.all(|(host, clean)| host.same_host(clean)), "{editor}");
+            assert!(hosts.all(|(host, clean)| host == clean), "{editor}");
             assert_eq!((&entry.domu, &entry.options), (&clean.domu, &clean.options));
         }
     }
@@ -210,10 +210,8 @@ fn a_file_says_the_same_whatever_editor_has_saved_it() {
     let clean = state_file::parse(text).unwrap();
     for (editor, bytes, _) in as_saved(text) {
         let read = state_file::parse(&plain_text::normalized_text(&bytes)).unwrap();
-        assert!(
-            read.state_entries[0]
-                .host
-                .same_host(&clean.state_entries[0].host),
+        assert_eq!(
+            read.state_entries[0].host, clean.state_entries[0].host,
             "{editor}"
         );
         assert_eq!(

@@ -6,8 +6,7 @@
 //!
 //! * **here**, **there**: this host and the other one, or their snapshots. **us**: this host's
 //!   name.
-//! * **same host**: `HostName::same_host` ignores case, and lets `alpha` match `alpha.example.org`.
-//!   `==` compares only the spelling.
+//! * **same host**: `==` of `HostName` ignores case, and lets `alpha` match `alpha.example.org`.
 //! * A host **answers** if it sends the reply that was asked for. It **responds** if anything comes
 //!   back, even a refused login or an error (`PeerState`, `NoAnswerKind`).
 //! * **unanswered**: asked, and without an answer for whatever reason (`Fleet::unanswered_hosts`);

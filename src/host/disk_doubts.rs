@@ -14,7 +14,8 @@ use crate::core::storage::{
     DiskKind, DiskSnapshot, MappingFault, all_resources_of, own_resources_of,
 };
 use crate::core::stored::stale_generations::{OldGeneration, StaleGenerations};
-use crate::host::observe::inspect::HostState;
+use crate::host::merged_volumes;
+use crate::host::observe::inspect::{DrbdState, HostState};
 use crate::host::observe::lvm::MappingCheck;
 use crate::host::old_copies;
 use crate::host::snapshots;
@@ -174,22 +175,25 @@ pub(super) fn unverified_disks(
     planned: &PlannedStart,
     others: &[DomuSnapshot],
 ) -> Vec<DiskDoubt> {
-    let others = Vec::from_iter(others);
-    let names = own_resources_of(&planned.disks).into_iter();
-    let resources = names.filter_map(|name| host_state.drbd.resource_without_options(name));
-    Vec::from_iter(resources.flat_map(|here| unverified_disk(system, &here, &others)))
+    let (drbd, names) = (&host_state.drbd, own_resources_of(&planned.disks));
+    let resources = names
+        .into_iter()
+        .filter_map(|name| drbd.resource_without_options(name));
+    Vec::from_iter(resources.flat_map(|here| unverified_disk(system, drbd, &here, others)))
 }
 
 /// The same for one resource, with the snapshots of the `others` that were asked.
 pub(crate) fn unverified_disk(
     system: &dyn System,
+    drbd: &DrbdState,
     here: &ResourceSnapshot,
-    others: &[&DomuSnapshot],
+    others: &[DomuSnapshot],
 ) -> Vec<DiskDoubt> {
     let name = &here.replica.resource;
     let mut theirs = others.iter().filter_map(|there| there.replica(name));
     let is_owed = growing_disks::owed_verify(system, name).is_some()
-        || theirs.any(|it| it.owed_verify.is_some());
+        || merged_volumes::unverified(system, drbd).contains(name)
+        || theirs.any(|it| it.owed_verify.is_some() || it.is_merged);
     let last_writer = || record::known(system).last_writers.get(name).cloned();
     DiskDoubt::unverified(here, is_owed, last_writer)
 }

@@ -1,14 +1,18 @@
-//! The alarm about a replica that `lvconvert --merge` has taken back in time. It lasts until the
-//! timer has compared all of the replicas, which goes on only when what it has found is repaired.
+//! Finds a replica that `lvconvert --merge` has taken back in time. It is an alarm, and keeps the
+//! domU on its host, until the timer has compared all of the replicas. That goes on only when what it
+//! has found is repaired.
 
 use crate::core::inventory::{HostProblem, ProblemKind};
+use crate::core::report::names::ResourceName;
+use crate::core::snapshot::snapshot_was_merged;
 use crate::core::storage::lvm::VolumeName;
 use crate::core::storage::lvm_archive::{SeenMerges, group_and_number, merged_volumes};
 use crate::host::act::routine_verify;
 use crate::host::observe::inspect::DrbdState;
 use crate::host::store::record;
-use crate::msg;
+
 use crate::system::System;
+use std::collections::BTreeSet;
 use std::path::Path;
 
 const ARCHIVE: &str = "/etc/lvm/archive";
@@ -60,13 +64,15 @@ pub(crate) fn note(system: &dyn System, drbd: &DrbdState) {
     system.log_error(record::update(system, |it| it.merges.clone_from(&merges)));
 }
 
+/// The resources here whose replicas have not been compared since a merge.
+pub(crate) fn unverified(system: &dyn System, drbd: &DrbdState) -> BTreeSet<ResourceName> {
+    with_earlier(system, new_merges(system, drbd)).resources
+}
+
 pub(crate) fn problems(system: &dyn System, drbd: &DrbdState) -> Vec<HostProblem> {
     let mut problems = Vec::new();
-    for name in with_earlier(system, new_merges(system, drbd)).resources {
-        let what = msg!(
-            "a snapshot was merged below DRBD {}, so its replicas may differ. Keep its domU where it is until the timer has compared them, which needs verify-alg in drbd.conf.",
-            name
-        );
+    for name in unverified(system, drbd) {
+        let what = snapshot_was_merged(&name);
         problems.push(HostProblem {
             is_critical: true,
             ..HostProblem::new(ProblemKind::VolumeMerged, what, None)

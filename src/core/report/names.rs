@@ -141,10 +141,6 @@ impl HostName {
             _ => (&self.0, None),
         }
     }
-
-    pub fn same_host(&self, other: &HostName) -> bool {
-        self == other
-    }
 }
 
 impl Ord for HostName {
@@ -182,18 +178,6 @@ impl Hash for HostName {
 fn compare_without_case(one: &str, other: &str) -> Ordering {
     let one = one.bytes().map(|byte| byte.to_ascii_lowercase());
     one.cmp(other.bytes().map(|byte| byte.to_ascii_lowercase()))
-}
-
-/// Whether the list has this host, under this name or another ([`HostName::same_host`]).
-pub(crate) fn has_host(hosts: &[HostName], host: &HostName) -> bool {
-    hosts.iter().any(|other| other.same_host(host))
-}
-
-/// Appends a host, unless the list has it under this name or another.
-pub(crate) fn add_host(hosts: &mut Vec<HostName>, host: &HostName) {
-    if !has_host(hosts, host) {
-        hosts.push(host.clone());
-    }
 }
 
 /// Joins names with a separator: `r0, r1`.

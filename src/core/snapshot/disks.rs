@@ -35,6 +35,9 @@ pub struct ResourceSnapshot {
     /// `disk grow` has not ended, so another host may owe that comparison.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_growing: bool,
+    /// LVM has merged a snapshot into its volume here, and no verify has ended since.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_merged: bool,
     /// The smallest write that it takes here, in bytes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sector_size: Option<u32>,
@@ -43,6 +46,13 @@ pub struct ResourceSnapshot {
 pub(crate) fn verify_is_owed(resource: &ResourceName) -> Message {
     msg!(
         "{} was attached anew while it grew, and its replicas have not been compared since",
+        resource
+    )
+}
+
+pub(crate) fn snapshot_was_merged(resource: &ResourceName) -> Message {
+    msg!(
+        "a snapshot was merged below DRBD {}, so its replicas may differ. Its domU stays where it is until the timer has compared them, which needs verify-alg in drbd.conf.",
         resource
     )
 }

@@ -208,6 +208,7 @@ impl DrbdState {
             policies: Vec::new(),
             owed_verify: None,
             is_growing: false,
+            is_merged: false,
             sector_size: None,
         })
     }

@@ -213,7 +213,12 @@ impl NewDisk<'_> {
         doubts.extend(disk_doubts::filled_peers(system, &[name], &[]));
         if let Some(mut here) = resource.drbd.resource_without_options(name) {
             here.replica = resource.replica.clone();
-            doubts.extend(disk_doubts::unverified_disk(system, &here, &[]));
+            doubts.extend(disk_doubts::unverified_disk(
+                system,
+                &resource.drbd,
+                &here,
+                &[],
+            ));
         }
         doubts
     }

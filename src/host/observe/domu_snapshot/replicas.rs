@@ -8,6 +8,7 @@ use crate::core::host_facts::asked::IfRequested;
 use crate::core::report::names::{DomuName, ResourceName, unique};
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot, domain_name_kind};
 use crate::core::storage::own_resources_of;
+use crate::host::merged_volumes;
 use crate::host::observe::generations;
 use crate::host::observe::inspect::HostState;
 use crate::host::observe::shared_resources::resources_below;
@@ -57,8 +58,10 @@ impl HostState {
         let with_changed_options = entry.flat_map(|entry| &entry.resources_to_restore);
         let of_disks = snapshot.disks.iter().filter_map(|it| it.resource.as_ref());
         let names = unique(of_disks.chain(with_changed_options).chain(known_resources)).into_iter();
+        let merged = merged_volumes::unverified(system, &self.drbd);
         let replicas = names.filter_map(|name| {
             let mut resource = self.drbd.resource_without_options(name)?;
+            resource.is_merged = merged.contains(name);
             self.drbd
                 .add_options(system, &mut resource, self.drbd_options.get());
             Some(resource)

@@ -14,7 +14,7 @@ use crate::core::report::advice::Advice;
 use crate::core::report::check::Check;
 use crate::core::report::command::OwnCommand;
 use crate::core::report::names::{HostName, ResourceName};
-use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot, verify_is_owed};
+use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot, snapshot_was_merged, verify_is_owed};
 use crate::msg;
 
 /// The problem of a target whose disk has failed. DRBD would let it work on the disk of the source,
@@ -61,6 +61,10 @@ pub(super) fn owed_verify_problem(
     on_target: Option<&ResourceSnapshot>,
 ) -> Option<DiskProblem> {
     let mut ends = [Some(on_source), on_target].into_iter().flatten();
+    if ends.clone().any(|end| end.is_merged) {
+        let what = snapshot_was_merged(&on_source.replica.resource);
+        return Some((what, OwnCommand::StatusOfFleet.as_see()));
+    }
     let command = ends.find_map(|end| end.owed_verify.clone())?;
     // `on_source` shows no lost disk.
     let replica = &source.replica(&on_source.replica.resource)?.replica;
