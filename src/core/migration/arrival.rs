@@ -120,6 +120,7 @@ mod tests {
     use super::*;
     use crate::core::drbd::Connection;
     use crate::core::migration::testing::*;
+    use crate::core::stored::state_file::StateEntry;
 
     fn arrived() -> DomuSnapshot {
         let (_, mut there) = pair();
