@@ -32,7 +32,7 @@ use crate::migration::session::Session;
 use crate::migration::{recover, replicas};
 use crate::msg;
 use crate::start::inquiry::PeerQuery;
-use crate::start::procedure::Starter;
+use crate::start::procedure::{self, Starter};
 use crate::start::promotion::begin_generation_if_primary;
 use crate::start::single;
 use crate::system::{System, To};
@@ -319,9 +319,8 @@ fn begin_data_generations(
     let host_state = inspect_host(context)?;
     let planned = single::find_config(context, &host_state, domu)?;
     let wanted = WantedStart::new(&planned, StartCause::FailoverAll);
-    let inquiry =
-        &mut PeerQuery::new(system, &host_state).skipping_absent_hosts(&host_state, &planned);
-    let check = starter.check(&host_state, wanted, inquiry)?;
+    let inquiry = &mut PeerQuery::new(system, &host_state).skipping_absent_hosts(&planned, &[]);
+    let check = procedure::check(wanted, &starter.boot_state, inquiry)?;
     let (drbd, disks) = (&check.host_state.drbd, &wanted.own_resources());
     // The bitmap UUIDs are not read on DRBD 8.3, so a declaration never counts for its disks.
     if drbd.major_version == Some(DrbdVersion::V83) {

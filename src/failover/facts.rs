@@ -124,11 +124,10 @@ pub(super) fn check_failover<'a>(
     let wanted = WantedStart::new(planned, job.start_cause());
     // Before a start, the absent hosts are normally asked over ssh, and a dead one costs a timeout.
     // That is skipped here, because `ask_hosts` tries them anyway.
-    let inquiry = &mut PeerQuery::new(system, host_state)
-        .with_silent_hosts(&job.silent)
-        .skipping_absent_hosts(host_state, planned);
+    let inquiry =
+        &mut PeerQuery::new(system, host_state).skipping_absent_hosts(planned, &job.silent);
     let boot_state = autostart_files::boot_state(system, context.console);
-    let mut gate = procedure::check(system, host_state, wanted, &boot_state, inquiry)?;
+    let mut gate = procedure::check(wanted, &boot_state, inquiry)?;
     let snapshot = gate.snapshot(system);
     let refused = |refusal: FailoverRefusal| refusal.failure(&planned.domu, &job.dead);
     let mut fleet = ask_hosts(context, &gate, &snapshot, job)?;
@@ -138,7 +137,8 @@ pub(super) fn check_failover<'a>(
         |name| known.old_generations(name) != fleet.here.left_behind.old_generations(name);
     if all_resources_of(&planned.disks).into_iter().any(differs) {
         let host_state = host_state.to_cache().inspect(system)?;
-        gate = procedure::check(system, &host_state, wanted, &boot_state, inquiry)?;
+        inquiry.host_state = &host_state;
+        gate = procedure::check(wanted, &boot_state, inquiry)?;
     }
     let mut plan = make_plan(system, &gate, &mut fleet, job).map_err(refused)?;
     let drbd = &gate.host_state.drbd;

@@ -56,11 +56,11 @@ fn start(context: Context<'_>, name: &DomuName) -> CommandResult {
             .running_namesake_note()
             .or_else(|| config::mac_in_use(context, &locked));
         if let Some(note) = refusal {
-            return Err(single::not_started_for(name, Exit::Refused, note));
+            return Err(single::not_started(name, Exit::Refused, note));
         }
         if lacks_an_edit(&domu) {
             config::check_is_current(context, &domu)
-                .map_err(|why| single::not_started_for(name, Exit::Refused, why))?;
+                .map_err(|why| single::not_started(name, Exit::Refused, why))?;
         }
         config::warn_of_ignored_files(context, &locked);
         remove_entries_of_ended_visit(context, &domu)?;
@@ -158,7 +158,7 @@ fn with_next_step(context: Context<'_>, name: &DomuName, failure: Failure) -> Fa
     if failure.exit == Exit::Refused
         && let Some(found) = problems.iter().find(|it| it.problem.has(Trait::DiskHeld))
     {
-        return single::not_started_for(name, Exit::Refused, found.note(here.host));
+        return single::not_started(name, Exit::Refused, found.note(here.host));
     }
     if !failure.finding.note.advice.is_empty() {
         return failure;

@@ -17,7 +17,6 @@
 //! are the disconnected ones. [`start_through_gate`] adds to them.
 
 use crate::core::action::Action;
-use crate::core::autostart::boot_state::StartOutcome;
 use crate::core::migration::{Migration, Transfer};
 use crate::core::report::message::{Message, ToMessage};
 use crate::core::report::names::{DomuName, HostName, ResourceName, unique};
@@ -33,7 +32,7 @@ use crate::host::start_facts::WantedStart;
 use crate::host::store::{domu_lock, shutdown_list, state_file};
 use crate::msg;
 use crate::start::inquiry::PeerQuery;
-use crate::start::procedure::Starter;
+use crate::start::procedure::{self, Starter};
 use crate::start::single;
 use crate::system::LockGuard;
 use std::time::Duration;
@@ -207,17 +206,12 @@ fn start_through_gate(
     } else {
         StartCause::ColdArrival
     };
-    let wanted = WantedStart {
-        planned: &planned,
-        cause,
-        // `--trust-quorum` is an option of `xen-drbd-auto start` only.
-        trust_quorum: false,
-    };
+    let wanted = WantedStart::new(&planned, cause);
     // The start does not wait for the third hosts that were disconnected for the move. If a start
     // has failed here before, the entry may list more than the disconnected resources. But of any
     // listed resource, only the links that are StandAlone count as disconnected.
     let inquiry = &mut PeerQuery::new(system, host_state)
-        .skipping_disconnected_thirds(host_state, &entry.resources_to_restore);
+        .skipping_disconnected_thirds(&entry.resources_to_restore);
 
     let list_in_entry = |resources_to_restore| {
         let entry = StateEntry {
@@ -228,9 +222,9 @@ fn start_through_gate(
     };
 
     // Ask the gate. It must refuse a config that lacks a resource which the guest has used. It
-    // learns of those from the state entry, which `Starter::check` reads from the file again.
+    // learns of those from the state entry, which `procedure::check` reads from the file again.
     list_in_entry(used_resources.to_vec())?;
-    let gate_check = starter.check(host_state, wanted, inquiry)?;
+    let gate_check = procedure::check(wanted, &starter.boot_state, inquiry)?;
     let permit = gate_check.permit.as_ref();
     let permit = permit.map_err(|decision| decision.evidence().to_message())?;
 
@@ -242,12 +236,9 @@ fn start_through_gate(
     let claim = starter.claim(gate_check);
 
     // Create the domain if the claim has succeeded, and save the boot state.
-    let result = starter.finish(wanted, claim);
+    let result = starter.finish(wanted, claim, None);
     if let Some(why) = result.save_error {
         system.log(&why.english());
     }
-    match result.outcome {
-        StartOutcome::Started(_) => Ok(()),
-        other => Err(other.evidence().to_message()),
-    }
+    result.outcome.check_is_start()
 }

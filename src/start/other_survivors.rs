@@ -105,12 +105,8 @@ impl<'a> OtherSurvivors<'a> {
         Ok(replica.is_up_to_date())
     }
 
-    /// Resyncs the connected disks that the promotion has left behind. An error is only logged.
-    pub(super) fn finish(self, promoted: PromotionMethod) {
-        self.system.log_error(self.resync_connected_peers(promoted));
-    }
-
-    fn resync_connected_peers(&self, promoted: PromotionMethod) -> Result<(), Message> {
+    /// Resyncs the connected disks that the promotion has left behind.
+    pub(super) fn finish(self, promoted: PromotionMethod) -> Result<(), Message> {
         let (system, file) = (self.system, self.file);
         // Asked first, because `renew_notes` may begin another generation.
         let has_own_generation = self.has_begun_own_generation(promoted);

@@ -8,7 +8,7 @@
 //! domU's own lock. A [`Starter`] is used in this order:
 //!
 //! 1. `begin` takes the lock for starts, and reads the boot state.
-//! 2. `check` asks the gate.
+//! 2. [`check`] asks the gate.
 //! 3. `claim` promotes the disks.
 //! 4. `finish` creates the domU, or `give_up` demotes the disks again. Both save the boot state.
 
@@ -26,7 +26,7 @@ use crate::host::peers::roles;
 use crate::host::start_facts::WantedStart;
 use crate::host::store::{autostart_files, domu_lock};
 use crate::msg;
-use crate::start::claim::{Claim, CreationTurn, NoQueue};
+use crate::start::claim::{Claim, CreationTurn};
 use crate::start::inquiry::PeerQuery;
 use crate::start::lock::lock_starts;
 use crate::system::{LockGuard, System};
@@ -50,18 +50,15 @@ impl StartCheck<'_> {
 /// Asks the other hosts, inspects this one again, and has the gate decide. The caller holds the
 /// domU's lock.
 ///
-/// `before` is an earlier inspection of this host, which `inquiry` goes by from now on. A failover must
-/// have made it under the domU's lock, because the gate usually decides on that very one. For other
-/// starts it can be older.
-pub(crate) fn check<'a, 'h>(
-    system: &dyn System,
-    before: &'h HostState,
+/// `inquiry` has an earlier inspection of this host. A failover must have made it under the domU's
+/// lock, because the gate usually decides on that very one. For other starts it can be older.
+pub(crate) fn check<'a>(
     wanted: WantedStart<'a>,
     boot_state: &BootState,
-    inquiry: &mut PeerQuery<'h>,
+    inquiry: &mut PeerQuery<'_>,
 ) -> Result<StartCheck<'a>, InspectError> {
     let (planned, cause) = (wanted.planned, wanted.cause);
-    inquiry.host_state = before;
+    let (system, before) = (inquiry.system, inquiry.host_state);
     // A failover asks the other hosts itself. The gate needs their answers only for a domU on
     // a shared resource, whose roles do not show where the domU runs.
     let must_ask = !cause.is_failover() || start_needs_all_sharing_hosts(&planned.disks);
@@ -118,17 +115,6 @@ impl<'a> Starter<'a> {
         })
     }
 
-    /// See [`check`].
-    pub(crate) fn check<'p, 'h>(
-        &self,
-        before: &'h HostState,
-        wanted: WantedStart<'p>,
-        inquiry: &mut PeerQuery<'h>,
-    ) -> Result<StartCheck<'p>, InspectError> {
-        let system = self.context.system;
-        check(system, before, wanted, &self.boot_state, inquiry)
-    }
-
     /// Promotes the disks, if the gate has permitted it. An error is the outcome of a start that
     /// ends here, and is passed on to `finish` or `give_up` like a claim.
     pub(crate) fn claim<'p>(&mut self, check: StartCheck<'p>) -> Result<Claim<'p>, StartOutcome>
@@ -138,33 +124,20 @@ impl<'a> Starter<'a> {
         Claim::begin_after_check(self.context.system, check, &mut self.boot_state)
     }
 
-    /// Creates the domU on the disks of the claim, and saves the boot state.
+    /// Creates the domU on the disks of the claim, and saves the boot state. `turn` is for a domU
+    /// that must not be created before certain others.
     pub(crate) fn finish(
         self,
         wanted: WantedStart<'_>,
         claim: Result<Claim<'_>, StartOutcome>,
-    ) -> StartResult {
-        self.finish_in_turn(wanted, claim, &mut NoQueue)
-    }
-
-    /// Like `finish`, for a domU that must not be created before certain others.
-    pub(crate) fn finish_in_turn(
-        self,
-        wanted: WantedStart<'_>,
-        claim: Result<Claim<'_>, StartOutcome>,
-        turn: &mut dyn CreationTurn,
+        turn: Option<&mut dyn CreationTurn>,
     ) -> StartResult {
         let (context, domu) = (self.context, &wanted.planned.domu);
         let mut boot_state = self.boot_state;
         // A failover releases the lock for starts here, so that the failovers of one host can
         // overlap. Other starts see by now that the disks are in use, so the domU's own lock is
         // enough.
-        let kept_lock = if wanted.cause.is_failover() {
-            drop(self.lock);
-            None
-        } else {
-            Some(self.lock)
-        };
+        let kept_lock = Some(self.lock).filter(|_| !wanted.cause.is_failover());
         let outcome = match claim {
             Ok(claim) => {
                 roles::note_own_writes(context.system, wanted.own_resources());

@@ -112,7 +112,7 @@ pub(crate) fn promote(
     let survivors = configured.map(|it| OtherSurvivors::prepare(system, drbd, it));
     let method = make_primary(system, drbd, name, may_force)?;
     if let Some(survivors) = survivors {
-        survivors.finish(method);
+        system.log_error(survivors.finish(method));
     }
     Ok(())
 }

@@ -72,7 +72,7 @@ fn start_with_answered_hosts(
     let purpose = "xen-drbd-auto start";
     let mut starter = Starter::begin(context, purpose)?;
     let host_state = inspect::host_state(system, context.toolstack)
-        .map_err(|why| not_started(domu, Exit::Failed, why.into()))?;
+        .map_err(|why| not_started(domu, Exit::Failed, Message::from(why)))?;
     let planned = &find_config(context, &host_state, domu)?;
     // Outside the boot folder, a second config for a disk may be meant, such as a rescue system.
     if planned.path.starts_with(BOOT_FOLDER)
@@ -110,8 +110,8 @@ fn start_with_answered_hosts(
         .ok()
         .map(|claim| claim.begin_history_entry(context));
     // This creates the domain if the claim has succeeded, and saves the boot state.
-    let result = starter.finish(wanted, claim);
-    let is_started = matches!(result.outcome, StartOutcome::Started(_));
+    let result = starter.finish(wanted, claim, None);
+    let is_started = result.outcome.is_start();
     if let Some(history_entry) = history_entry {
         history_entry.end(if is_started { Exit::Done } else { Exit::Failed });
     }
@@ -142,21 +142,17 @@ fn report_outcome(
                 StartOutcome::Decided(_) => Exit::Refused,
                 _ => Exit::Failed,
             };
-            return Err(not_started_for(domu, exit, other.evidence()));
+            return Err(not_started(domu, exit, other.evidence()));
         }
     };
     context.out(text);
     Ok(0)
 }
 
-pub(crate) fn not_started(domu: &DomuName, exit: Exit, why: Message) -> Failure {
-    Failure::new(exit, msg!("{} was not started: {}", domu, why))
-}
-
-/// Like `not_started`, with advice.
-pub(crate) fn not_started_for(domu: &DomuName, exit: Exit, why: Note) -> Failure {
-    let failure = not_started(domu, exit, why.what);
-    why.advice.into_iter().fold(failure, Failure::with_advice)
+pub(crate) fn not_started(domu: &DomuName, exit: Exit, why: impl Into<Note>) -> Failure {
+    let Note { what, advice } = why.into();
+    let text = msg!("{} was not started: {}", domu, what);
+    Failure::of_note(exit, Note::new(text, advice))
 }
 
 /// Finds the domU's config on this host, and reads what a start needs from it.
@@ -180,7 +176,7 @@ pub(crate) fn find_config(
             ConfigError::Refused(_) => Exit::Usage,
             ConfigError::ReadError(_) => Exit::Failed,
         };
-        not_started(domu, exit, why.into())
+        not_started(domu, exit, Message::from(why))
     })?;
     if planned.domu != *domu {
         let why = msg!("{} is the config of {}", planned.path, planned.domu);

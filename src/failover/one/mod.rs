@@ -17,7 +17,6 @@ use super::facts::{self, CheckedFailover};
 use super::queue::{QueuePlace, QueuedStart};
 use super::silence::SilenceCheck;
 use super::{cluster_checks, tell_cluster};
-use crate::core::autostart::boot_state::StartOutcome;
 use crate::core::failover::{
     FailoverPlan, FailoverRefusal, LocalDomains, check_confirmed, check_local_domains,
 };
@@ -25,7 +24,7 @@ use crate::core::fleet::{DomuOnHost, Fleet};
 use crate::core::report::advice::Advice;
 use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::{CommandResult, Exit, Failure};
-use crate::core::report::message::{Message, ToMessage};
+use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, HostName};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::StartCause;
@@ -231,9 +230,8 @@ impl FailoverStart<'_> {
         let entry_at_home = plan.returns_from.as_ref().map(returning);
         let result = self.promote_and_create(entry_at_home.as_ref(), queued)?;
         let unrestored = &result.resources_to_restore;
-        if !matches!(result.outcome, StartOutcome::Started(_)) {
+        if let Err(why) = result.outcome.check_is_start() {
             recording.end(Exit::Failed);
-            let why = result.outcome.evidence().to_message();
             let mut failure = single::not_started(domu, Exit::Failed, why);
             if let Some(entry) = &entry_at_home {
                 self.undo_at_home(entry, unrestored)?;

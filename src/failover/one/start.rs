@@ -6,7 +6,7 @@
 
 use super::{FailoverStart, unfinished};
 use crate::core::action::Action;
-use crate::core::autostart::boot_state::{REBOOT_GRACE_SECONDS, StartOutcome};
+use crate::core::autostart::boot_state::REBOOT_GRACE_SECONDS;
 use crate::core::failover::{FailoverPlan, FailoverRefusal, check_unchanged};
 use crate::core::fleet::DomuOnHost;
 use crate::core::report::advice::Note;
@@ -19,8 +19,9 @@ use crate::failover::facts;
 use crate::failover::queue::QueuedStart;
 use crate::host::context::Context;
 use crate::msg;
+use crate::start::claim::CreationTurn;
 use crate::start::inquiry::PeerQuery;
-use crate::start::procedure::{StartCheck, StartResult, Starter};
+use crate::start::procedure::{self, StartCheck, StartResult, Starter};
 use crate::system::SleepEnd;
 use std::time::Duration;
 
@@ -58,9 +59,8 @@ impl FailoverStart<'_> {
         // that. So this host is inspected and checked again. DRBD is not taken from the cache.
         let host_state = checked.gate.host_state.to_cache().inspect(system)?;
         let inquiry = &mut PeerQuery::new(system, &host_state)
-            .with_silent_hosts(&job.silent)
-            .skipping_absent_hosts(&host_state, wanted.planned);
-        let check = starter.check(&host_state, wanted, inquiry)?;
+            .skipping_absent_hosts(wanted.planned, &job.silent);
+        let check = procedure::check(wanted, &starter.boot_state, inquiry)?;
         let current = check.snapshot(system);
         let local = facts::local_facts(system, &check, job);
         let (before, current) = (DomuOnHost::of(before), DomuOnHost::of(&current));
@@ -90,12 +90,10 @@ impl FailoverStart<'_> {
         let permit = check.permit.map(|it| it.after_outdating(&plan.to_outdate));
         let claim = starter.claim(StartCheck { permit, ..check });
         let was_forced = claim.is_ok() && checked.relies_on_dead_hosts();
-        let result = match &mut queued {
-            Some(queued) => starter.finish_in_turn(wanted, claim, queued),
-            None => starter.finish(wanted, claim),
-        };
+        let turn = queued.as_mut().map(|it| it as &mut dyn CreationTurn);
+        let result = starter.finish(wanted, claim, turn);
         // Demoting the disks does not undo that they have gone on without the dead hosts.
-        if was_forced && !matches!(result.outcome, StartOutcome::Started(_)) {
+        if was_forced && !result.outcome.is_start() {
             context.err(msg!(
             "Warning: the disks of {} were promoted. If {} is still running it, they have a split brain.",
             domu,

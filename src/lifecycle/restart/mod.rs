@@ -12,7 +12,6 @@ use std::time::Duration;
 
 use super::{LockedDomu, config, stop};
 use crate::cli::lifecycle::{RestartArgs, StopArgs};
-use crate::core::autostart::boot_state::StartOutcome;
 use crate::core::drbd::Role;
 use crate::core::fleet::{Domu, DomuOnHost, Fleet};
 use crate::core::lifecycle::configs::lost_at_next_start;
@@ -20,7 +19,7 @@ use crate::core::protocol::lifecycle::DEFAULT_TIMEOUT;
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::{CommandResult, Exit, Failure, failed};
-use crate::core::report::message::{Message, ToMessage};
+use crate::core::report::message::Message;
 use crate::core::report::names::DomuName;
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::StartCause;
@@ -36,7 +35,7 @@ use crate::host::store::autostart_files;
 use crate::host::store::history::HistoryRecorder;
 use crate::start::inquiry::PeerQuery;
 use crate::start::memory;
-use crate::start::procedure::Starter;
+use crate::start::procedure::{self, Starter};
 use crate::start::single;
 use crate::xen;
 use crate::{fleet, migration, msg, standby};
@@ -301,16 +300,13 @@ fn start_again(
         Starter::begin(context, "xen-migrate restart").map_err(|failure| failure.text())?;
     let inquiry = &mut PeerQuery::new(system, &locked.host_state)
         .keeping_answers_of_bystanders(wanted.planned, fleet);
-    let check = starter.check(&locked.host_state, wanted, inquiry)?;
+    let check = procedure::check(wanted, &starter.boot_state, inquiry)?;
     let claim = starter.claim(check);
-    let result = starter.finish(wanted, claim);
+    let result = starter.finish(wanted, claim, None);
     if let Some(why) = result.save_error {
         context.warn(msg!("Warning: {}", why));
     }
-    match result.outcome {
-        StartOutcome::Started(_) => Ok(()),
-        other => Err(other.evidence().to_message()),
-    }
+    result.outcome.check_is_start()
 }
 
 fn refused(name: &DomuName, why: Note) -> Failure {

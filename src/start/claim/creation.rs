@@ -21,24 +21,13 @@ pub(crate) trait CreationTurn {
     fn pass_on(&mut self);
 }
 
-/// The turn of a creation that waits for no other.
-pub(in crate::start) struct NoQueue;
-
-impl CreationTurn for NoQueue {
-    fn wait(&mut self) -> Result<(), Message> {
-        Ok(())
-    }
-
-    fn pass_on(&mut self) {}
-}
-
 /// Creates the domUs of all claims in parallel, and finishes the claims.
 pub(crate) fn create_all<'a>(
     system: &dyn System,
     claims: Vec<Claim<'a>>,
     boot_state: &mut BootState,
 ) -> Vec<(&'a PlannedStart, StartOutcome)> {
-    let claims = create_in_turn(system, claims, boot_state, &mut NoQueue).into_iter();
+    let claims = create_in_turn(system, claims, boot_state, None).into_iter();
     claims.map(|it| (it.planned, it.into_outcome())).collect()
 }
 
@@ -47,12 +36,14 @@ pub(super) fn create_in_turn<'a>(
     system: &dyn System,
     mut claims: Vec<Claim<'a>>,
     boot_state: &mut BootState,
-    turn: &mut dyn CreationTurn,
+    mut turn: Option<&mut dyn CreationTurn>,
 ) -> Vec<Claim<'a>> {
     // A claim that cannot be prepared keeps its error here, and is rolled back below.
     let prepare_and_wait = |claim: &mut Claim<'a>| {
         let creation = claim.prepare_creation()?;
-        turn.wait()?;
+        if let Some(turn) = &mut turn {
+            turn.wait()?;
+        }
         Ok(creation)
     };
     let creations: Vec<Result<Creation<'_>, Message>> =
@@ -62,7 +53,9 @@ pub(super) fn create_in_turn<'a>(
     // There is one answer for each creation that could be prepared, in the same order, so none is
     // missing below.
     let mut answers = system.run_all(&calls, calls.len()).into_iter();
-    turn.pass_on();
+    if let Some(turn) = turn {
+        turn.pass_on();
+    }
 
     for (claim, creation) in claims.iter_mut().zip(creations) {
         let created = creation.and_then(|creation| {

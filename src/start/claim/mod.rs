@@ -18,7 +18,6 @@
 mod creation;
 mod steps;
 
-pub(super) use creation::NoQueue;
 pub(crate) use creation::{CreationTurn, create_all};
 
 use crate::core::autostart::boot_state::{BootState, StartOutcome};
@@ -85,7 +84,7 @@ impl<'a> Claim<'a> {
             LockError::Held(holder) => wait_outcome(msg!("locked by {}", holder)),
             LockError::Io(why) => wait_outcome(msg!("its lock: {}", why)),
         })?;
-        let check = procedure::check(system, inquiry.host_state, wanted, boot_state, inquiry);
+        let check = procedure::check(wanted, boot_state, inquiry);
         let check = check.map_err(|error| wait_outcome(error.into()))?;
         let mut claim = Claim::begin_after_check(system, check, boot_state)?;
         claim._lock = Some(lock);
@@ -141,7 +140,7 @@ impl<'a> Claim<'a> {
         self,
         context: Context<'_>,
         boot_state: &mut BootState,
-        turn: &mut dyn CreationTurn,
+        turn: Option<&mut dyn CreationTurn>,
     ) -> StartOutcome {
         let claim = creation::create_in_turn(self.system, vec![self], boot_state, turn).remove(0);
         // As an error, so that it gets past the `--quiet` of the workers of `failover ALL`.

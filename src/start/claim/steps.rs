@@ -115,14 +115,15 @@ impl Claim<'_> {
     fn check_drbd(&self) -> Result<Option<Replica>, Message> {
         let drbd = &self.host_state.drbd;
         let replicas = drbd.query_replicas(self.system)?;
+        let replica_now = |name: &ResourceName| {
+            let replica = replicas.iter().find(|it| it.resource == *name);
+            replica.ok_or_else(|| msg!("{} is gone", name))
+        };
         // A shared resource is always Primary and was not promoted. It must not have changed.
         for (name, proof) in self.permit.shared_proofs() {
-            let now = replicas.iter().find(|r| r.resource == *name);
-            let (before, now) = drbd
-                .kernel_replica(name)
-                .zip(now)
-                .ok_or_else(|| msg!("{} is gone", name))?;
-            shared::check_unchanged(before, now)?;
+            let before = drbd.kernel_replica(name);
+            let before = before.ok_or_else(|| msg!("{} is gone", name))?;
+            shared::check_unchanged(before, replica_now(name)?)?;
             // This proof rests on the dead hosts not having been connected since their declaration.
             // For the other resources, `check_promoted` checks the same.
             if *proof == Proof::DeclaredDeadEarlier {
@@ -130,10 +131,8 @@ impl Claim<'_> {
             }
         }
         for (name, proof) in self.permit.proofs() {
-            let replica = replicas.iter().find(|r| r.resource == *name);
-            let replica = replica.ok_or_else(|| msg!("{} is gone", name))?;
             // When a cold move is rolled back, a failed disk counts as UpToDate if a peer's is.
-            let used = replica_for_start(replica, self.permit.cause());
+            let used = replica_for_start(replica_now(name)?, self.permit.cause());
             check_promoted(self.system, drbd, &used, *proof, self.permit.dead_peers())?;
         }
         // A cold move that is rolled back only puts the guest back as it was.

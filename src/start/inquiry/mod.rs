@@ -35,7 +35,7 @@ use crate::system::System;
 pub(crate) struct PeerQuery<'a> {
     pub(super) system: &'a dyn System,
     /// This host, as the caller has inspected it before it asks.
-    pub(super) host_state: &'a HostState,
+    pub host_state: &'a HostState,
     peers: Peers,
     /// Hosts that are asked even if they are no peers of this one.
     further_hosts: Vec<HostName>,
@@ -80,13 +80,9 @@ impl<'a> PeerQuery<'a> {
 
     /// Leaves out the hosts that a cold move has disconnected. The guest is down during the move,
     /// so no time is spent waiting for them.
-    pub(crate) fn skipping_disconnected_thirds(
-        mut self,
-        host_state: &HostState,
-        resources: &[ResourceName],
-    ) -> Self {
+    pub(crate) fn skipping_disconnected_thirds(mut self, resources: &[ResourceName]) -> Self {
         for name in resources {
-            let absent = host_state.drbd.absent_links(name).into_iter();
+            let absent = self.host_state.drbd.absent_links(name).into_iter();
             for link in absent.filter(|link| link.is_standalone()) {
                 for host in &link.hosts {
                     self.peers.set_state(host, PeerState::Skipped);
@@ -135,20 +131,20 @@ impl<'a> PeerQuery<'a> {
         self
     }
 
-    /// Neither asks nor probes these hosts, which the same command has just found silent.
-    pub(crate) fn with_silent_hosts(mut self, hosts: &[HostName]) -> Self {
-        for host in hosts {
-            self.peers.set_state(host, PeerState::NotReachedByProbe);
+    /// Neither asks nor probes the absent hosts, nor those that the same command has just found
+    /// `silent`. This is for a failover, which probes them itself.
+    pub(crate) fn skipping_absent_hosts(
+        mut self,
+        planned: &PlannedStart,
+        silent: &[HostName],
+    ) -> Self {
+        let resources = all_resources_of(&planned.disks).into_iter();
+        let absent = resources.flat_map(|name| self.host_state.drbd.absent_links(name));
+        for host in silent.iter().cloned().chain(absent.flat_map(|it| it.hosts)) {
+            // `PeerState::Skipped` would not do: such a host is still probed if it counts as dead.
+            self.peers.set_state(&host, PeerState::NotReachedByProbe);
         }
         self
-    }
-
-    /// Neither asks nor probes the absent hosts. This is for a failover, which probes them itself.
-    pub(crate) fn skipping_absent_hosts(self, here: &HostState, planned: &PlannedStart) -> Self {
-        let resources = all_resources_of(&planned.disks).into_iter();
-        let absent = resources.flat_map(|name| here.drbd.absent_links(name));
-        // `PeerState::Skipped` would not do: such a host is still probed if it counts as dead.
-        self.with_silent_hosts(&Vec::from_iter(absent.flat_map(|link| link.hosts)))
     }
 
     /// Asks the other hosts about the domU. On the way it saves their marks, and brings the

@@ -5,7 +5,7 @@
 
 use crate::core::report::advice::Note;
 use crate::core::report::finding::Severity;
-use crate::core::report::message::Message;
+use crate::core::report::message::{Message, ToMessage};
 use crate::core::report::stored_note::as_lines;
 use crate::core::report::table_cell::TableCell;
 use crate::core::start::Decision;
@@ -41,6 +41,14 @@ impl StartOutcome {
     /// Whether this host has started the domU, in a failover or otherwise.
     pub(crate) fn is_start(&self) -> bool {
         matches!(self, StartOutcome::Started(_) | StartOutcome::Forced(_))
+    }
+
+    /// Fails with the evidence, unless the domU was started.
+    pub(crate) fn check_is_start(&self) -> Result<(), Message> {
+        if self.is_start() {
+            return Ok(());
+        }
+        Err(self.evidence().to_message())
     }
 
     /// Whether the gate has decided to wait.
