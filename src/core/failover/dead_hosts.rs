@@ -295,7 +295,7 @@ pub(crate) fn check_host_is_down(fleet: &Fleet, dead: &HostName) -> Result<(), F
 fn check_no_answer_or_connection(fleet: &Fleet, host: &HostName) -> Result<(), FailoverRefusal> {
     check_is_supported(fleet, host)?;
     if fleet.has_answered(host) {
-        return Err(FailoverRefusal::HostAnswers(host.clone()));
+        return Err(Note::from(msg!("{} is up: it answers", host)).into());
     }
     match fleet.here.resource_connected_to(host) {
         Some(name) => Err(FailoverRefusal::StillConnected(host.clone(), name.clone())),
@@ -313,12 +313,16 @@ pub(super) fn check_no_witness_reaches(
     fleet: &Fleet,
     host: &HostName,
 ) -> Result<(), FailoverRefusal> {
-    match fleet.witness_that_reaches(host) {
-        Some((witness, how)) => Err(FailoverRefusal::ReachedByWitness {
-            host: host.clone(),
-            witness: witness.clone(),
-            how: join(how.lines().map(str::trim), "; "),
-        }),
-        None => Ok(()),
-    }
+    let Some((witness, how)) = fleet.witness_that_reaches(host) else {
+        return Ok(());
+    };
+    let how = join(how.lines().map(str::trim), "; ");
+    let what = msg!("{} is up: {} can reach it ({})", host, witness, how);
+    let look = msg!("Log in by way of {}, and run: xl list", witness);
+    let retry = msg!(
+        "If {} has just been switched off, try again in half a minute.",
+        host
+    );
+    let note = Note::new(what, [Advice::Do(look), Advice::Do(retry)]);
+    Err(FailoverRefusal::ReachedByWitness(note))
 }

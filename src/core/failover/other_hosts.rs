@@ -5,10 +5,11 @@
 
 use super::{FailoverFacts, FailoverRefusal, LocalFacts};
 use crate::core::drbd::links::DrbdLink;
-use crate::core::fleet::{Activity, DiskOnHost, DomuOnHost};
-use crate::core::report::advice::Note;
+use crate::core::fleet::{Activity, DiskOnHost, Domu, DomuOnHost};
+use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;
 use crate::core::report::names::ResourceName;
+use crate::core::report::xen::Domain;
 use crate::core::snapshot::DomainNameKind;
 use crate::core::start::{DiskDoubt, Permit};
 use crate::core::stored::state_file::StateEntry;
@@ -17,19 +18,33 @@ use crate::msg;
 /// Refuses if another host has a domain of the domU, uses its disks, has an unfinished migration of
 /// it, or cannot tell.
 pub(super) fn check(facts: &FailoverFacts<'_>) -> Result<(), FailoverRefusal> {
-    let here = facts.domu.here();
+    let (domu, here) = (&facts.domu.name, facts.domu.here());
     // The first of the hosts is this one.
     let others = &facts.domu.hosts[1..];
     // A domain on any host is reported first: it is the likely cause of what `check_host` finds.
     for there in others {
-        if let Some(remote) = there.domains.first() {
-            return Err(FailoverRefusal::DomainElsewhere {
-                host: there.host.clone(),
-                domain: remote.domain.clone(),
-                is_left_over: remote.name_kind != DomainNameKind::Plain,
-                is_home_here: here.is_home(),
-            });
-        }
+        let Some(remote) = there.domains.first() else {
+            continue;
+        };
+        let Domain {
+            name, state, id, ..
+        } = &remote.domain;
+        let (host, state) = (there.host, state.to_message());
+        let what = msg!(
+            "{} is up, and {} is {} there (id {})",
+            host,
+            name,
+            state,
+            id
+        );
+        // A name such as `web--incoming` is left from a migration.
+        let advice = if remote.name_kind != DomainNameKind::Plain {
+            Some(OwnCommand::Recover(domu).as_fix().on(host))
+        } else {
+            let reverse = OwnCommand::Reverse(domu).as_fix_if(msg!("it should run here"));
+            here.is_home().then_some(reverse)
+        };
+        return Err(FailoverRefusal::DomainElsewhere(Note::new(what, advice)));
     }
     for there in others {
         check_host(facts, there)?;
@@ -52,15 +67,21 @@ fn check_host(facts: &FailoverFacts<'_>, there: &DomuOnHost<'_>) -> Result<(), F
         // Other guests may use a shared or read-only disk, so its role says nothing of this domU.
         if !disk.is_shared() && !is_read_only(facts.local, disk.name()) {
             check_is_not_replaced(facts, there, disk)?;
-            check_disk(facts.domu.here(), there, disk)?;
+            check_disk(facts.domu, there, disk)?;
         }
     }
     if let Some(entry) = there.state_entry
         && entry.state.is_in_flight()
         && !cannot_finish_migration(facts, there, entry)
     {
-        let (host, entry) = (there.host.clone(), Box::new(entry.clone()));
-        return Err(FailoverRefusal::UnfinishedMigrationElsewhere(host, entry));
+        let what = msg!(
+            "the state file of {} says: {}",
+            there.host,
+            entry.describe()
+        );
+        let recover = OwnCommand::Recover(&facts.domu.name).as_fix();
+        let note = Note::new(what, [recover.on(there.host)]);
+        return Err(FailoverRefusal::UnfinishedMigrationElsewhere(note));
     }
     // Each failover locks the domU before it asks, so of two at once, at least one sees the other.
     // DRBD would choose between them only while their hosts are connected.
@@ -119,27 +140,33 @@ fn check_is_not_replaced(
 
 /// Refuses if the other host is Primary for this disk, or sees a Primary other than this host.
 fn check_disk(
-    here: &DomuOnHost<'_>,
+    domu: &Domu<'_>,
     there: &DomuOnHost<'_>,
     disk_there: &DiskOnHost<'_>,
 ) -> Result<(), FailoverRefusal> {
-    let disk_here = here.disk(disk_there.name());
+    let (here, host, name) = (domu.here(), there.host, disk_there.name());
+    let disk_here = here.disk(name);
     if disk_here.is_some_and(|disk| !disk.may_be_on(there.host)) {
         // It is another resource that only has the same name.
         return Ok(());
     }
-    let (host, resource) = (there.host.clone(), disk_there.name().clone());
     if disk_there.is_primary() {
-        return Err(FailoverRefusal::PrimaryElsewhere(host, resource));
+        let what = msg!("{} is up, and {} is Primary there", host, name);
+        let advice = msg!("On {}, this shows what uses it: fuser -v /dev/drbd*", host);
+        let note = Note::new(what, [Advice::Do(advice)]);
+        return Err(FailoverRefusal::PrimaryElsewhere(note));
     }
     // With three replicas, that host may be connected to a Primary that this one is not.
     for link in disk_there.links.iter().filter(|link| link.is_primary()) {
         if !leads_here(link, here, there, disk_here) {
-            return Err(FailoverRefusal::WitnessSeesPrimary {
-                witness: host,
-                resource,
-                primary: link.display_name(),
-            });
+            let what = msg!(
+                "{} sees {} Primary on {}: {} may be running there",
+                host,
+                name,
+                link.display_name(),
+                domu.name
+            );
+            return Err(FailoverRefusal::WitnessSeesPrimary(what.into()));
         }
     }
     Ok(())

@@ -2,8 +2,8 @@
 //!
 //! A failover starts a domU without a host that the operator calls dead. It is refused if the domU
 //! may still run somewhere, if the data here may be old, or if that host may be up after all. The
-//! checks are in the other files of this folder; this one only words their result. A *witness* is
-//! another host that was asked what it sees of the dead one.
+//! checks are in the other files of this folder. A refusal is worded here, unless its check has put
+//! it into a [`Note`]. A *witness* is another host that was asked what it sees of the dead one.
 
 use crate::core::fleet::NoAnswer;
 use crate::core::report::advice::{Advice, Note, retry_if_just_died};
@@ -11,8 +11,6 @@ use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::{Exit, Failure};
 use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, HostName, ResourceName, add_missing, join};
-use crate::core::report::xen::Domain;
-use crate::core::stored::state_file::StateEntry;
 use crate::msg;
 
 /// Why a failover is refused.
@@ -36,24 +34,13 @@ pub enum FailoverRefusal {
 
     // Reasons on another host that answers.
     /// That host has a domain of the domU.
-    DomainElsewhere {
-        host: HostName,
-        domain: Domain,
-        /// The domain has a name that a migration gives, such as `web--incoming`.
-        is_left_over: bool,
-        /// This host is the domU's home.
-        is_home_here: bool,
-    },
+    DomainElsewhere(Note),
     /// The resource is Primary on that host.
-    PrimaryElsewhere(HostName, ResourceName),
-    /// DRBD on the witness shows its peer `primary` as Primary.
-    WitnessSeesPrimary {
-        witness: HostName,
-        resource: ResourceName,
-        primary: String,
-    },
-    /// That host has this state entry, of a migration that has not been finished.
-    UnfinishedMigrationElsewhere(HostName, Box<StateEntry>),
+    PrimaryElsewhere(Note),
+    /// DRBD on a witness shows a third host as Primary.
+    WitnessSeesPrimary(Note),
+    /// That host has the state entry of a migration that has not been finished.
+    UnfinishedMigrationElsewhere(Note),
     /// Another command is working on the domU on that host.
     BusyElsewhere(HostName),
     /// That host could not read all of its own state. With the errors.
@@ -70,8 +57,6 @@ pub enum FailoverRefusal {
     // Reasons to doubt that a host is dead.
     /// Nothing says which host has to be dead.
     NoDeadHost,
-    /// The host has sent its inventory.
-    HostAnswers(HostName),
     /// DRBD is connected to the host for this resource.
     StillConnected(HostName, ResourceName),
     /// The host has sent no inventory, but may have responded, as by refusing the login.
@@ -83,11 +68,7 @@ pub enum FailoverRefusal {
         silent: Vec<HostName>,
     },
     /// A witness can reach the host.
-    ReachedByWitness {
-        host: HostName,
-        witness: HostName,
-        how: String,
-    },
+    ReachedByWitness(Note),
     /// The witness cannot confirm that the `dead` hosts are down. `doubt` says why.
     WitnessUnsure {
         witness: HostName,
@@ -125,11 +106,11 @@ impl FailoverRefusal {
                 ),
                 vec![retry_if_just_died(host.as_str())],
             ),
-            FailoverRefusal::ReachedByWitness { host, witness, how } => {
-                let Note { what, advice } = note_if_reached(host, witness, how);
-                (msg!("{}.\nNo changes made.", what), advice)
-            }
-            // The only other refusal of that check is `HostAnswers`.
+            FailoverRefusal::ReachedByWitness(note) => (
+                msg!("{}.\nNo changes made.", note.what),
+                note.advice.clone(),
+            ),
+            // The only other refusal of that check is that the host answers.
             _ => (msg!("{} is up. No changes made.", dead), Vec::new()),
         };
         Failure::of_note(Exit::Refused, Note::new(text, advice))
@@ -137,12 +118,16 @@ impl FailoverRefusal {
 
     /// The reason and the advice. `named_dead` has the hosts of `--dead`.
     pub fn note(&self, domu: &DomuName, named_dead: &[HostName]) -> Note {
-        let recover = OwnCommand::Recover(domu).as_fix();
         let again_if = |condition| failover_again(domu, named_dead, &[], condition);
         let again_if_off = |host: &HostName| again_if(msg!("{} is switched off", host));
         match self {
-            Self::NotPermitted(note) => note.clone(),
-            Self::DomainHere(why) => Note::new(why.clone(), [recover]),
+            Self::NotPermitted(note)
+            | Self::DomainElsewhere(note)
+            | Self::PrimaryElsewhere(note)
+            | Self::WitnessSeesPrimary(note)
+            | Self::UnfinishedMigrationElsewhere(note)
+            | Self::ReachedByWitness(note) => note.clone(),
+            Self::DomainHere(why) => Note::new(why.clone(), [OwnCommand::Recover(domu).as_fix()]),
             Self::PeerIsPrimary { evidence, peer } => {
                 let otherwise = Advice::Do(msg!("Otherwise it is up, and running {}.", domu));
                 Note::new(evidence.clone(), [retry_if_just_died(peer), otherwise])
@@ -153,46 +138,6 @@ impl FailoverRefusal {
             }
             Self::DrbdChanged => {
                 msg!("DRBD has changed while the other hosts were asked; try again").into()
-            }
-            Self::DomainElsewhere {
-                host,
-                domain,
-                is_left_over,
-                is_home_here,
-            } => {
-                let (name, state, id) = (&domain.name, domain.state.to_message(), domain.id);
-                let what = msg!(
-                    "{} is up, and {} is {} there (id {})",
-                    host,
-                    name,
-                    state,
-                    id
-                );
-                if *is_left_over {
-                    return Note::new(what, [recover.on(host)]);
-                }
-                let reverse = OwnCommand::Reverse(domu).as_fix_if(msg!("it should run here"));
-                Note::new(what, is_home_here.then_some(reverse))
-            }
-            Self::PrimaryElsewhere(host, name) => {
-                let what = msg!("{} is up, and {} is Primary there", host, name);
-                let advice = msg!("On {}, this shows what uses it: fuser -v /dev/drbd*", host);
-                Note::new(what, [Advice::Do(advice)])
-            }
-            Self::WitnessSeesPrimary {
-                witness,
-                resource,
-                primary,
-            } => Note::from(msg!(
-                "{} sees {} Primary on {}: {} may be running there",
-                witness,
-                resource,
-                primary,
-                domu
-            )),
-            Self::UnfinishedMigrationElsewhere(host, entry) => {
-                let what = msg!("the state file of {} says: {}", host, entry.describe());
-                Note::new(what, [recover.on(host)])
             }
             Self::BusyElsewhere(host) => {
                 let what = msg!("another command is working on {} on {}", domu, host);
@@ -219,7 +164,6 @@ impl FailoverRefusal {
                 note
             }
             Self::NoDeadHost => msg!("which host is dead? Add: --dead HOST").into(),
-            Self::HostAnswers(host) => msg!("{} is up: it answers", host).into(),
             Self::StillConnected(host, name) => {
                 let what = msg!("{} is up: DRBD is connected to it ({})", host, name);
                 Note::new(what, [retry_if_just_died(host.as_str())])
@@ -243,7 +187,6 @@ impl FailoverRefusal {
                 let again = failover_again(domu, named_dead, silent, condition);
                 Note::new(may_run_on_silent_host(domu, host), [again])
             }
-            Self::ReachedByWitness { host, witness, how } => note_if_reached(host, witness, how),
             Self::WitnessUnsure {
                 witness,
                 doubt,
@@ -284,14 +227,4 @@ fn failover_again(
 
 fn ping(host: &HostName) -> Advice {
     OwnCommand::Ping(host.as_str()).as_see()
-}
-
-fn note_if_reached(host: &HostName, witness: &HostName, how: &str) -> Note {
-    let what = msg!("{} is up: {} can reach it ({})", host, witness, how);
-    let look = msg!("Log in by way of {}, and run: xl list", witness);
-    let retry = msg!(
-        "If {} has just been switched off, try again in half a minute.",
-        host
-    );
-    Note::new(what, [Advice::Do(look), Advice::Do(retry)])
 }
