@@ -94,10 +94,7 @@ fn run_command(context: Context<'_>, job: &Job) -> CommandResult {
         |to, line: &str| console.say(if to == To::Out { To::Warning } else { to }, line);
     let beside_json = RedirectedConsole::new(console, &beside_json);
     let context = match job.reader {
-        Reader::Script => Context {
-            console: &beside_json,
-            ..context
-        },
+        Reader::Script => context.with_console(&beside_json),
         Reader::Person | Reader::Parent => context,
     };
 
@@ -211,9 +208,6 @@ pub(crate) fn start_after_fencing(
         console: context.console,
         verbosity: job.verbosity,
     };
-    let context = Context {
-        console: &console,
-        ..context
-    };
+    let context = context.with_console(&console);
     one::attempt(context, &job, domu, None, None).map(|_| Exit::Done)
 }

@@ -119,10 +119,7 @@ fn start_side_by_side(
                 quiet: !verbose,
             },
         };
-        let quiet = Context {
-            console: &quiet,
-            ..context
-        };
+        let quiet = context.with_console(&quiet);
         let domu = &domus[position];
         let outcome = one::attempt(quiet, job, domu, None, Some(&place));
         match &outcome {

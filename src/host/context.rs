@@ -200,6 +200,11 @@ impl<'a> Context<'a> {
         Context { reason, ..self }
     }
 
+    /// The same command, printing to another console.
+    pub(crate) fn with_console(self, console: &'a dyn Console) -> Context<'a> {
+        Context { console, ..self }
+    }
+
     /// Prints a result.
     pub(crate) fn out(&self, message: Message) {
         self.console.print_message(To::Out, &message);

@@ -93,11 +93,7 @@ pub(crate) fn resend_missed(context: Context<'_>, only: Option<&DomuName>, verbo
         console: context.console,
         verbosity,
     };
-    let filtered_context = Context {
-        console: &console,
-        ..context
-    };
-    resend_missed_in_fleet(filtered_context, &fleet);
+    resend_missed_in_fleet(context.with_console(&console), &fleet);
 }
 
 /// Like [`resend_missed`], with hosts that were asked already. It prints the result for each host

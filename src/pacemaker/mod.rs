@@ -118,10 +118,7 @@ pub(crate) fn run(context: Context<'_>, action: &str) -> i32 {
         console: context.console,
         verbosity: Verbosity::default(),
     };
-    let context = Context {
-        console: &console,
-        ..context
-    };
+    let context = context.with_console(&console);
     let fail = |exit: OcfExit, why: &Message| {
         // `crm_mon` shows the text after `ocf-exit-reason:`.
         let why = why.english().replace('\n', "; ");

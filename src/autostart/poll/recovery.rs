@@ -73,10 +73,7 @@ impl PlannedRecoveries {
     /// recovered, its domU goes on waiting.
     pub(super) fn run(&self, context: Context<'_>) {
         let silent = RedirectedConsole::new(context.console, &|_, _| {});
-        let quiet = Context {
-            console: &silent,
-            ..context
-        };
+        let quiet = context.with_console(&silent);
         for domu in &self.domus {
             let exit = recover::end_interrupted_migration(quiet, domu)
                 .unwrap_or_else(|failure| failure.exit);

@@ -88,10 +88,8 @@ fn record_that_it_runs_here(context: Context<'_>, domu: &Domu<'_>, checked: &Che
     let lost: Vec<HostName> = dead_hosts.chain(lost_home).cloned().collect();
     // A write that fails is only a warning, which must get past the `--quiet` of `failover ALL`.
     let as_error = |_, line: &str| context.console.say(To::Err, line);
-    let context = Context {
-        console: &RedirectedConsole::new(context.console, &as_error),
-        ..context
-    };
+    let console = RedirectedConsole::new(context.console, &as_error);
+    let context = context.with_console(&console);
     let event = PlacementEvent::RunsOn {
         host: domu.here().host,
         lost_hosts: &lost,
