@@ -105,8 +105,7 @@ impl<'a> PartOnHost<'a> {
         };
         count_as_partly_failed(&mut piece);
         for problem in &mut piece.problems {
-            let Note { what, advice } = problem.to_note();
-            let note = Note::new(what, advice.into_iter().map(|advice| advice.on(self.host)));
+            let note = problem.to_note().on(self.host);
             *problem = Failure::with_subject(Exit::PartlyFailed, self.host, note);
         }
         self.result.merge(piece);
@@ -203,16 +202,14 @@ impl FailoverRun<'_> {
 
     /// Starts the only share, which needs no worker.
     fn start_own_share(&self, share: &[DomuName]) -> FailoverResult {
-        let mut result = FailoverResult::default();
-        match share::start(self.context, self.job, share) {
-            Ok(of_share) => result = of_share,
-            Err(failure) => {
-                self.context.err(failure.text());
-                for domu in share {
-                    result.tried_in_vain(domu, &self.fleet.here.host, failure.clone());
-                }
+        let mut result = share::start(self.context, self.job, share).unwrap_or_else(|failure| {
+            self.context.err(failure.text());
+            let mut result = FailoverResult::default();
+            for domu in share {
+                result.tried_in_vain(domu, self.us(), failure.clone());
             }
-        }
+            result
+        });
         if self.job.is_for_fleet() {
             count_as_partly_failed(&mut result);
         }

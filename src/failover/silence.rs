@@ -18,7 +18,6 @@
 
 use super::facts::CheckedFailover;
 use super::job::Job;
-use crate::core::drbd::links::resource_connected_to;
 use crate::core::drbd::{Replica, Role};
 use crate::core::failover::is_recent_probe;
 use crate::core::fleet::Fleet;
@@ -113,8 +112,7 @@ impl SilenceCheck {
     /// sign of life is saved, and ends the declaration that the host is dead.
     pub(super) fn check_drbd(&self, system: &dyn System, drbd: &DrbdState) -> Result<(), Message> {
         for host in &self.dead_hosts {
-            let is_connected =
-                resource_connected_to(&drbd.replicas, &drbd.conf.resources, host).is_some();
+            let is_connected = drbd.resource_connected_to(host).is_some();
             if is_connected || self.has_failed_handshake(system, drbd, host) {
                 signs_of_life::record(system, host, "DRBD has met it");
                 return Err(responded_message(host));

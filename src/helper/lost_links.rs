@@ -6,7 +6,6 @@
 //! for whatever is left after that.
 
 use super::{TELL_STANDBYS, start_task};
-use crate::core::drbd::links::links;
 use crate::core::drbd::outdating::may_go_on_alone;
 use crate::core::drbd::{DrbdVersion, Replica, Role};
 use crate::core::inventory::InventoryScope;
@@ -108,7 +107,7 @@ impl Watch<'_> {
     fn handle_losses(&mut self, drbd: &DrbdState) -> bool {
         let (mut lost, mut connected) = (Vec::new(), Vec::new());
         for replica in drbd.replicas.iter().filter(|it| goes_on(drbd, it)) {
-            for link in links(replica, drbd.configured_resource(&replica.resource)) {
+            for link in drbd.links_of(&replica.resource) {
                 match link.host().filter(|_| !link.is_diskless) {
                     Some(host) if link.is_connected() => connected.push(host.clone()),
                     Some(host) => lost.push((replica.resource.clone(), host.clone())),

@@ -60,7 +60,7 @@ pub(crate) fn answer(
     };
     // Such a mark is not saved, so it needs no permission.
     if matches!(request, LifecycleRequest::Mark(_)) && !could_start(here) {
-        return Ok(answer_of(Ok(())));
+        return Ok(Answer::done(Vec::new(), None));
     }
     permit(request, here, peer)?;
     let began = context.system.clock();
@@ -80,14 +80,8 @@ pub(crate) fn answer(
         let has_time = |_: &_| context.system.clock() < until;
         xen::wait_until_freed(context.system, here.toolstack, has_time);
     }
-    Ok(answer_of(result))
-}
-
-/// The answer to a request that was not refused. Its form is that for a list of actions, of which
-/// these requests have none.
-fn answer_of(result: Result<(), Message>) -> Answer {
-    let actions_done = Vec::new();
-    Answer::done(actions_done, result.err())
+    // The form of the answer is that for a list of actions, of which these requests have none.
+    Ok(Answer::done(Vec::new(), result.err()))
 }
 
 /// Whether this host has anything from which it could start the domU. If not, it needs no mark to

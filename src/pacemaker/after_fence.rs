@@ -13,7 +13,6 @@ use super::stalled_writes;
 use crate::core::cluster::attributes::FAILED_OVER;
 use crate::core::cluster::status::{ClusterStatus, NodeState};
 use crate::core::cluster::unattended::{FenceRecord, FenceReport};
-use crate::core::drbd::links::resource_connected_to;
 use crate::core::report::exit::Exit;
 use crate::core::report::message::Message;
 use crate::core::report::names::HostName;
@@ -148,7 +147,7 @@ fn fail_over(context: Context<'_>, us: &HostName, record: &mut FenceRecord, is_c
 fn shows_life(system: &dyn System, us: &HostName, record: &FenceRecord) -> bool {
     if !record.is_recent(Moment::from(system.now())) {
         let drbd = cluster_drbd::read(system, us);
-        if resource_connected_to(&drbd.replicas, &drbd.conf.resources, &record.host).is_some() {
+        if drbd.resource_connected_to(&record.host).is_some() {
             return true;
         }
     }

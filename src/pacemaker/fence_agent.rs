@@ -4,7 +4,7 @@
 //! configuration, and only a switch that was read again and says "off" completes a fence.
 
 use crate::core::cluster::failed_fence::FailedFence;
-use crate::core::cluster::lead::Attempt;
+use crate::core::cluster::lead;
 use crate::core::cluster::switch_check::LevelCheck;
 use crate::core::power::{FencingLevel, LevelReading, TrustedLevels, has_power};
 use crate::core::report::exit::{CommandResult, Exit, Failure, failed};
@@ -152,18 +152,19 @@ fn switch_off(context: Context<'_>, host: &HostName) -> CommandResult<()> {
     }
 
     let now = Moment::from(system.now());
-    let mut attempt = Attempt {
-        turn: 0,
-        follows_failure: failed_fence(host)
-            .known(system)
-            .is_some_and(|it| it.is_recent(now)),
-    };
+    let failure = failed_fence(host).known(system);
+    let follows_failure = failure.is_some_and(|it| it.is_recent(now));
+    let mut turn = 0;
     if let Some(first_host) = survivor {
         let data = guard::own_data(system)?;
         data.check_may_win_against(host)?;
-        attempt.turn = data.turn(*first_host == us);
+        turn = data.turn(*first_host == us);
     }
-    wait_while_lost(system, host, answered_at + attempt.wait())?;
+    wait_while_lost(
+        system,
+        host,
+        answered_at + lead::wait(turn, follows_failure),
+    )?;
 
     let answering: Vec<&FencingLevel> = readings.iter().map(|reading| reading.way).collect();
     let trusted = TrustedLevels::seen_on(&readings);

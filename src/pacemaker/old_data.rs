@@ -6,8 +6,8 @@
 
 use crate::core::cluster::attributes::NodeAttributes;
 use crate::core::cluster::status::ClusterStatus;
-use crate::core::drbd::links::{DrbdLink, links};
-use crate::core::drbd::{Replica, ResourceConfig, Role};
+use crate::core::drbd::links::DrbdLink;
+use crate::core::drbd::{Replica, Role};
 use crate::core::report::message::Message;
 use crate::core::report::names::HostName;
 use crate::core::stored::former_replica::FormerReplica;
@@ -75,7 +75,7 @@ fn remove_disproved(
         if may_have_moved && !configured.is_some_and(|it| it.has_host(&note.host)) {
             continue;
         }
-        if !has_caught_up(replica) && !is_mirror_of_primary(&note.host, replica, configured) {
+        if !has_caught_up(replica) && !is_mirror_of_primary(&drbd, replica, &note.host) {
             continue;
         }
         // `cibadmin` deletes the note only if its value matches, so a newer note stays.
@@ -91,13 +91,9 @@ fn remove_disproved(
 }
 
 /// Whether this host is Primary, and `host` has all its data. A third replica may be down meanwhile.
-fn is_mirror_of_primary(
-    host: &HostName,
-    replica: &Replica,
-    configured: Option<&ResourceConfig>,
-) -> bool {
+fn is_mirror_of_primary(drbd: &DrbdState, replica: &Replica, host: &HostName) -> bool {
     let is_mirror = |link: &DrbdLink<'_>| link.leads_only_to(host) && link.is_up_to_date();
-    replica.role == Role::Primary && links(replica, configured).iter().any(is_mirror)
+    replica.role == Role::Primary && drbd.links_of(&replica.resource).iter().any(is_mirror)
 }
 
 /// Whether all disks of the resource are connected and up to date.

@@ -9,7 +9,6 @@
 
 use super::{copies, own_list};
 use crate::core::drbd::ResourceConfig;
-use crate::core::drbd::links::links;
 use crate::core::protocol::hex;
 use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::{CommandResult, Exit, failed};
@@ -225,7 +224,7 @@ fn connected_standbys(system: &dyn System, host_state: &HostState) -> Vec<HostNa
     // lists itself, it is a member of the fleet and needs to hear of the others.
     let sends_lists = |host: &&HostName| host_state.received_lists(system).contains_key(*host);
     for replica in &drbd.replicas {
-        for link in links(replica, drbd.configured_resource(&replica.resource)) {
+        for link in drbd.links_of(&replica.resource) {
             is_any_connected |= link.is_connected();
             let connected = link.host().filter(|_| link.is_connected());
             let member = connected.filter(sends_lists);

@@ -134,12 +134,11 @@ impl CurrentStatus {
         decisions: &DomuDecisions,
         changes: &ChangesByFile,
     ) -> Option<CurrentStatus> {
-        let by_last_check = || {
-            Some(CurrentStatus::of_outcome(
-                &decisions.entries.last()?.outcome,
-            ))
-        };
-        changes.get(file).cloned().or_else(by_last_check)
+        if let Some(change) = changes.get(file) {
+            return Some(change.clone());
+        }
+        let last = decisions.entries.last()?;
+        Some(CurrentStatus::of_outcome(&last.outcome))
     }
 
     /// The status according to the outcome of a check. No reason is shown for a domU that runs

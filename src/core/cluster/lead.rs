@@ -87,21 +87,13 @@ impl OwnData {
     }
 }
 
-/// One attempt to fence a host.
-pub(crate) struct Attempt {
-    /// 0 where only one side can have a quorum.
-    pub turn: u32,
-    pub follows_failure: bool,
-}
-
-impl Attempt {
-    /// The time from the answers of the switches to the order.
-    pub(crate) fn wait(&self) -> Duration {
-        if self.follows_failure || self.turn >= FIRST_DOUBTFUL_TURN {
-            SLOW_TURN * (self.turn + 1)
-        } else {
-            TURN * self.turn
-        }
+/// The time from the answers of the switches to the order. `turn` is 0 where only one side can have
+/// a quorum.
+pub(crate) fn wait(turn: u32, follows_failure: bool) -> Duration {
+    if follows_failure || turn >= FIRST_DOUBTFUL_TURN {
+        SLOW_TURN * (turn + 1)
+    } else {
+        TURN * turn
     }
 }
 
@@ -111,11 +103,7 @@ mod tests {
     use super::*;
 
     fn seconds(data: OwnData, is_first_host: bool, follows_failure: bool) -> u64 {
-        let attempt = Attempt {
-            turn: data.turn(is_first_host),
-            follows_failure,
-        };
-        attempt.wait().as_secs()
+        wait(data.turn(is_first_host), follows_failure).as_secs()
     }
 
     #[test]

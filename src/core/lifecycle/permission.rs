@@ -210,7 +210,6 @@ mod tests {
     use crate::core::migration::testing::{self, copy, pair};
     use crate::core::protocol::lifecycle::DEFAULT_TIMEOUT;
     use crate::core::snapshot::DomainNameKind;
-    use crate::core::stored::domu_record::StopMark;
     use crate::core::stored::state_file::{Moment, StateEntry};
 
     fn state_entry(state: MigrationState) -> StateEntry {

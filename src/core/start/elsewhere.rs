@@ -11,8 +11,8 @@
 use crate::core::placement::DesiredState;
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;
-use crate::core::report::message::{Message, ToMessage};
-use crate::core::report::names::{DomuName, HostName, ResourceName};
+use crate::core::report::message::ToMessage;
+use crate::core::report::names::HostName;
 use crate::core::report::xen::{Domain, ShutdownReason};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::{Decision, NoStartReason, StartCause, StartFacts};
@@ -28,24 +28,21 @@ pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Decision> {
     if facts.cause.is_cold_move() {
         return None;
     }
-    let others = &facts.answers.snapshots;
     // For a domU that is only on shared resources, the gate has checked the answers already, in
     // `shared::found_elsewhere`.
-    if !facts.is_shared_only() {
-        let resources_here = own_resources_of(facts.disks);
-        let decision = domain_on_other_host(&resources_here, others)
-            .or_else(|| migration_on_other_host(others))
-            .or_else(|| start_on_other_host(&resources_here, others));
-        if decision.is_some() {
-            return decision;
-        }
+    if !facts.is_shared_only()
+        && let Some(decision) = domain_on_other_host(facts)
+            .or_else(|| migration_on_other_host(facts))
+            .or_else(|| start_on_other_host(facts))
+    {
+        return Some(decision);
     }
     if let Some(host) = &facts.answers.name_taken_by {
         return Some(name_taken(facts, host));
     }
     // A shutdown at its home holds back only the daemon, for whose start nobody has asked since.
     if facts.cause == StartCause::DaemonRetry {
-        return shut_down_at_home(others);
+        return shut_down_at_home(&facts.answers.snapshots);
     }
     None
 }
@@ -83,18 +80,14 @@ fn name_taken(facts: &StartFacts<'_>, host: &HostName) -> Decision {
     Decision::Fault(Note::new(what, advice).to_message())
 }
 
-/// The decision if another host has a domain of the domU. `resources_here` are the DRBD resources
-/// in its config on this host.
-fn domain_on_other_host(
-    resources_here: &[&ResourceName],
-    others: &[DomuSnapshot],
-) -> Option<Decision> {
-    for there in others {
+/// The decision if another host has a domain of the domU.
+fn domain_on_other_host(facts: &StartFacts<'_>) -> Option<Decision> {
+    for there in &facts.answers.snapshots {
         let Some(found) = there.domains.iter().find(|found| may_run(&found.domain)) else {
             continue;
         };
         let state = found.domain.state.to_message();
-        if !has_other_disks(resources_here, there) {
+        if !has_other_disks(facts, there) {
             return Some(Decision::wait(msg!("it is {} on {}", state, there.host)));
         }
         // The guest uses other disks there, so DRBD would not prevent a start here. If the daemon
@@ -111,10 +104,10 @@ fn domain_on_other_host(
 
 /// The decision if another host is migrating the domU. In the middle of a cold move no host has a
 /// domain or uses the disks, so only the state file and the lock show it.
-fn migration_on_other_host(others: &[DomuSnapshot]) -> Option<Decision> {
-    let there = others
-        .iter()
-        .find(|there| there.has_migration_in_flight() && there.lock_holder().is_some())?;
+fn migration_on_other_host(facts: &StartFacts<'_>) -> Option<Decision> {
+    let mut others = facts.answers.snapshots.iter();
+    let there =
+        others.find(|there| there.has_migration_in_flight() && there.lock_holder().is_some())?;
     Some(Decision::wait(msg!("{} is migrating it", there.host)))
 }
 
@@ -123,13 +116,10 @@ fn migration_on_other_host(others: &[DomuSnapshot]) -> Option<Decision> {
 ///
 /// Each host locks the domU before it asks the others. So of two hosts that start it together, at
 /// least one sees the lock of the other.
-fn start_on_other_host(
-    resources_here: &[&ResourceName],
-    others: &[DomuSnapshot],
-) -> Option<Decision> {
-    let starting = others
-        .iter()
-        .find(|there| there.lock_holder().is_some() && has_other_disks(resources_here, there))?;
+fn start_on_other_host(facts: &StartFacts<'_>) -> Option<Decision> {
+    let mut others = facts.answers.snapshots.iter();
+    let starting =
+        others.find(|there| there.lock_holder().is_some() && has_other_disks(facts, there))?;
     let what = msg!("{} may be starting it, with other disks", starting.host);
     Some(Decision::wait(what))
 }
@@ -138,7 +128,8 @@ fn start_on_other_host(
 /// may have shut it down on purpose, so the daemon must not start it here.
 fn shut_down_at_home(others: &[DomuSnapshot]) -> Option<Decision> {
     let home = others.iter().find(|there| there.was_shut_down)?;
-    let note = note_with_start_advice(msg!("shut down on {}", home.host), &home.domu);
+    let start = Advice::start_if_wanted(&home.domu);
+    let note = Note::new(msg!("shut down on {}", home.host), [start]);
     // Without a stop mark, nothing says that it is meant to be down.
     Some(NoStartReason::unhealthy(note).keep_stopped())
 }
@@ -150,8 +141,9 @@ fn may_run(domain: &Domain) -> bool {
     !domain.state.dying && domain.state.shutdown != Some(ShutdownReason::Poweroff)
 }
 
-/// Whether the domU has disks on that host, and none of them is on one of `resources_here`.
-fn has_other_disks(resources_here: &[&ResourceName], there: &DomuSnapshot) -> bool {
+/// Whether the domU has disks on that host, and none of them is on a resource of its config here.
+fn has_other_disks(facts: &StartFacts<'_>, there: &DomuSnapshot) -> bool {
+    let resources_here = own_resources_of(facts.disks);
     let resources_there = own_resources_of(&there.disks);
     there.disks.known().is_some_and(|disks| !disks.is_empty())
         && !resources_there
@@ -166,7 +158,7 @@ pub(super) fn stopped_on_purpose(facts: &StartFacts<'_>) -> Option<Decision> {
     if !facts.cause.is_automatic() {
         return None;
     }
-    let note = |what| note_with_start_advice(what, facts.domu);
+    let note = |what| Note::new(what, [Advice::start_if_wanted(facts.domu)]);
     match &facts.placement.desired_state {
         // It is meant to be down, so nothing needs to be repaired.
         DesiredState::Off(mark) => {
@@ -175,9 +167,4 @@ pub(super) fn stopped_on_purpose(facts: &StartFacts<'_>) -> Option<Decision> {
         DesiredState::Running => None,
         DesiredState::Unknown { why, .. } => Some(Decision::Wait(note(why.clone()))),
     }
-}
-
-/// A note that says why the domU is not started, and how the operator can start it.
-fn note_with_start_advice(what: Message, domu: &DomuName) -> Note {
-    Note::new(what, [Advice::start_if_wanted(domu)])
 }

@@ -74,7 +74,7 @@ impl FailoverRun<'_> {
     fn with_start_by_name(&self, text: Message, orphan: &Orphan) -> Note {
         let advice = self.job.failover_if_wanted(&orphan.domu);
         let there = orphan.start_on.as_ref().map(|host| advice.on(host));
-        Note::new(text, there.map(|advice| advice.as_seen_from(self.us())))
+        Note::new(text, there).for_reader(self.us())
     }
 
     /// What only a survivor itself can tell, at the end of its part.
@@ -225,8 +225,7 @@ impl FailoverRun<'_> {
                 | SkipReason::DisksOf(_)
                 | SkipReason::Unlisted(_) => vec![self.job.failover_if_wanted(domu)],
             };
-            let advice = advice.into_iter().map(|it| it.on(host).as_seen_from(us));
-            let why = Note::new(text, advice);
+            let why = Note::new(text, advice).on(host).for_reader(us);
             if reason.may_have_been_running() {
                 self.report_not_tried(To::Out, [domu], why);
             } else {

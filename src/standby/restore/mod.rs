@@ -267,11 +267,8 @@ impl RestorationPlanner<'_> {
 
 /// Whether the standby has a version of the config that the own list does not know.
 fn has_newer_config(standby_record: &ListedDomu, own_record: &ListedDomu) -> bool {
-    match (&standby_record.config, &own_record.config) {
-        (None, _) => false,
-        (Some(_), None) => true,
-        (Some(standby_version), Some(own_version)) => {
-            !own_version.is_same_or_newer_than(standby_version)
-        }
-    }
+    let (Some(theirs), own) = (&standby_record.config, own_record.config.as_ref()) else {
+        return false;
+    };
+    own.is_none_or(|own| !own.is_same_or_newer_than(theirs))
 }

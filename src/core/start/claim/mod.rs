@@ -75,8 +75,9 @@ mod tests {
     use crate::core::drbd::{
         Connection, Disk, Fencing, Options, Replica, ResourceConfig, Role, UNNAMED_PEER,
     };
-    use crate::core::migration::testing::state;
-    use crate::core::report::xen::{BlockDevice, Domain, ShutdownReason};
+    use crate::core::migration::testing::copy;
+    use crate::core::report::xen::{BlockDevice, ShutdownReason};
+    use crate::core::snapshot::DomainNameKind;
 
     fn promoted() -> Replica {
         Replica {
@@ -267,14 +268,7 @@ mod tests {
 
     #[test]
     fn a_new_domu_needs_connected_disks() {
-        let domain = Domain {
-            name: "web".into(),
-            id: 3,
-            memory: 128,
-            state: state("-b----"),
-            uuid: None,
-            vcpus: None,
-        };
+        let domain = copy(DomainNameKind::Plain, "-b----").domain;
         let disk = |state| BlockDevice {
             vdev: "51712".into(),
             state,

@@ -8,6 +8,7 @@ use crate::core::migration;
 use crate::core::placement::{DesiredState, Home, Placement};
 use crate::core::report::message::ToMessage;
 use crate::core::report::xen::Domain;
+use crate::core::snapshot::DomainNameKind;
 use crate::core::storage::DiskSnapshot;
 use crate::core::stored::state_file::{MigrationState, Moment, StateEntry};
 
@@ -33,11 +34,7 @@ fn file(resource: &str) -> ResourceConfig {
 fn domain(called: &str) -> Domain {
     Domain {
         name: called.into(),
-        id: 7,
-        memory: 512,
-        state: migration::testing::state("------"),
-        uuid: None,
-        vcpus: None,
+        ..migration::testing::copy(DomainNameKind::Plain, "------").domain
     }
 }
 
@@ -608,15 +605,8 @@ fn the_source_of_a_cold_move_outwaits_its_target() {
     for rival in ["alpha", "omega"] {
         let mut there = [migration::testing::end(rival)];
         there[0].receive_lock_holder = Some(LockHolder::running("a start"));
-        assert!(shared::should_wait_for_rivals(
-            &here,
-            &there,
-            StartCause::ColdRollback
-        ));
-        assert!(!shared::should_wait_for_rivals(
-            &here,
-            &there,
-            StartCause::ColdArrival
-        ));
+        let waits = |cause| shared::should_wait_for_rivals(&here, &there, cause);
+        assert!(waits(StartCause::ColdRollback));
+        assert!(!waits(StartCause::ColdArrival));
     }
 }

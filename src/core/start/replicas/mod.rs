@@ -29,7 +29,7 @@ pub(super) fn check_resource(facts: &StartFacts<'_>, name: &ResourceName) -> Res
     let Some(replica) = facts.replica(name) else {
         return Err(objection_to_resource_down(facts, name));
     };
-    check_own_role(facts, name, replica)?;
+    check_own_role(facts, replica)?;
     // Without a peer, DRBD cannot show that no other host runs the domU. A failover has the
     // operator's or the cluster's word for that.
     if replica.peers.is_empty() && !facts.cause.is_failover() {
@@ -75,11 +75,8 @@ pub(super) fn objection_to_resource_down(facts: &StartFacts<'_>, name: &Resource
 
 /// Refuses unless the resource is Secondary here, or Primary for a known and harmless reason, such
 /// as an interrupted claim for this domU.
-fn check_own_role(
-    facts: &StartFacts<'_>,
-    name: &ResourceName,
-    replica: &Replica,
-) -> Result<(), Note> {
+fn check_own_role(facts: &StartFacts<'_>, replica: &Replica) -> Result<(), Note> {
+    let name = &replica.resource;
     match replica.role {
         Role::Secondary => Ok(()),
         Role::Primary if facts.is_primary_role_explained(name) => Ok(()),
