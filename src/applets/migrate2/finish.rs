@@ -10,7 +10,7 @@ use crate::core::migration::{arrival, authorize::permit};
 use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, HostName, ResourceName};
 use crate::core::snapshot::DomuSnapshot;
-use crate::host::act::actions::{self, ActionContext};
+use crate::host::act::actions::ActionContext;
 use crate::host::context::Context;
 use crate::host::observe::inspect::{self, SnapshotPurpose};
 use crate::host::store::domu_lock::receive_lock_name;
@@ -39,14 +39,12 @@ pub(super) fn finish_arrival(
     let mut snapshot = host_state.snapshot(system, domu, resources, SnapshotPurpose::Arrival)?;
     for action in arrival::cleanup_steps(&snapshot, peer) {
         let action_context = ActionContext {
-            domu: domu.clone(),
-            partner: peer.clone(),
-            toolstack: context.toolstack,
             drbd: Some(host_state.drbd.clone()),
             replicas: snapshot.replicas.clone(),
+            ..ActionContext::new(context, domu, peer)
         };
-        let result = permit(&action, &snapshot, peer)
-            .and_then(|()| actions::perform_action(system, &action_context, &action));
+        let result =
+            permit(&action, &snapshot, peer).and_then(|()| action_context.perform(&action));
         log_action(system, domu, peer, &action, &result);
         if result.is_err() {
             // The rest is left to the source, which gets a new snapshot to decide from.

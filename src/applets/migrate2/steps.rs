@@ -181,16 +181,11 @@ fn perform_for_peer(
     action: &Action,
     host_state: &HostState,
 ) -> Result<(), Message> {
-    // `drbd` and `replicas` only save time: an action reads what it is not given. Bookkeeping works
-    // with the state of DRBD that it was checked against. Any other action reads DRBD anew.
-    let action_context = ActionContext {
-        domu: domu.clone(),
-        partner: peer.clone(),
-        toolstack: context.toolstack,
-        drbd: is_bookkeeping(action).then(|| host_state.drbd.clone()),
-        replicas: vec![],
-    };
-    actions::perform_action(context.system, &action_context, action)?;
+    // Bookkeeping works with the state of DRBD that it was checked against. Any other action reads
+    // DRBD anew.
+    let mut action_context = ActionContext::new(context, domu, peer);
+    action_context.drbd = is_bookkeeping(action).then(|| host_state.drbd.clone());
+    action_context.perform(action)?;
     if *action == Action::RecordArrival {
         let entry_before = host_state.state_file.state_entry(domu);
         add_arrival_to_history(context, &host_state.host, entry_before);

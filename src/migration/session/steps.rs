@@ -51,13 +51,12 @@ impl Session<'_> {
 
     fn act_here(&self, action: &Action, peer: &HostName) -> Result<(), Message> {
         let action_context = ActionContext {
-            domu: self.domu.clone(),
-            partner: peer.clone(),
-            toolstack: self.context.toolstack,
             drbd: self.drbd.clone(),
             replicas: self.replicas.borrow().clone(),
+            ..ActionContext::new(self.context, &self.domu, peer)
         };
-        actions::perform_action(self.context.system, &action_context, action)
+        action_context
+            .perform(action)
             .map_err(|error| msg!("{}: {}", action.message(), error))
     }
 

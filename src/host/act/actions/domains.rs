@@ -10,58 +10,50 @@ use crate::system::{LockSignal, System};
 use crate::xen::{self, XenError};
 use std::time::Duration;
 
-/// Gives the domain that has arrived the domU's own name, and lets it run.
-pub(super) fn adopt_incoming(
-    system: &dyn System,
-    context: &ActionContext,
-    id: u32,
-) -> Result<(), Message> {
-    let domu = &context.domu;
-    let toolstack = xen::detect_toolstack(system, context.toolstack)?;
-    let domains = xen::domains(system, toolstack)?;
-    let incoming = domu.incoming_name();
-    if domains.iter().any(|it| it.id == id && it.name == incoming) {
-        xen::rename(system, toolstack, id, &incoming, domu)?;
+impl ActionContext<'_> {
+    /// Gives the domain that has arrived the domU's own name, and lets it run.
+    pub(super) fn adopt_incoming(&self, id: u32) -> Result<(), Message> {
+        let system = self.system;
+        let domu = self.domu;
+        let toolstack = xen::detect_toolstack(system, self.toolstack)?;
+        let domains = xen::domains(system, toolstack)?;
+        let incoming = domu.incoming_name();
+        if domains.iter().any(|it| it.id == id && it.name == incoming) {
+            xen::rename(system, toolstack, id, &incoming, domu)?;
+        }
+        self.unpause(id)
     }
-    unpause(system, context, id)
-}
 
-/// Resumes a domain that a migration has suspended, and gives it the domU's own name back. `name`
-/// is what it is called now. This action is only planned with `xl`.
-pub(super) fn resume(
-    system: &dyn System,
-    domu: &DomuName,
-    id: u32,
-    name: &str,
-) -> Result<(), Message> {
-    let is_suspended = || is_in_state(system, Toolstack::Xl, id, DomainState::is_suspended);
-    if is_suspended()? {
-        xen::resume_suspended(system, id, name)?;
+    /// Resumes a domain that a migration has suspended, and gives it the domU's own name back. `name`
+    /// is what it is called now. This action is only planned with `xl`.
+    pub(super) fn resume(&self, id: u32, name: &str) -> Result<(), Message> {
+        let system = self.system;
+        let is_suspended = || is_in_state(system, Toolstack::Xl, id, DomainState::is_suspended);
         if is_suspended()? {
-            return failed(format!("{name} (id {id}) did not resume"));
+            xen::resume_suspended(system, id, name)?;
+            if is_suspended()? {
+                return failed(format!("{name} (id {id}) did not resume"));
+            }
         }
+        if name != self.domu.as_str() {
+            xen::rename(system, Toolstack::Xl, id, name, self.domu)?;
+        }
+        Ok(())
     }
-    if name != domu.as_str() {
-        xen::rename(system, Toolstack::Xl, id, name, domu)?;
-    }
-    Ok(())
-}
 
-/// Lets a paused domain run, and fails if it is still paused afterwards.
-pub(super) fn unpause(
-    system: &dyn System,
-    context: &ActionContext,
-    id: u32,
-) -> Result<(), Message> {
-    let toolstack = xen::detect_toolstack(system, context.toolstack)?;
-    let is_paused = || is_in_state(system, toolstack, id, |state| state.paused);
-    if is_paused()? {
-        xen::unpause(system, toolstack, id, context.domu.as_str())?;
+    /// Lets a paused domain run, and fails if it is still paused afterwards.
+    pub(super) fn unpause(&self, id: u32) -> Result<(), Message> {
+        let system = self.system;
+        let toolstack = xen::detect_toolstack(system, self.toolstack)?;
+        let is_paused = || is_in_state(system, toolstack, id, |state| state.paused);
         if is_paused()? {
-            return failed(format!("{} is still paused", context.domu));
+            xen::unpause(system, toolstack, id, self.domu.as_str())?;
+            if is_paused()? {
+                return failed(format!("{} is still paused", self.domu));
+            }
         }
+        Ok(())
     }
-    Ok(())
 }
 
 /// Destroys a domain, and fails if it is still listed afterwards.

@@ -3,11 +3,11 @@
 //!
 //! Every action can be repeated: if it is done already, it succeeds.
 //!
-//! [`perform_action`] chooses the function for an action, from one of these modules:
+//! [`ActionContext::perform`] chooses the method for an action, from one of these modules:
 //!
 //! * [`entries`]: the domU's entry in the state file.
 //! * [`resources`]: the options and the role of a DRBD resource.
-//! * [`connections`]: its connections to other hosts.
+//! * [`super::connections`]: its connections to other hosts.
 //! * [`domains`]: Xen's domains, and the process that receives one.
 
 mod attempts;
@@ -24,7 +24,6 @@ use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, HostName};
 use crate::core::report::xen::Toolstack;
 use crate::core::snapshot::ResourceSnapshot;
-use crate::host::act::connections;
 use crate::host::context::Context;
 use crate::host::observe::inspect::DrbdState;
 use crate::host::store::state_file;
@@ -35,11 +34,11 @@ use resources::WantedOptions;
 /// The migration that an action belongs to, and what the caller has already read of DRBD.
 ///
 /// `drbd` and `replicas` only save time. An action reads by itself what it is not given.
-#[derive(Debug, Clone)]
-pub(crate) struct ActionContext {
-    pub domu: DomuName,
+pub(crate) struct ActionContext<'a> {
+    pub system: &'a dyn System,
+    pub domu: &'a DomuName,
     /// The other end of the migration.
-    pub partner: HostName,
+    pub partner: &'a HostName,
     /// The value of `--toolstack`.
     pub toolstack: Option<Toolstack>,
     /// drbd.conf and the resources in the kernel, from the caller's last inspection of this host.
@@ -51,71 +50,76 @@ pub(crate) struct ActionContext {
     pub replicas: Vec<ResourceSnapshot>,
 }
 
-/// Does an action, except `SendDomu`, which `migration/transfer` does.
-pub(crate) fn perform_action(
-    system: &dyn System,
-    context: &ActionContext,
-    action: &Action,
-) -> Result<(), Message> {
-    let domu = &context.domu;
-    match action {
-        // The state file.
-        Action::WriteStateEntry(entry) => entries::write(system, entry)?,
-        Action::RemoveStateEntry => state_file::remove_entry(system, domu)?,
-        Action::ExpectIncoming {
-            resources_to_restore,
-            home,
-        } => entries::expect_incoming(system, context, resources_to_restore, home)?,
-        Action::RecordArrival => entries::record_arrival(system, context)?,
-        Action::EndArrivalOrVisit => entries::end_arrival_or_visit(system, domu)?,
-
-        // DRBD's options and roles.
-        Action::AllowTwoPrimaries(resource) => {
-            let wanted = WantedOptions::TwoPrimariesWith(&context.partner);
-            resources::change_options(system, Some(context), resource, wanted)?;
-            // A third host that came back while two are Primary would go StandAlone and stay so.
-            // So it is kept away until `RestoreOptions`.
-            connections::disconnect_absent_thirds(system, context, resource)?;
-        }
-        Action::RestoreOptions(resource) => {
-            resources::change_options(system, Some(context), resource, WantedOptions::DrbdConf)?;
-            connections::reconnect_thirds(system, context, resource)?;
-            entries::record_restored_options(system, domu, resource)?;
-        }
-        Action::Promote(resource) => promote(system, resource)?,
-        Action::Demote(resource) => demote(system, resource)?,
-
-        // DRBD's connections.
-        Action::DisconnectThirdHosts(resource) => {
-            // This is for a cold move, and fails if a third host has come back meanwhile.
-            connections::disconnect_thirds_and_verify(system, context, resource)?
-        }
-        Action::Connect(resource) => connections::connect_all(system, context, resource)?,
-        Action::ConnectTo(resource, host) => {
-            connections::connect_to(system, context, resource, host)?
-        }
-        Action::TakeDataOf(resource, host) => {
-            connections::take_data_of(system, context, resource, host)?
-        }
-        Action::Resync(resource, host) => connections::resync(system, resource, host)?,
-
-        // Xen's domains.
-        Action::StopReceiver => end_receiving(system, domu)?,
-        Action::Destroy { name_kind, id } => {
-            let toolstack = xen::detect_toolstack(system, context.toolstack)?;
-            destroy(system, toolstack, *id, &name_kind.name_for(domu))?;
-        }
-        Action::AdoptIncoming { id } => domains::adopt_incoming(system, context, *id)?,
-        Action::Resume { name_kind, id } => {
-            domains::resume(system, domu, *id, &name_kind.name_for(domu))?
-        }
-        Action::Unpause { id } => domains::unpause(system, context, *id)?,
-        Action::SendDomu(_) => {
-            let why = "xl migrate copies the memory, no single step does";
-            return Err(Message::plain(why));
+impl<'a> ActionContext<'a> {
+    /// For a caller that knows nothing of DRBD.
+    pub(crate) fn new(context: Context<'a>, domu: &'a DomuName, partner: &'a HostName) -> Self {
+        ActionContext {
+            system: context.system,
+            domu,
+            partner,
+            toolstack: context.toolstack,
+            drbd: None,
+            replicas: Vec::new(),
         }
     }
-    Ok(())
+
+    /// Does an action, except `SendDomu`, which `migration/transfer` does.
+    pub(crate) fn perform(&self, action: &Action) -> Result<(), Message> {
+        let (system, domu) = (self.system, self.domu);
+        match action {
+            // The state file.
+            Action::WriteStateEntry(entry) => {
+                state_file::update(system, |file| entries::set_keeping_time(file, entry))?
+            }
+            Action::RemoveStateEntry => state_file::remove_entry(system, domu)?,
+            Action::ExpectIncoming {
+                resources_to_restore,
+                home,
+            } => self.expect_incoming(resources_to_restore, home)?,
+            Action::RecordArrival => self.record_arrival()?,
+            Action::EndArrivalOrVisit => self.end_arrival_or_visit()?,
+
+            // DRBD's options and roles.
+            Action::AllowTwoPrimaries(resource) => {
+                let wanted = WantedOptions::TwoPrimariesWith(self.partner);
+                resources::change_options(system, Some(self), resource, wanted)?;
+                // A third host that came back while two are Primary would go StandAlone and stay so.
+                // So it is kept away until `RestoreOptions`.
+                self.disconnect_absent_thirds(resource)?;
+            }
+            Action::RestoreOptions(resource) => {
+                resources::change_options(system, Some(self), resource, WantedOptions::DrbdConf)?;
+                self.reconnect_thirds(resource)?;
+                self.record_restored_options(resource)?;
+            }
+            Action::Promote(resource) => promote(system, resource)?,
+            Action::Demote(resource) => demote(system, resource)?,
+
+            // DRBD's connections.
+            Action::DisconnectThirdHosts(resource) => {
+                self.disconnect_thirds_and_verify(resource)?
+            }
+            Action::Connect(resource) => self.connect_all(resource)?,
+            Action::ConnectTo(resource, host) => self.connect_to(resource, host)?,
+            Action::TakeDataOf(resource, host) => self.take_data_of(resource, host)?,
+            Action::Resync(resource, host) => self.resync(resource, host)?,
+
+            // Xen's domains.
+            Action::StopReceiver => end_receiving(system, domu)?,
+            Action::Destroy { name_kind, id } => {
+                let toolstack = xen::detect_toolstack(system, self.toolstack)?;
+                destroy(system, toolstack, *id, &name_kind.name_for(domu))?;
+            }
+            Action::AdoptIncoming { id } => self.adopt_incoming(*id)?,
+            Action::Resume { name_kind, id } => self.resume(*id, &name_kind.name_for(domu))?,
+            Action::Unpause { id } => self.unpause(*id)?,
+            Action::SendDomu(_) => {
+                let why = "xl migrate copies the memory, no single step does";
+                return Err(Message::plain(why));
+            }
+        }
+        Ok(())
+    }
 }
 
 /// Does one action on this host, for the move to or from `peer`.
@@ -125,13 +129,5 @@ pub(crate) fn act(
     peer: &HostName,
     action: &Action,
 ) -> Result<(), Message> {
-    // Nothing is known of DRBD here, so the action reads what it needs.
-    let action_context = ActionContext {
-        domu: domu.clone(),
-        partner: peer.clone(),
-        toolstack: context.toolstack,
-        drbd: None,
-        replicas: vec![],
-    };
-    perform_action(context.system, &action_context, action)
+    ActionContext::new(context, domu, peer).perform(action)
 }

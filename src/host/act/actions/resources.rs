@@ -34,7 +34,7 @@ pub(crate) fn restore_configured_options(
 /// Sets the options, and checks that they are in force. `context` can only spare some reading.
 pub(super) fn change_options(
     system: &dyn System,
-    context: Option<&ActionContext>,
+    context: Option<&ActionContext<'_>>,
     resource: &ResourceName,
     wanted: WantedOptions<'_>,
 ) -> Result<(), Message> {
@@ -84,7 +84,7 @@ pub(super) fn change_options(
 
 /// The caller's snapshot of a resource, if it tells which options are in force now.
 fn snapshot_with_known_options<'a>(
-    context: &'a ActionContext,
+    context: &'a ActionContext<'_>,
     resource: &ResourceName,
 ) -> Option<&'a ResourceSnapshot> {
     let known = context.replicas.iter().find(|known| {

@@ -28,7 +28,7 @@ use crate::host::store::state_file;
 use crate::msg;
 use crate::system::System;
 use crate::system::poll::{Poll, with_retries};
-use permit::connect_permit;
+
 use std::time::Duration;
 
 /// The attempts at a step that must not be left undone. DRBD may refuse it during another change.
@@ -38,147 +38,146 @@ const ATTEMPTS: u32 = 5;
 /// attempt may fail.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Disconnects from the third hosts that are absent, for the time of a migration.
-pub(super) fn disconnect_absent_thirds(
-    system: &dyn System,
-    context: &ActionContext,
-    resource: &ResourceName,
-) -> Result<(), Message> {
-    if has_one_peer(context, resource) {
-        return Ok(());
-    }
-    let (_, snapshot) = inspect(system, resource)?;
-    for peer in snapshot.lost_thirds(&context.partner) {
-        connection(&snapshot, peer).disconnect(system)?;
-    }
-    Ok(())
-}
-
-/// Like `disconnect_absent_thirds`, but fails unless all third hosts are disconnected afterwards.
-/// This is for a cold move, whose plan relies on none of them having come back.
-pub(super) fn disconnect_thirds_and_verify(
-    system: &dyn System,
-    context: &ActionContext,
-    resource: &ResourceName,
-) -> Result<(), Message> {
-    disconnect_absent_thirds(system, context, resource)?;
-    let (_, snapshot) = inspect(system, resource)?;
-    if thirds::are_thirds_disconnected(&snapshot.links(), &context.partner) {
-        return Ok(());
-    }
-    Err(msg!(
-        "the connections of {} have changed; try again",
-        resource
-    ))
-}
-
-/// Reconnects to the third hosts that a migration has disconnected. Every third that is
-/// StandAlone counts as such, because no migration begins while a person has disconnected one.
-pub(super) fn reconnect_thirds(
-    system: &dyn System,
-    context: &ActionContext,
-    resource: &ResourceName,
-) -> Result<(), Message> {
-    if has_one_peer(context, resource) {
-        return Ok(());
-    }
-    // The partner is taken from the state entry, which records the migration that has changed the
-    // resource. If there is no such migration, no third was disconnected.
-    let Some(partner) = partner_in_migration(system, context, resource)? else {
-        return Ok(());
-    };
-    let (_, snapshot) = inspect(system, resource)?;
-    for peer in snapshot.standalone_thirds(&partner) {
-        connect(system, context, &snapshot, peer)?;
-    }
-    Ok(())
-}
-
-/// The other host of the unfinished migration that has changed the resource.
-fn partner_in_migration(
-    system: &dyn System,
-    context: &ActionContext,
-    resource: &ResourceName,
-) -> Result<Option<HostName>, Message> {
-    let file = state_file::read(system, &hostname::host(system)?)?;
-    let entry = file.state_entry(&context.domu);
-    let entry = entry.filter(|entry| entry.resources_to_restore.contains(resource));
-    Ok(entry.map(|entry| entry.host.clone()))
-}
-
-/// Connects each peer that is StandAlone. One that fails does not keep the others from connecting.
-pub(super) fn connect_all(
-    system: &dyn System,
-    context: &ActionContext,
-    resource: &ResourceName,
-) -> Result<(), Message> {
-    let (_, snapshot) = inspect(system, resource)?;
-    let mut result = Ok(());
-    for peer in &snapshot.replica.peers {
-        let connected = connect(system, context, &snapshot, peer);
-        // The first error is the one that is returned.
-        result = result.and(connected);
-    }
-    result
-}
-
-/// Connects to `host` if the resource is StandAlone towards it.
-pub(super) fn connect_to(
-    system: &dyn System,
-    context: &ActionContext,
-    resource: &ResourceName,
-    host: &HostName,
-) -> Result<(), Message> {
-    let (_, snapshot) = inspect(system, resource)?;
-    connect(system, context, &snapshot, peer_on(&snapshot, host)?)
-}
-
-/// Connects a peer if it is StandAlone, without discarding the data of either side.
-fn connect(
-    system: &dyn System,
-    context: &ActionContext,
-    resource: &ResourceSnapshot,
-    peer: &Peer,
-) -> Result<(), Message> {
-    // A link that DRBD has given up is shown as Connecting, and can connect once it has its address.
-    let can_resume = resource.replica.has_given_up && resource.configured.missing_address.is_none();
-    if peer.connection != Connection::StandAlone && !can_resume {
-        return Ok(());
-    }
-    // A third that the migration has disconnected only goes back to how it was before. While it is
-    // still absent, `may_connect` permits that without further checks.
-    let intent = match partner_in_migration(system, context, &resource.replica.resource)? {
-        Some(partner) if resource.standalone_thirds(&partner).contains(&peer) => {
-            ConnectIntent::ResumeConnecting
+impl ActionContext<'_> {
+    /// Disconnects from the third hosts that are absent, for the time of a migration.
+    pub(super) fn disconnect_absent_thirds(&self, resource: &ResourceName) -> Result<(), Message> {
+        if self.has_one_peer(resource) {
+            return Ok(());
         }
-        _ => ConnectIntent::KeepBothSides,
-    };
-    let permit = connect_permit(system, context, resource, peer, intent)?;
-    Ok(connection(resource, peer).connect(system, permit)?)
-}
+        let (_, snapshot) = inspect(self.system, resource)?;
+        for peer in snapshot.lost_thirds(self.partner) {
+            connection(&snapshot, peer).disconnect(self.system)?;
+        }
+        Ok(())
+    }
 
-/// Connects to `host` and discards the data here. The permit is given only if nothing was written
-/// here. Should the resource be promoted after that check, no new write is lost either: DRBD then
-/// drops `--discard-my-data`.
-pub(super) fn take_data_of(
-    system: &dyn System,
-    context: &ActionContext,
-    resource: &ResourceName,
-    host: &HostName,
-) -> Result<(), Message> {
-    let (version, snapshot) = inspect(system, resource)?;
-    let peer = peer_on(&snapshot, host)?;
-    if peer.connection == Connection::Connected {
-        return Ok(());
+    /// Like `disconnect_absent_thirds`, but fails unless all third hosts are disconnected afterwards.
+    /// This is for a cold move, whose plan relies on none of them having come back.
+    pub(super) fn disconnect_thirds_and_verify(
+        &self,
+        resource: &ResourceName,
+    ) -> Result<(), Message> {
+        self.disconnect_absent_thirds(resource)?;
+        let (_, snapshot) = inspect(self.system, resource)?;
+        if thirds::are_thirds_disconnected(&snapshot.links(), self.partner) {
+            return Ok(());
+        }
+        Err(msg!(
+            "the connections of {} have changed; try again",
+            resource
+        ))
     }
-    let intent = ConnectIntent::DiscardUnchanged;
-    let permit = connect_permit(system, context, &snapshot, peer, intent)?;
-    let connection = connection(&snapshot, peer);
-    // `--discard-my-data` is an option of a new connect, so the present attempt is ended first.
-    if peer.connection != Connection::StandAlone && !snapshot.replica.has_given_up {
-        connection.disconnect(system)?;
+
+    /// Reconnects to the third hosts that a migration has disconnected. Every third that is
+    /// StandAlone counts as such, because no migration begins while a person has disconnected one.
+    pub(super) fn reconnect_thirds(&self, resource: &ResourceName) -> Result<(), Message> {
+        if self.has_one_peer(resource) {
+            return Ok(());
+        }
+        // The partner is taken from the state entry, which records the migration that has changed the
+        // resource. If there is no such migration, no third was disconnected.
+        let Some(partner) = self.partner_in_migration(resource)? else {
+            return Ok(());
+        };
+        let (_, snapshot) = inspect(self.system, resource)?;
+        for peer in snapshot.standalone_thirds(&partner) {
+            self.connect(&snapshot, peer)?;
+        }
+        Ok(())
     }
-    Ok(connection.connect_and_discard(system, version, permit)?)
+
+    /// The other host of the unfinished migration that has changed the resource.
+    fn partner_in_migration(&self, resource: &ResourceName) -> Result<Option<HostName>, Message> {
+        let file = state_file::read(self.system, &hostname::host(self.system)?)?;
+        let entry = file.state_entry(self.domu);
+        let entry = entry.filter(|entry| entry.resources_to_restore.contains(resource));
+        Ok(entry.map(|entry| entry.host.clone()))
+    }
+
+    /// Connects each peer that is StandAlone. One that fails does not keep the others from connecting.
+    pub(super) fn connect_all(&self, resource: &ResourceName) -> Result<(), Message> {
+        let (_, snapshot) = inspect(self.system, resource)?;
+        let mut result = Ok(());
+        for peer in &snapshot.replica.peers {
+            let connected = self.connect(&snapshot, peer);
+            // The first error is the one that is returned.
+            result = result.and(connected);
+        }
+        result
+    }
+
+    /// Connects to `host` if the resource is StandAlone towards it.
+    pub(super) fn connect_to(
+        &self,
+        resource: &ResourceName,
+        host: &HostName,
+    ) -> Result<(), Message> {
+        let (_, snapshot) = inspect(self.system, resource)?;
+        self.connect(&snapshot, peer_on(&snapshot, host)?)
+    }
+
+    /// Connects a peer if it is StandAlone, without discarding the data of either side.
+    fn connect(&self, resource: &ResourceSnapshot, peer: &Peer) -> Result<(), Message> {
+        // A link that DRBD has given up is shown as Connecting, and can connect once it has its address.
+        let can_resume =
+            resource.replica.has_given_up && resource.configured.missing_address.is_none();
+        if peer.connection != Connection::StandAlone && !can_resume {
+            return Ok(());
+        }
+        // A third that the migration has disconnected only goes back to how it was before. While it is
+        // still absent, `may_connect` permits that without further checks.
+        let intent = match self.partner_in_migration(&resource.replica.resource)? {
+            Some(partner) if resource.standalone_thirds(&partner).contains(&peer) => {
+                ConnectIntent::ResumeConnecting
+            }
+            _ => ConnectIntent::KeepBothSides,
+        };
+        let permit = self.connect_permit(resource, peer, intent)?;
+        Ok(connection(resource, peer).connect(self.system, permit)?)
+    }
+
+    /// Connects to `host` and discards the data here. The permit is given only if nothing was written
+    /// here. Should the resource be promoted after that check, no new write is lost either: DRBD then
+    /// drops `--discard-my-data`.
+    pub(super) fn take_data_of(
+        &self,
+        resource: &ResourceName,
+        host: &HostName,
+    ) -> Result<(), Message> {
+        let system = self.system;
+        let (version, snapshot) = inspect(system, resource)?;
+        let peer = peer_on(&snapshot, host)?;
+        if peer.connection == Connection::Connected {
+            return Ok(());
+        }
+        let intent = ConnectIntent::DiscardUnchanged;
+        let permit = self.connect_permit(&snapshot, peer, intent)?;
+        let connection = connection(&snapshot, peer);
+        // `--discard-my-data` is an option of a new connect, so the present attempt is ended first.
+        if peer.connection != Connection::StandAlone && !snapshot.replica.has_given_up {
+            connection.disconnect(system)?;
+        }
+        Ok(connection.connect_and_discard(system, version, permit)?)
+    }
+
+    /// Begins a resync from this host to `host`. DRBD must still show that host as a connected
+    /// Secondary without a resync, and the disks of both as UpToDate or Consistent.
+    pub(super) fn resync(&self, resource: &ResourceName, host: &HostName) -> Result<(), Message> {
+        let (_, snapshot) = inspect(self.system, resource)?;
+        let peer = peer_on(&snapshot, host)?;
+        if !snapshot.replica.may_be_newest() || !peer.is_in_sync() || peer.role != Role::Secondary {
+            return Err(msg!("DRBD has changed meanwhile"));
+        }
+        Ok(connection(&snapshot, peer).resync(self.system)?)
+    }
+
+    /// Whether drbd.conf is known to have only one peer for the resource. Then there is no third host,
+    /// and DRBD need not be asked.
+    fn has_one_peer(&self, resource: &ResourceName) -> bool {
+        let drbd = self.drbd.as_ref();
+        let configured = drbd.and_then(|drbd| drbd.configured_resource(resource));
+        configured.is_some_and(|configured| configured.peers.len() < 2)
+    }
 }
 
 /// Ends a working connection and begins it again, so that DRBD compares the two disks anew. One end
@@ -243,33 +242,10 @@ pub(crate) fn wait_until(
     }
 }
 
-/// Begins a resync from this host to `host`. DRBD must still show that host as a connected
-/// Secondary without a resync, and the disks of both as UpToDate or Consistent.
-pub(super) fn resync(
-    system: &dyn System,
-    resource: &ResourceName,
-    host: &HostName,
-) -> Result<(), Message> {
-    let (_, snapshot) = inspect(system, resource)?;
-    let peer = peer_on(&snapshot, host)?;
-    if !snapshot.replica.may_be_newest() || !peer.is_in_sync() || peer.role != Role::Secondary {
-        return Err(msg!("DRBD has changed meanwhile"));
-    }
-    Ok(connection(&snapshot, peer).resync(system)?)
-}
-
 /// The handle with which DRBD's commands are run for the connection to `peer`.
 fn connection<'a>(resource: &'a ResourceSnapshot, peer: &'a Peer) -> PeerConnection<'a> {
     let configured = &resource.configured;
     PeerConnection { configured, peer }
-}
-
-/// Whether drbd.conf is known to have only one peer for the resource. Then there is no third host,
-/// and DRBD need not be asked.
-fn has_one_peer(context: &ActionContext, resource: &ResourceName) -> bool {
-    let drbd = context.drbd.as_ref();
-    let configured = drbd.and_then(|drbd| drbd.configured_resource(resource));
-    configured.is_some_and(|configured| configured.peers.len() < 2)
 }
 
 /// Reads the resource with the DRBD options in force. drbd.conf and the roles are taken from

@@ -1,6 +1,5 @@
 //! Connects the links again that DRBD 8.4 has given up for want of its address, once that is back.
 
-use super::connect_all;
 use crate::core::drbd::links::links;
 use crate::core::inventory::unfinished_move;
 use crate::core::report::message::Message;
@@ -76,13 +75,14 @@ fn resume(system: &dyn System, here: &DrbdState, name: &ResourceName) -> Result<
         return Err(GivenUp::Waiting);
     };
     let context = ActionContext {
-        domu,
-        partner: partner.clone(),
+        system,
+        domu: &domu,
+        partner,
         toolstack: None,
         drbd: Some(here.clone()),
         replicas: Vec::new(),
     };
-    let result = with_retries(system, 2, || connect_all(system, &context, name));
+    let result = with_retries(system, 2, || context.connect_all(name));
     system.log(&match &result {
         Ok(()) => format!("{name}: its address is back, connecting"),
         Err(why) => format!("{name}: its address is back, but {}", why.english()),
