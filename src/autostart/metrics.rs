@@ -23,6 +23,7 @@ use crate::host::store::{autostart_files, state_file};
 use crate::system::{LockHolder, LockHolderState, To};
 use std::collections::BTreeSet;
 use std::fmt::Display;
+use strum::VariantArray;
 
 /// Prints the metrics. The exit code is always 0, because alerts are the job of Prometheus.
 pub(crate) fn print(context: Context<'_>) -> CommandResult<i32> {
@@ -281,9 +282,9 @@ fn write_state_file(output: &mut MetricsText, state_file: &StateFile) {
     output.metric(
         "xen_drbd_record_domus",
         "DomUs on the record, by state; away: sent to another host.",
-        MigrationState::ALL.map(|(state, word)| {
+        MigrationState::VARIANTS.iter().map(|&state| {
             let count = entries.iter().filter(|entry| entry.state == state).count();
-            (labels(&[("state", word)]), count as u64)
+            (labels(&[("state", &state.to_string())]), count as u64)
         }),
     );
     output.unlabelled_metric(

@@ -10,6 +10,7 @@
 use crate::core::pause::MaxPause;
 use crate::core::report::check::Check;
 use crate::core::report::message::Message;
+use crate::core::report::names::join;
 use crate::core::report::xen::Toolstack;
 use crate::msg;
 use thiserror::Error;
@@ -47,10 +48,32 @@ pub(crate) struct BadOption {
 
 /// The value that an option takes.
 #[derive(Clone, Copy)]
-struct OptionValue {
+enum OptionValue {
+    Number,
+    Path,
+    Transport,
+}
+
+impl OptionValue {
     /// Says what is expected, for a message.
-    describe: fn() -> Message,
-    is_valid: fn(&str) -> bool,
+    fn describe(self) -> Message {
+        match self {
+            OptionValue::Number => msg!("a number"),
+            OptionValue::Path => msg!("the full path of a file"),
+            OptionValue::Transport => msg!("a command of one word that stands in for ssh"),
+        }
+    }
+
+    fn accepts(self, word: &str) -> bool {
+        match self {
+            OptionValue::Number => !word.starts_with('+') && word.parse::<u16>().is_ok(),
+            OptionValue::Path => word.starts_with('/'),
+            // With an empty command `xl` runs the host's name as a shell command.
+            OptionValue::Transport => {
+                !word.is_empty() && !word.starts_with('-') && !word.contains(char::is_whitespace)
+            }
+        }
+    }
 }
 
 /// One or more options of `xl migrate` or `xm migrate` that are checked alike. The names need not
@@ -63,72 +86,40 @@ struct KnownOption {
     is_for_peers: bool,
 }
 
-/// Options without a value that a peer may send.
-const fn flags_for_peers(names: &'static [&'static str]) -> KnownOption {
+/// Options that a peer may send.
+const fn for_peers(names: &'static [&'static str], value: Option<OptionValue>) -> KnownOption {
     KnownOption {
         names,
-        value: None,
+        value,
         is_for_peers: true,
     }
 }
 
-/// Options without a value that only the table here may give.
-const fn local_flags(names: &'static [&'static str]) -> KnownOption {
+/// Options that only the table here may give.
+const fn local(names: &'static [&'static str], value: Option<OptionValue>) -> KnownOption {
     KnownOption {
         names,
-        value: None,
+        value,
         is_for_peers: false,
     }
 }
 
-const NUMBER: Option<OptionValue> = Some(OptionValue {
-    describe: || msg!("a number"),
-    is_valid: |word| !word.starts_with('+') && word.parse::<u16>().is_ok(),
-});
-
 /// The options of `xl migrate`, from `xl_migrate.c`, `main_migrate`, of 4.20. (`-p` since 4.8, `-D`
 /// since 4.14.)
 const XL: &[KnownOption] = &[
-    flags_for_peers(&["--live"]),
-    flags_for_peers(&["--debug", "-D"]),
-    local_flags(&["-p", "-e", "-F"]),
-    KnownOption {
-        names: &["-C"],
-        value: Some(OptionValue {
-            describe: || msg!("the full path of a file"),
-            is_valid: |word| word.starts_with('/'),
-        }),
-        is_for_peers: false,
-    },
-    KnownOption {
-        names: &["-s"],
-        // With an empty command `xl` runs the host's name as a shell command.
-        value: Some(OptionValue {
-            describe: || msg!("a command of one word that stands in for ssh"),
-            is_valid: |word| {
-                !word.is_empty() && !word.starts_with('-') && !word.contains(char::is_whitespace)
-            },
-        }),
-        is_for_peers: false,
-    },
+    for_peers(&["--live", "--debug", "-D"], None),
+    local(&["-p", "-e", "-F"], None),
+    local(&["-C"], Some(OptionValue::Path)),
+    local(&["-s"], Some(OptionValue::Transport)),
 ];
 
 /// The options of `xm migrate`, from `migrate.py` of 3.0 to 4.4. (`-r` up to 3.2, `-n` and `-s`
 /// since 3.3, `-c` since 4.0.)
 const XM: &[KnownOption] = &[
-    flags_for_peers(&["-l", "--live"]),
-    flags_for_peers(&["-s", "--ssl"]),
-    local_flags(&["-c", "--change_home_server"]),
-    KnownOption {
-        names: &["-p", "--port", "-n", "--node"],
-        value: NUMBER,
-        is_for_peers: true,
-    },
-    KnownOption {
-        names: &["-r", "--resource"],
-        value: NUMBER,
-        is_for_peers: false,
-    },
+    for_peers(&["-l", "--live", "-s", "--ssl"], None),
+    local(&["-c", "--change_home_server"], None),
+    for_peers(&["-p", "--port", "-n", "--node"], Some(OptionValue::Number)),
+    local(&["-r", "--resource"], Some(OptionValue::Number)),
 ];
 
 /// The options for a domU whose entry gives none. Without `--live`, `xm` freezes the domU for the
@@ -230,7 +221,7 @@ fn take_value<'a>(
     place: usize,
     rest: &mut impl Iterator<Item = (usize, &'a String)>,
 ) -> Result<Option<(String, usize)>, Message> {
-    let Some(OptionValue { describe, is_valid }) = option.value else {
+    let Some(expected) = option.value else {
         return match inline_value {
             Some(_) => Err(msg!("it takes no value")),
             None => Ok(None),
@@ -241,19 +232,18 @@ fn take_value<'a>(
         None => rest.next().map(|(place, next)| (next.clone(), place)),
     };
     match given {
-        Some((value, place)) if !value.contains(char::is_control) && is_valid(&value) => {
+        Some((value, place)) if !value.contains(char::is_control) && expected.accepts(&value) => {
             Ok(Some((value, place)))
         }
-        _ => Err(msg!("it needs {}", describe())),
+        _ => Err(msg!("it needs {}", expected.describe())),
     }
 }
 
 /// Names all options, for the message about an unknown one.
 fn list_of_options(known_options: &[KnownOption]) -> Message {
     let names = known_options.iter().flat_map(|option| option.names);
-    let names: Vec<&str> = names.copied().collect();
     let own = format!("{IGNORE} {MAX_PAUSE}");
-    msg!("its options are {}, and ours {}", names.join(" "), own)
+    msg!("its options are {}, and ours {}", join(names, " "), own)
 }
 
 /// Matches a word against one of our own options. For `--ignore`, the word `--ignore=cpu` gives

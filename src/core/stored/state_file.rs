@@ -21,6 +21,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::fmt;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use strum::{Display, EnumString, VariantArray};
 
 /// The path of the state file.
 pub const PATH: &str = "/etc/xen/migrate-status.txt";
@@ -34,8 +35,11 @@ pub const VERSION: u32 = 1;
 
 /// Where a migration has taken a domU, as one host records it. "The host" is the other one,
 /// [`StateEntry::host`].
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, Display, EnumString, VariantArray,
+)]
 #[serde(rename_all = "lowercase")]
+#[strum(serialize_all = "lowercase")]
 pub enum MigrationState {
     /// Migrating from here to the host.
     Leaving,
@@ -51,21 +55,11 @@ pub enum MigrationState {
     Passed,
     /// Only a cleanup is pending, wherever the domU is.
     #[serde(rename = "here")]
+    #[strum(serialize = "here")]
     Cleanup,
 }
 
 impl MigrationState {
-    /// Each state with its word in the file.
-    pub const ALL: [(MigrationState, &'static str); 7] = [
-        (MigrationState::Leaving, "leaving"),
-        (MigrationState::Away, "away"),
-        (MigrationState::Returning, "returning"),
-        (MigrationState::Arriving, "arriving"),
-        (MigrationState::Visiting, "visiting"),
-        (MigrationState::Passed, "passed"),
-        (MigrationState::Cleanup, "here"),
-    ];
-
     /// Whether a migration was begun, and its end was not recorded.
     pub(crate) fn is_in_flight(self) -> bool {
         matches!(
@@ -77,16 +71,6 @@ impl MigrationState {
     /// Whether the domU is migrating to this host.
     pub fn is_incoming(self) -> bool {
         matches!(self, MigrationState::Returning | MigrationState::Arriving)
-    }
-}
-
-impl fmt::Display for MigrationState {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let word = MigrationState::ALL
-            .iter()
-            .find(|(state, _)| state == self)
-            .map_or("", |(_, word)| word);
-        f.pad(word)
     }
 }
 
@@ -359,12 +343,10 @@ pub fn parse(text: &str) -> Result<StateFile, Vec<Fault>> {
 fn parse_state_entry(line: &str) -> Option<StateEntry> {
     let mut words = line.split_whitespace();
     let domu = words.next()?.parse().ok()?;
-    let word = words.next()?;
-    let mut states = MigrationState::ALL.iter();
-    let (state, _) = states.find(|(_, known)| *known == word)?;
+    let state = words.next()?.parse().ok()?;
     let host = words.next()?.parse().ok()?;
     let since = humantime::parse_rfc3339(words.next()?).ok()?;
-    let mut entry = StateEntry::new(&domu, *state, &host, since.into());
+    let mut entry = StateEntry::new(&domu, state, &host, since.into());
     for word in words {
         match word.split_once('=')? {
             ("open", list) => {
