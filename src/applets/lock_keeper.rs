@@ -8,9 +8,10 @@
 //! If `keep` is killed as well, the kernel kills the program ([`run_bound_to_parent`]), so no domU
 //! is ever created without its lock.
 
+use crate::host::context::Context;
 use crate::msg;
 use crate::system::real::{EXIT_TIMED_OUT, exec_bound_to_parent};
-use crate::system::{Call, CallError, Console, System, To};
+use crate::system::{Call, CallError, To};
 use std::time::Duration;
 
 /// The exit code when the program could not be started, or its output not be read. Shells use the
@@ -23,19 +24,15 @@ const NOT_RUN: i32 = 126;
 ///
 /// The program's output is collected, and printed when it has ended. If it wrote to our own
 /// streams, SIGPIPE would kill it once the process that reads them is gone.
-pub(crate) fn run_holding_lock(
-    system: &dyn System,
-    console: &dyn Console,
-    limit_ms: u64,
-    words: &[String],
-) -> i32 {
+pub(crate) fn run_holding_lock(context: Context<'_>, limit_ms: u64, words: &[String]) -> i32 {
     let Some((program, args)) = words.split_first() else {
         return NOT_RUN;
     };
     let mut call = Call::new(program, args.iter().cloned());
     call.dies_with_parent = true;
     call.limit = (limit_ms > 0).then(|| Duration::from_millis(limit_ms));
-    match system.run(&call) {
+    let console = context.console;
+    match context.system.run(&call) {
         Ok(output) => {
             // `To::Machine` is standard output, without translation.
             for (to, text) in [
@@ -65,11 +62,11 @@ pub(crate) fn run_holding_lock(
 ///
 /// This is how `Call::dies_with_parent` works: such a call starts our own executable as a helper,
 /// and the helper runs this function.
-pub(crate) fn run_bound_to_parent(console: &dyn Console, parent: u32, words: &[String]) -> i32 {
+pub(crate) fn run_bound_to_parent(context: Context<'_>, parent: u32, words: &[String]) -> i32 {
     let Some((program, args)) = words.split_first() else {
         return NOT_RUN;
     };
     let error = exec_bound_to_parent(parent, program, args);
-    console.print_message(To::Err, &msg!("{}: {}", program, error));
+    context.err(msg!("{}: {}", program, error));
     NOT_RUN
 }

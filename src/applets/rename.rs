@@ -12,7 +12,6 @@ use crate::core::login::AUTHORIZED_KEYS;
 use crate::core::report::advice::{self, Advice};
 use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::{CommandResult, Exit, Failure, failed};
-use crate::core::report::message::Message;
 use crate::core::report::names::HostName;
 use crate::core::stored::rename::HostRename;
 use crate::core::stored::state_file::PATH as STATE_FILE;
@@ -105,7 +104,10 @@ fn move_key(context: Context<'_>, old: &HostName, us: &HostName) -> CommandResul
     // The private half comes last, so that a second run finishes an interrupted one.
     for ending in [".pub", ""] {
         let (from, to) = (format!("{from}{ending}"), format!("{to}{ending}"));
-        move_file(system, &from, &to).map_err(failed)?;
+        if let Some(bytes) = read(system, &from).map_err(failed)? {
+            write(system, &to, &bytes).map_err(failed)?;
+            delete(system, &from).map_err(failed)?;
+        }
     }
     context.out(msg!("The migration key is now {}.", to));
     Ok(true)
@@ -131,15 +133,6 @@ pub(super) fn warn_of_old_key(context: Context<'_>, us: &HostName) {
         let advice = HostRename { old: &old, new: us }.advice();
         context.print_with_advice(To::Warning, &what, &[advice]);
     }
-}
-
-/// Moves a file. It is no error if there is none.
-fn move_file(system: &dyn System, from: &str, to: &str) -> Result<(), Message> {
-    let Some(bytes) = read(system, from)? else {
-        return Ok(());
-    };
-    write(system, to, &bytes)?;
-    delete(system, from)
 }
 
 /// Advises to change the old name in the table, which only the operator edits.

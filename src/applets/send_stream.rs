@@ -18,9 +18,8 @@ pub(super) fn run(context: Context<'_>, cli: &SendStreamCli) -> i32 {
     let Some((program, args)) = cli.command.split_first() else {
         return SSH_ERROR;
     };
-    let mut ssh = Call::new(program, args);
+    let mut ssh = Call::new(program, args).without_time_limit();
     ssh.stdin = Input::Inherited;
-    ssh.limit = None;
     let log = |line: &str| context.console.say(To::Err, line);
     let mut governor = PauseGovernor::new(context.system, &log, cli);
     let follower = StreamFollower {

@@ -55,17 +55,12 @@ fn run_verb(context: Context<'_>, verb: &XenDrbdAutoVerb) -> CommandResult<i32> 
         XenDrbdAutoVerb::SetImagesAside => no_saving::set_images_aside(context),
         // `Keep` and `Bound` are hidden verbs, with which this program wraps others that it runs.
         // `words` are such a program and its arguments.
-        XenDrbdAutoVerb::Keep { limit, words } => Ok(lock_keeper::run_holding_lock(
-            context.system,
-            context.console,
-            *limit,
-            words,
-        )),
-        XenDrbdAutoVerb::Bound { parent, words } => Ok(lock_keeper::run_bound_to_parent(
-            context.console,
-            *parent,
-            words,
-        )),
+        XenDrbdAutoVerb::Keep { limit, words } => {
+            Ok(lock_keeper::run_holding_lock(context, *limit, words))
+        }
+        XenDrbdAutoVerb::Bound { parent, words } => {
+            Ok(lock_keeper::run_bound_to_parent(context, *parent, words))
+        }
         XenDrbdAutoVerb::InitInfo => {
             context.console.say(To::Machine, lsb_header::HEADER.trim());
             Ok(0)

@@ -12,7 +12,7 @@ use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, HostName, ResourceName};
 use crate::core::stored::history::Operation;
 use crate::core::stored::state_file::StateEntry;
-use crate::host::act::actions::{self, ActionContext};
+use crate::host::act::actions::ActionContext;
 use crate::host::context::Context;
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::{self, HostState, SnapshotPurpose};

@@ -13,7 +13,7 @@ use crate::host::observe::inventory::BLOCK_DRBD;
 use crate::host::observe::xendomains::{SETTINGS_FILES, USUAL_SAVE_FOLDER};
 use crate::host::observe::{conflicts, hotplug_script};
 use crate::msg;
-use crate::system::{Call, Input, System};
+use crate::system::{Call, System};
 use std::path::Path;
 
 const MODULE_OPTIONS_FOLDER: &str = "/etc/modprobe.d";
@@ -135,11 +135,8 @@ fn disable_sendpage(system: &dyn System) -> Result<(), Message> {
     write(system, SENDPAGE_FILE, b"options drbd disable_sendpage=1\n")?;
     if exists(system, DISABLE_SENDPAGE_PARAMETER) {
         // A file in sysfs cannot be replaced, only written to.
-        let tee = Call {
-            stdin: Input::Bytes(b"1".to_vec()),
-            ..Call::new("tee", [system.real_path(DISABLE_SENDPAGE_PARAMETER)])
-        };
-        if !system.run(&tee)?.is_success() {
+        let tee = Call::new("tee", [system.real_path(DISABLE_SENDPAGE_PARAMETER)]);
+        if !system.run(&tee.with_input(b"1".to_vec()))?.is_success() {
             return Err(msg!("cannot write {}", DISABLE_SENDPAGE_PARAMETER));
         }
     }

@@ -8,7 +8,7 @@ use crate::core::report::names::HostName;
 use crate::host::context::Context;
 use crate::msg;
 use crate::peer::ssh;
-use crate::system::{Call, System};
+use crate::system::Call;
 use std::path::Path;
 use std::time::Duration;
 
@@ -30,10 +30,10 @@ pub(super) fn ensure_public_key(
     }
     let rewrite_public_half = Advice::Fix(format!("ssh-keygen -y -f {path} > {public_path}"));
     let bad_public_half = |text| failed(text).with_advice(rewrite_public_half.clone());
-    let bytes = system
-        .read(Path::new(&public_path))
+    let public_half = system
+        .read_text(&public_path)
         .map_err(|why| bad_public_half(msg!("{}: {}", public_path, why)))?;
-    let public_key = String::from_utf8_lossy(&bytes).trim().to_string();
+    let public_key = public_half.trim().to_string();
     let Some(stored) = type_and_data(&public_key) else {
         return Err(bad_public_half(msg!(
             "{} is not one public key",
@@ -49,7 +49,11 @@ pub(super) fn ensure_public_key(
     }
     // If ssh-keygen cannot read the private half, the two are not compared: ssh will report the
     // reason.
-    let derived = derive_public_key(system, &path).unwrap_or_default();
+    let derive = Call::new(
+        "ssh-keygen",
+        ["-y", "-P", "", "-f", &system.real_path(&path)],
+    );
+    let derived = derive.stdout_on(system).unwrap_or_default();
     let mut words = derived.split_whitespace();
     if words
         .next()
@@ -76,14 +80,6 @@ fn type_and_data(public_key: &str) -> Option<(&str, &str)> {
     }
     let mut words = public_key.split(' ');
     Some((words.next()?, words.next()?))
-}
-
-/// The public key that ssh-keygen derives from the private one. `None` if ssh-keygen fails.
-fn derive_public_key(system: &dyn System, private_path: &str) -> Option<String> {
-    let file = system.real_path(private_path);
-    let call = Call::new("ssh-keygen", ["-y", "-P", "", "-f", &file]);
-    let output = system.run(&call).ok()?;
-    output.is_success().then_some(output.stdout)
 }
 
 /// Creates the migration key. It refuses if only the public half of an older one is left.

@@ -8,7 +8,6 @@ use crate::core::login::key_lines::{KeyRights, rights_of};
 use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::{Exit, Failure, failed};
 use crate::core::report::message::Message;
-use crate::core::report::names::HostName;
 use crate::msg;
 use crate::peer::root_login::RootLogin;
 use crate::system::{Input, To};
@@ -111,7 +110,18 @@ pub(super) fn install(
             ));
         }
         code => {
-            let (exit, what) = describe_failure(code, peer);
+            let (exit, what) = match code {
+                Some(SSH_ERROR) | None => (
+                    Exit::Unreachable,
+                    format!("root's own ssh to {peer} did not work"),
+                ),
+                Some(_) => (
+                    Exit::Failed,
+                    format!(
+                        "on {peer} the line could not be written to /root/.ssh/authorized_keys"
+                    ),
+                ),
+            };
             let text = format!(
                 "{what} ({}, see above)\n  Add the line by hand: {again}",
                 output.status
@@ -120,18 +130,4 @@ pub(super) fn install(
         }
     }
     Ok(())
-}
-
-/// Our own exit and what has failed, ssh or the script, if ssh has ended with this `code`.
-fn describe_failure(code: Option<i32>, peer: &HostName) -> (Exit, String) {
-    match code {
-        Some(SSH_ERROR) | None => (
-            Exit::Unreachable,
-            format!("root's own ssh to {peer} did not work"),
-        ),
-        Some(_) => (
-            Exit::Failed,
-            format!("on {peer} the line could not be written to /root/.ssh/authorized_keys"),
-        ),
-    }
 }

@@ -88,8 +88,8 @@ pub(super) fn obstacle_of_own_sshd(
 /// Adds the host key of this host's sshd to the peer's known_hosts. Without it, ssh there would ask
 /// a question. A failure is ignored, since the `ping` at the end tests the login.
 fn send_host_key(system: &dyn System, root_login: &RootLogin<'_>, us: &HostName) {
-    let host_key = system.read(Path::new("/etc/ssh/ssh_host_ed25519_key.pub"));
-    if let Some((kind, key)) = plain_key(&String::from_utf8_lossy(&host_key.unwrap_or_default())) {
+    let host_key = system.read_text_or_empty("/etc/ssh/ssh_host_ed25519_key.pub");
+    if let Some((kind, key)) = plain_key(&host_key) {
         let line = format!("{us} {kind} {key}");
         root_login.run_without_prompt(&format!(
             "ssh-keygen -F {us} >&2 || echo '{line}' >>\"$HOME/.ssh/known_hosts\""

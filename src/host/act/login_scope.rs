@@ -52,21 +52,20 @@ pub(crate) fn move_domu_out_of_login_session(
 
 /// Moves processes to a scope of their own. A failure is only logged: the domU runs all the same.
 fn move_to_new_scope(system: &dyn System, pids: &[u32], description: &str) {
-    let failure = match system.run(&new_scope_call(pids, description)) {
-        Ok(output) if output.is_success() => None,
-        Ok(output) => Some(output.stderr.trim().to_string()),
-        Err(why) => Some(why.to_string()),
+    let why = match system.run(&new_scope_call(pids, description)) {
+        Ok(output) if output.is_success() => {
+            // One job moves all of the processes, so it is enough to watch the first.
+            Poll::new(system, MOVING_TIME, Duration::from_millis(10))
+                .wait_while(|| ends_with_its_unit(system, &pids[0].to_string()));
+            return;
+        }
+        Ok(output) => output.stderr.trim().to_string(),
+        Err(why) => why.to_string(),
     };
-    if let Some(why) = failure {
-        let pids = join(pids, ", ");
-        system.log(&format!(
-            "process {pids} stays in the unit of its caller: {why}"
-        ));
-        return;
-    }
-    // One job moves all of the processes, so it is enough to watch the first.
-    Poll::new(system, MOVING_TIME, Duration::from_millis(10))
-        .wait_while(|| ends_with_its_unit(system, &pids[0].to_string()));
+    let pids = join(pids, ", ");
+    system.log(&format!(
+        "process {pids} stays in the unit of its caller: {why}"
+    ));
 }
 
 /// The call that makes systemd create the scope. `systemd-run --scope` cannot take a process that

@@ -22,18 +22,15 @@ pub(crate) fn host(system: &dyn System) -> Result<HostName, InspectError> {
 
 /// `hostname -f`, or the short name if the resolver knows no longer one.
 pub(crate) fn fqdn(system: &dyn System, host: &HostName) -> String {
+    // A name in `/etc/hosts` saves running `hostname -f`.
+    let in_hosts = name_in(&system.read_text_or_empty("/etc/hosts"), host);
     let ask_resolver = || {
         let output = system.run(&Call::new("hostname", ["-f"])).ok()?;
         Some(output.stdout.trim().to_string())
     };
-    let found = in_hosts(system, host).or_else(ask_resolver);
+    let found = in_hosts.or_else(ask_resolver);
     let found = found.filter(|name| name.parse::<HostName>().is_ok());
     found.unwrap_or_else(|| host.to_string())
-}
-
-/// The full name, if `/etc/hosts` has it. That saves running `hostname -f`.
-fn in_hosts(system: &dyn System, host: &HostName) -> Option<String> {
-    name_in(&system.read_text("/etc/hosts").ok()?, host)
 }
 
 /// The canonical name of `host` in the text of `/etc/hosts`: the first name in the first line that

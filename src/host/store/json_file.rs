@@ -80,10 +80,10 @@ impl<T: Serialize> JsonFile<T> {
 
 /// The error about an unreadable file. It may be read on another host, so its advice names this one.
 pub(crate) fn refusal(system: &dyn System, why: Note) -> Message {
-    let Ok(us) = hostname::host(system) else {
-        return why.to_message();
-    };
-    Note::new(why.what, why.advice.into_iter().map(|it| it.on(&us))).to_message()
+    match hostname::host(system) {
+        Ok(us) => why.on(&us).to_message(),
+        Err(_) => why.to_message(),
+    }
 }
 
 /// The domUs, hosts or resources that have a file such as `web.json` in a folder.

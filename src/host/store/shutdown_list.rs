@@ -24,7 +24,7 @@
 //! The file's first line is a comment.
 
 use crate::core::report::command::OwnCommand;
-use crate::core::report::exit::{Exit, Failure};
+use crate::core::report::exit::{Failure, failed};
 use crate::core::report::names::{DomuName, add_missing};
 use crate::core::stored::state_file::{MigrationState, Moment, StateEntry, StateFile};
 use crate::host::context::Context;
@@ -85,10 +85,7 @@ impl EvacuatedDomus {
         match system.read_text(PATH) {
             Ok(text) => Ok(EvacuatedDomus::parse(&text)),
             Err(why) if why.kind() == io::ErrorKind::NotFound => Ok(EvacuatedDomus::default()),
-            Err(why) => Err(Failure::new(
-                Exit::Failed,
-                msg!("{}: {}\n  No changes made.", PATH, why),
-            )),
+            Err(why) => Err(failed(msg!("{}: {}\n  No changes made.", PATH, why))),
         }
     }
 
@@ -246,10 +243,7 @@ impl EvacuatedDomus {
 
     fn write(&self, system: &dyn System) -> Result<(), Failure> {
         let written = system.replace(Path::new(PATH), self.text().as_bytes());
-        written.map_err(|why| {
-            let text = msg!("cannot write {}: {}", PATH, why);
-            Failure::new(Exit::Failed, text)
-        })
+        written.map_err(|why| failed(msg!("cannot write {}: {}", PATH, why)))
     }
 }
 

@@ -7,7 +7,7 @@ use crate::core::report::exit::{CommandResult, failed};
 use crate::core::report::message::Message;
 use crate::core::report::names::HostName;
 use crate::core::stored::state_file::StateEntry;
-use crate::host::act::actions::{self, ActionContext};
+use crate::host::act::actions::ActionContext;
 use crate::msg;
 
 impl Session<'_> {

@@ -158,10 +158,8 @@ fn watch(
         resyncs::note_progress(system, &drbd.replicas);
         let watched = system.clock() - *since;
         if let Some((domu, stuck)) = found.iter().find(|(_, it)| it.is_stuck_after(watched)) {
-            if let Err(Note { what, advice }) =
-                end_one(context, us, domu, &drbd, stuck, &mut result)
-            {
-                let advice = Vec::from_iter(advice.iter().map(|it| it.as_seen_from(us)));
+            if let Err(note) = end_one(context, us, domu, &drbd, stuck, &mut result) {
+                let Note { what, advice } = note.for_reader(us);
                 context.print_with_advice(To::Err, &msg!("{}: {}", domu, what), &advice);
                 result.is_any_left = true;
             }

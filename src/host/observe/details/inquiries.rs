@@ -23,17 +23,11 @@ pub(crate) struct InquiryAnswers(BTreeMap<HostName, Details>);
 impl Inquiries {
     /// Adds a migration between this host and `peer`, in either direction.
     pub(crate) fn add(&mut self, source: &DomuSnapshot, target: &DomuSnapshot, peer: &HostName) {
-        self.inquiry_for(source, peer)
-            .add_for_source(source, target);
-        self.inquiry_for(target, peer)
-            .add_for_target(source, target);
-    }
-
-    /// The inquiry for the host of this snapshot, which is empty at first.
-    fn inquiry_for(&mut self, snapshot: &DomuSnapshot, peer: &HostName) -> &mut Inquiry {
-        let entry = self.0.entry(snapshot.host.clone());
-        let (_, inquiry) = entry.or_insert_with(|| (peer.clone(), Inquiry::default()));
-        inquiry
+        let empty = || (peer.clone(), Inquiry::default());
+        let (_, of_source) = self.0.entry(source.host.clone()).or_insert_with(empty);
+        of_source.add_for_source(source, target);
+        let (_, of_target) = self.0.entry(target.host.clone()).or_insert_with(empty);
+        of_target.add_for_target(source, target);
     }
 
     /// Asks each host its inquiry. `connected` is a peer to which there is a connection already.

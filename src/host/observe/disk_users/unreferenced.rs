@@ -15,7 +15,13 @@ impl HostState {
         system: &dyn System,
         resource: &ResourceName,
     ) -> Vec<String> {
-        let referenced = self.referenced_extents(system);
+        // An extent that contains the extent of a disk is referred to as well.
+        let mut referenced = HashSet::new();
+        for device in self.layers_of_all_disks(system) {
+            let extent = device.extent(&self.drbd.conf.resources);
+            referenced.insert(extent.name);
+            referenced.extend(extent.within);
+        }
         let mut unreferenced = Vec::new();
         for drbd_volume in self.drbd.configured_volumes(resource) {
             // The extent of a logical volume is named by its uuid.
@@ -26,17 +32,5 @@ impl HostState {
             }
         }
         unreferenced
-    }
-
-    /// The names of the extents that the disks of all configs and domains here take up, and of the
-    /// extents that contain those.
-    fn referenced_extents(&self, system: &dyn System) -> HashSet<String> {
-        let mut names = HashSet::new();
-        for device in self.layers_of_all_disks(system) {
-            let extent = device.extent(&self.drbd.conf.resources);
-            names.insert(extent.name);
-            names.extend(extent.within);
-        }
-        names
     }
 }

@@ -37,17 +37,18 @@ pub(crate) fn configs(
     let paths = Vec::from_iter(files.iter().map(|file| format!("{FOLDER}/{file}")));
     let mut found = plan_starts(system, host_state, &paths);
     for rivals in rivals_of_boot_files(system, host_state, &paths, &found) {
-        for planned in &mut found {
-            if let Ok(start) = planned
-                && rivals.rules_out(&start.path)
-            {
-                *planned = Err(rivals_error(&rivals));
-            }
-        }
+        refuse_where(&mut found, |start| {
+            rivals.rules_out(&start.path).then(|| rivals_error(&rivals))
+        });
     }
     refuse_remaining_duplicates(&mut found);
     let in_folder = domus_of(&found);
-    refuse_disks_of_others(system, host_state, &mut found);
+    // No config may have the first disk of another domU, whichever comes first in the order.
+    refuse_where(&mut found, |start| {
+        let why =
+            host_state.why_disks_are_foreign(system, &start.domu, &start.path, &start.disks)?;
+        Some(ConfigError::Refused(vec![why.english()]))
+    });
     let mut configs: Vec<NamedConfig> = files.into_iter().zip(found).collect();
     for config in other_boot_configs(system, host_state, &in_folder) {
         let planned = plan_start_of_found(system, host_state, &config);
@@ -78,18 +79,14 @@ fn rivals_of_boot_files(
     }
 }
 
-/// Refuses each config whose first disk is that of another domU, whichever comes first in the order.
-fn refuse_disks_of_others(
-    system: &dyn System,
-    host_state: &HostState,
+/// Replaces each start for which there is an `objection` by that error.
+fn refuse_where(
     found: &mut [Result<PlannedStart, ConfigError>],
+    objection: impl Fn(&PlannedStart) -> Option<ConfigError>,
 ) {
     for planned in found {
-        if let Ok(start) = planned
-            && let Some(why) =
-                host_state.why_disks_are_foreign(system, &start.domu, &start.path, &start.disks)
-        {
-            *planned = Err(ConfigError::Refused(vec![why.english()]));
+        if let Some(error) = planned.as_ref().ok().and_then(&objection) {
+            *planned = Err(error);
         }
     }
 }
@@ -99,13 +96,10 @@ fn refuse_remaining_duplicates(found: &mut [Result<PlannedStart, ConfigError>]) 
     let mut seen = HashSet::new();
     let mut repeated = Vec::from_iter(found.iter().flatten().map(|start| start.domu.clone()));
     repeated.retain(|domu| !seen.insert(domu.clone()));
-    for planned in found {
-        if let Ok(start) = planned
-            && repeated.contains(&start.domu)
-        {
-            *planned = Err(read_error(format!("{} has several configs", start.domu)));
-        }
-    }
+    refuse_where(found, |start| {
+        let error = || read_error(format!("{} has several configs", start.domu));
+        repeated.contains(&start.domu).then(error)
+    });
 }
 
 /// The configs outside the folder that start at boot: those of domUs that were taken
