@@ -9,7 +9,6 @@ use std::cell::LazyCell;
 use clap::{ArgAction, CommandFactory, Parser, parser::ValueSource};
 
 use crate::applets::{migrate, xen_migrate};
-use crate::cli::migrate::DomuArgument;
 use crate::cli::xen_migrate::{XenMigrateCli, XenMigrateVerb};
 use crate::core::command_forwarding::{CommandPlace, GuestVerb, LocalTraces};
 use crate::core::fleet::Fleet;
@@ -227,10 +226,7 @@ fn named_domus(context: Context<'_>, verb: &XenMigrateVerb) -> Option<NamedDomus
         XenMigrateVerb::Reverse(args) => (args.which.selected_domus([]), args.which.json),
         XenMigrateVerb::Check(args) => (parse_all(&args.domus)?, args.json),
         XenMigrateVerb::Status(args) => (parse_all(&args.domus)?, args.json),
-        XenMigrateVerb::Recover {
-            domu: Some(DomuArgument::Domu(domu)),
-            ..
-        } => (vec![domu.clone()], false),
+        XenMigrateVerb::Recover(args) => (vec![args.named_domu()?.clone()], false),
         XenMigrateVerb::History(args) => (Vec::from_iter(args.domu.clone()), args.json),
         _ => return None,
     };

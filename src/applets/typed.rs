@@ -4,9 +4,8 @@
 
 use crate::applets::arguments::{Applet, applet_name};
 use crate::cli::lifecycle::RestartArgs;
-use crate::cli::migrate::DomuArgument;
 use crate::cli::xen_drbd_auto::XenDrbdAutoVerb;
-use crate::cli::xen_migrate::{FailoverArgs, XenMigrateVerb};
+use crate::cli::xen_migrate::XenMigrateVerb;
 use crate::core::command_forwarding::{CommandIntent, TypedCommand};
 use crate::core::report::names::{DomuName, join};
 use crate::system::quoted;
@@ -44,10 +43,10 @@ fn intent_of_xen_migrate(verb: &XenMigrateVerb) -> Option<(CommandIntent, Vec<Do
             (CommandIntent::NeedsRunningDomain, args.domus.clone())
         }
         XenMigrateVerb::Start(args) => (CommandIntent::Start, args.domus.clone()),
-        XenMigrateVerb::Recover {
-            domu: Some(DomuArgument::Domu(domu)),
-            ..
-        } => (CommandIntent::NeedsTableEntry, vec![domu.clone()]),
+        XenMigrateVerb::Recover(args) => (
+            CommandIntent::NeedsTableEntry,
+            vec![args.named_domu()?.clone()],
+        ),
         XenMigrateVerb::History(args) if !args.json => {
             (CommandIntent::NeedsTableEntry, vec![args.domu.clone()?])
         }
@@ -59,10 +58,9 @@ fn intent_of_xen_migrate(verb: &XenMigrateVerb) -> Option<(CommandIntent, Vec<Do
             CommandIntent::NeedsTableEntry,
             valid_domu_names(&args.domus),
         ),
-        XenMigrateVerb::Failover(FailoverArgs {
-            which: DomuArgument::Domu(domu),
-            ..
-        }) => (CommandIntent::Failover, vec![domu.clone()]),
+        XenMigrateVerb::Failover(args) => {
+            (CommandIntent::Failover, vec![args.which.name()?.clone()])
+        }
         _ => return None,
     })
 }

@@ -4,9 +4,9 @@ use crate::applets::history;
 use crate::applets::migrate;
 use crate::applets::{console, every_host, hosts, init, maintenance, migrate2, ping, setup};
 use crate::autostart;
-use crate::cli::migrate::{DomuArgument, MigrateArgs};
+use crate::cli::migrate::MigrateArgs;
 use crate::cli::status::{CheckFormat, StatusFormat};
-use crate::cli::xen_migrate::{KeepArgs, XenMigrateVerb};
+use crate::cli::xen_migrate::{RecoverArgs, XenMigrateVerb};
 use crate::core::config::settings::SettingsFile;
 use crate::core::report::exit::{CommandResult, Exit};
 use crate::host::context::Context;
@@ -65,25 +65,7 @@ pub(crate) fn run(context: Context<'_>, verb: &XenMigrateVerb) -> CommandResult<
         XenMigrateVerb::Rebalance(args) => batch::rebalance::run(context, args),
         XenMigrateVerb::Failover(args) => failover::run(context, args),
         XenMigrateVerb::Power(args) => power::command::run(context, args),
-        XenMigrateVerb::Recover {
-            domu: Some(first),
-            split: split @ KeepArgs {
-                keep: Some(host), ..
-            },
-            verbosity,
-        } => recover::keep::run(context, first, split, host, *verbosity),
-        XenMigrateVerb::Recover {
-            domu, verbosity, ..
-        } => {
-            let domu = match domu {
-                Some(DomuArgument::Domu(domu)) => Some(domu),
-                Some(DomuArgument::All) | None => None,
-            };
-            let recovered = recover::run(context, domu, *verbosity);
-            // Also tell the hosts that have missed a `stop` or `start`.
-            lifecycle::marks::resend_missed(context, domu, *verbosity);
-            recovered
-        }
+        XenMigrateVerb::Recover(args) => recover(context, args),
         XenMigrateVerb::Disk(args) => disk::run(context, args),
         XenMigrateVerb::Create(args) => disk::guests::create::run(context, args),
         XenMigrateVerb::Edit(args) => disk::guests::edit::run(context, args),
@@ -101,6 +83,16 @@ pub(crate) fn run(context: Context<'_>, verb: &XenMigrateVerb) -> CommandResult<
         }
     }
     Ok(exit.code())
+}
+
+fn recover(context: Context<'_>, args: &RecoverArgs) -> CommandResult {
+    if let (Some(first), Some(host)) = (&args.domu, &args.split.keep) {
+        return recover::keep::run(context, first, &args.split, host, args.verbosity);
+    }
+    let recovered = recover::run(context, args.named_domu(), args.verbosity);
+    // Also tell the hosts that have missed a `stop` or `start`.
+    lifecycle::marks::resend_missed(context, args.named_domu(), args.verbosity);
+    recovered
 }
 
 /// Whether the verb can change which domUs this host keeps. A migration does not: a domU that is

@@ -117,6 +117,16 @@ pub enum DomuArgument {
     Domu(DomuName),
 }
 
+impl DomuArgument {
+    /// `None` for `ALL`.
+    pub(crate) fn name(&self) -> Option<&DomuName> {
+        match self {
+            DomuArgument::All => None,
+            DomuArgument::Domu(domu) => Some(domu),
+        }
+    }
+}
+
 /// Parses `ALL` or the name of a domU.
 pub(crate) fn all_or_domu(text: &str) -> Result<DomuArgument, BadValue> {
     if text == "ALL" {
@@ -154,12 +164,8 @@ impl DomuSelection {
         &self,
         all_domus: impl IntoIterator<Item = DomuName>,
     ) -> Vec<DomuName> {
-        let mut candidates = Vec::new();
-        for argument in &self.words {
-            if let DomuArgument::Domu(domu) = argument {
-                candidates.push(domu.clone());
-            }
-        }
+        let mut candidates =
+            Vec::from_iter(self.words.iter().filter_map(DomuArgument::name).cloned());
         if self.is_all() {
             candidates.extend(all_domus);
         }

@@ -223,6 +223,23 @@ Examples:
   xen-migrate recover ALL --keep dom0-beta";
 
 #[derive(Debug, Clone, Args)]
+pub struct RecoverArgs {
+    /// ALL (the default), or one domU
+    #[arg(value_name = "ALL|DOMU", value_parser = migrate::all_or_domu)]
+    pub domu: Option<DomuArgument>,
+    #[command(flatten)]
+    pub split: KeepArgs,
+    #[command(flatten)]
+    pub verbosity: Verbosity,
+}
+
+impl RecoverArgs {
+    pub(crate) fn named_domu(&self) -> Option<&DomuName> {
+        self.domu.as_ref()?.name()
+    }
+}
+
+#[derive(Debug, Clone, Args)]
 pub struct KeepArgs {
     /// With --keep: further domUs
     #[arg(value_name = "DOMU", value_parser = domu, requires = "keep")]
@@ -316,15 +333,7 @@ pub enum XenMigrateVerb {
     Power(PowerArgs),
     /// Finish or roll back migrations, and repair split brains
     #[command(after_help = RECOVER_HELP)]
-    Recover {
-        /// ALL (the default), or one domU
-        #[arg(value_name = "ALL|DOMU", value_parser = migrate::all_or_domu)]
-        domu: Option<DomuArgument>,
-        #[command(flatten)]
-        split: KeepArgs,
-        #[command(flatten)]
-        verbosity: Verbosity,
-    },
+    Recover(RecoverArgs),
     /// Test the connection to a peer
     #[command(after_help = "Examples:\n  xen-migrate ping dom0-beta")]
     Ping {
@@ -388,11 +397,11 @@ impl XenMigrateVerb {
                 GuestVerb::History
             }
             XenMigrateVerb::Status(args) if args.is_of_named_domus() => GuestVerb::Status,
-            XenMigrateVerb::Recover {
-                domu: Some(DomuArgument::Domu(_)),
-                split: KeepArgs { keep: None, .. },
-                ..
-            } => GuestVerb::Recover,
+            XenMigrateVerb::Recover(args)
+                if args.named_domu().is_some() && args.split.keep.is_none() =>
+            {
+                GuestVerb::Recover
+            }
             _ => return None,
         })
     }
