@@ -45,7 +45,7 @@ pub(super) fn finish_arrival(
         };
         let result =
             permit(&action, &snapshot, peer).and_then(|()| action_context.perform(&action));
-        log_action(system, domu, peer, &action, &result);
+        log_action(&action_context, &action, &result);
         if result.is_err() {
             // The rest is left to the source, which gets a new snapshot to decide from.
             return full_snapshot(context, domu, resources);

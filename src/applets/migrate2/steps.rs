@@ -38,6 +38,7 @@ pub(super) fn run_actions(
     {
         return Err(why);
     }
+    let mut action_context = ActionContext::new(context, domu, peer);
     let mut done = Vec::new();
     let mut shared_state = None;
     if only_records_arrival(system, domu, actions)? {
@@ -47,9 +48,16 @@ pub(super) fn run_actions(
     }
     for action in actions {
         let earlier_state = shared_state.take().filter(|_| is_bookkeeping(action));
-        let result = match host_state_if_permitted(context, peer, domu, action, earlier_state) {
+        let result = match host_state_if_permitted(&action_context, action, earlier_state) {
             Ok(host_state) => {
-                let result = perform_for_peer(context, peer, domu, action, &host_state);
+                // Bookkeeping works with the state of DRBD that it was checked against. Any other
+                // action reads DRBD anew.
+                action_context.drbd = is_bookkeeping(action).then(|| host_state.drbd.clone());
+                let result = action_context.perform(action);
+                if result.is_ok() && *action == Action::RecordArrival {
+                    let entry_before = host_state.state_file.state_entry(domu);
+                    add_arrival_to_history(context, &host_state.host, entry_before);
+                }
                 shared_state = is_bookkeeping(action).then_some(host_state);
                 result
             }
@@ -58,7 +66,7 @@ pub(super) fn run_actions(
             Err(why) if done.is_empty() => return Err(why),
             Err(why) => Err(why),
         };
-        log_action(system, domu, peer, action, &result);
+        log_action(&action_context, action, &result);
         if let Err(why) = result {
             let failure = msg!("{}: {}", action.message(), why);
             return Ok(Answer::done(done, Some(failure)));
@@ -99,13 +107,11 @@ fn only_records_arrival(
 /// Returns the state of this host, or why that state does not permit the action. With an
 /// `earlier_state`, only the state file is read again.
 fn host_state_if_permitted(
-    context: Context<'_>,
-    peer: &HostName,
-    domu: &DomuName,
+    context: &ActionContext<'_>,
     action: &Action,
     earlier_state: Option<HostState>,
 ) -> Result<HostState, Message> {
-    let system = context.system;
+    let (system, domu) = (context.system, context.domu);
     let host_state = match earlier_state {
         Some(earlier_state) => earlier_state.with_state_file_reloaded(system)?,
         None => inspect::host_state(system, context.toolstack)?,
@@ -117,7 +123,7 @@ fn host_state_if_permitted(
     } else {
         host_state.snapshot(system, domu, &resources, SnapshotPurpose::General)?
     };
-    permit(action, &snapshot, peer)?;
+    permit(action, &snapshot, context.partner)?;
     Ok(host_state)
 }
 
@@ -173,34 +179,13 @@ fn resources_of_action(action: &Action) -> Vec<ResourceName> {
     }
 }
 
-/// Does an action that `host_state` permits. An arrival also goes into the history.
-fn perform_for_peer(
-    context: Context<'_>,
-    peer: &HostName,
-    domu: &DomuName,
-    action: &Action,
-    host_state: &HostState,
-) -> Result<(), Message> {
-    // Bookkeeping works with the state of DRBD that it was checked against. Any other action reads
-    // DRBD anew.
-    let mut action_context = ActionContext::new(context, domu, peer);
-    action_context.drbd = is_bookkeeping(action).then(|| host_state.drbd.clone());
-    action_context.perform(action)?;
-    if *action == Action::RecordArrival {
-        let entry_before = host_state.state_file.state_entry(domu);
-        add_arrival_to_history(context, &host_state.host, entry_before);
-    }
-    Ok(())
-}
-
 /// Logs an action with its result.
 pub(super) fn log_action(
-    system: &dyn System,
-    domu: &DomuName,
-    peer: &HostName,
+    context: &ActionContext<'_>,
     action: &Action,
     result: &Result<(), Message>,
 ) {
+    let (system, domu, peer) = (context.system, context.domu, context.partner);
     let why = match result {
         Ok(()) => String::new(),
         Err(why) => format!(": {}", why.english()),

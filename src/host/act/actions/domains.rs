@@ -13,8 +13,7 @@ use std::time::Duration;
 impl ActionContext<'_> {
     /// Gives the domain that has arrived the domU's own name, and lets it run.
     pub(super) fn adopt_incoming(&self, id: u32) -> Result<(), Message> {
-        let system = self.system;
-        let domu = self.domu;
+        let (system, domu) = (self.system, self.domu);
         let toolstack = xen::detect_toolstack(system, self.toolstack)?;
         let domains = xen::domains(system, toolstack)?;
         let incoming = domu.incoming_name();
@@ -24,8 +23,8 @@ impl ActionContext<'_> {
         self.unpause(id)
     }
 
-    /// Resumes a domain that a migration has suspended, and gives it the domU's own name back. `name`
-    /// is what it is called now. This action is only planned with `xl`.
+    /// Resumes a domain that a migration has suspended, and gives it the domU's own name back.
+    /// `name` is what it is called now. This action is only planned with `xl`.
     pub(super) fn resume(&self, id: u32, name: &str) -> Result<(), Message> {
         let system = self.system;
         let is_suspended = || is_in_state(system, Toolstack::Xl, id, DomainState::is_suspended);

@@ -56,12 +56,13 @@ impl ActionContext<'_> {
         })
     }
 
-    /// Notes that the domU runs here now. At its home the entry ends, and elsewhere it is `Visiting`.
+    /// Notes that the domU runs here now. At its home the entry ends, and elsewhere it is
+    /// `Visiting`.
     pub(super) fn record_arrival(&self) -> Result<(), InspectError> {
         let system = self.system;
         let this_host = &hostname::host(system)?;
-        // A migration that slows a domU saves its cap. If such a record is left from when the domU last
-        // went away, it does not describe the domain that has arrived.
+        // A migration that slows a domU saves its cap. If such a record is left from when the domU
+        // last went away, it does not describe the domain that has arrived.
         let _ = caps::record(self.domu).remove(system);
         let drbd = self.drbd.clone();
         let drbd = drbd.unwrap_or_else(|| drbd_state(system, this_host));
@@ -93,8 +94,8 @@ impl ActionContext<'_> {
         })
     }
 
-    /// Notes that the domU is not on this host, and is not coming. A migration to this host is taken
-    /// back, so that the entry has its former state again. The entry of a visit ends.
+    /// Notes that the domU is not on this host, and is not coming. A migration to this host is
+    /// taken back, so that the entry has its former state again. The entry of a visit ends.
     pub(super) fn end_arrival_or_visit(&self) -> Result<(), InspectError> {
         let system = self.system;
         let us = hostname::host(system)?;
@@ -106,8 +107,8 @@ impl ActionContext<'_> {
             };
             forget_restored_resources(system, &drbd, &mut entry);
             match entry.state {
-                // The domU has not come home, so it is still away. `never_ran_here` was only about the
-                // arrival that is taken back.
+                // The domU has not come home, so it is still away. `never_ran_here` was only about
+                // the arrival that is taken back.
                 MigrationState::Returning => {
                     entry.state = MigrationState::Away;
                     entry.never_ran_here = false;

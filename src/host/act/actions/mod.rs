@@ -83,8 +83,8 @@ impl<'a> ActionContext<'a> {
             Action::AllowTwoPrimaries(resource) => {
                 let wanted = WantedOptions::TwoPrimariesWith(self.partner);
                 resources::change_options(system, Some(self), resource, wanted)?;
-                // A third host that came back while two are Primary would go StandAlone and stay so.
-                // So it is kept away until `RestoreOptions`.
+                // A third host that came back while two are Primary would go StandAlone and stay
+                // so. So it is kept away until `RestoreOptions`.
                 self.disconnect_absent_thirds(resource)?;
             }
             Action::RestoreOptions(resource) => {

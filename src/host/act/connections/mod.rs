@@ -51,8 +51,8 @@ impl ActionContext<'_> {
         Ok(())
     }
 
-    /// Like `disconnect_absent_thirds`, but fails unless all third hosts are disconnected afterwards.
-    /// This is for a cold move, whose plan relies on none of them having come back.
+    /// Like `disconnect_absent_thirds`, but fails unless all third hosts are disconnected
+    /// afterwards. This is for a cold move, whose plan relies on none of them having come back.
     pub(super) fn disconnect_thirds_and_verify(
         &self,
         resource: &ResourceName,
@@ -74,8 +74,8 @@ impl ActionContext<'_> {
         if self.has_one_peer(resource) {
             return Ok(());
         }
-        // The partner is taken from the state entry, which records the migration that has changed the
-        // resource. If there is no such migration, no third was disconnected.
+        // The partner is taken from the state entry, which records the migration that has changed
+        // the resource. If there is no such migration, no third was disconnected.
         let Some(partner) = self.partner_in_migration(resource)? else {
             return Ok(());
         };
@@ -94,7 +94,8 @@ impl ActionContext<'_> {
         Ok(entry.map(|entry| entry.host.clone()))
     }
 
-    /// Connects each peer that is StandAlone. One that fails does not keep the others from connecting.
+    /// Connects each peer that is StandAlone. One that fails does not keep the others from
+    /// connecting.
     pub(super) fn connect_all(&self, resource: &ResourceName) -> Result<(), Message> {
         let (_, snapshot) = inspect(self.system, resource)?;
         let mut result = Ok(());
@@ -118,14 +119,15 @@ impl ActionContext<'_> {
 
     /// Connects a peer if it is StandAlone, without discarding the data of either side.
     fn connect(&self, resource: &ResourceSnapshot, peer: &Peer) -> Result<(), Message> {
-        // A link that DRBD has given up is shown as Connecting, and can connect once it has its address.
+        // A link that DRBD has given up is shown as Connecting, and can connect once it has its
+        // address.
         let can_resume =
             resource.replica.has_given_up && resource.configured.missing_address.is_none();
         if peer.connection != Connection::StandAlone && !can_resume {
             return Ok(());
         }
-        // A third that the migration has disconnected only goes back to how it was before. While it is
-        // still absent, `may_connect` permits that without further checks.
+        // A third that the migration has disconnected only goes back to how it was before. While it
+        // is still absent, `may_connect` permits that without further checks.
         let intent = match self.partner_in_migration(&resource.replica.resource)? {
             Some(partner) if resource.standalone_thirds(&partner).contains(&peer) => {
                 ConnectIntent::ResumeConnecting
@@ -136,9 +138,9 @@ impl ActionContext<'_> {
         Ok(connection(resource, peer).connect(self.system, permit)?)
     }
 
-    /// Connects to `host` and discards the data here. The permit is given only if nothing was written
-    /// here. Should the resource be promoted after that check, no new write is lost either: DRBD then
-    /// drops `--discard-my-data`.
+    /// Connects to `host` and discards the data here. The permit is given only if nothing was
+    /// written here. Should the resource be promoted after that check, no new write is lost either:
+    /// DRBD then drops `--discard-my-data`.
     pub(super) fn take_data_of(
         &self,
         resource: &ResourceName,
@@ -171,8 +173,8 @@ impl ActionContext<'_> {
         Ok(connection(&snapshot, peer).resync(self.system)?)
     }
 
-    /// Whether drbd.conf is known to have only one peer for the resource. Then there is no third host,
-    /// and DRBD need not be asked.
+    /// Whether drbd.conf is known to have only one peer for the resource. Then there is no third
+    /// host, and DRBD need not be asked.
     fn has_one_peer(&self, resource: &ResourceName) -> bool {
         let drbd = self.drbd.as_ref();
         let configured = drbd.and_then(|drbd| drbd.configured_resource(resource));

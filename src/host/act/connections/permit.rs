@@ -32,8 +32,9 @@ impl ActionContext<'_> {
         let link = DrbdLink::of(peer, Some(&resource.configured));
         // Until the other host has answered, its role, its changes and its quorum are unknown.
         let mut peer_end = LinkEnd::far_end_of(name, &link);
-        // DRBD may overwrite the end without the quorum. An end without a disk has no data at stake.
-        // To resume connecting to an absent third only restores the state from before the migration.
+        // DRBD may overwrite the end without the quorum. An end without a disk has no data at
+        // stake. To resume connecting to an absent third only restores the state from before the
+        // migration.
         let does_quorum_matter = resource.configured.quorum
             && !link.is_diskless
             && intent != ConnectIntent::ResumeConnecting;
@@ -62,8 +63,8 @@ impl ActionContext<'_> {
         if !peer.is_named() {
             return Ok(LinkEnd::from_snapshot(this_host, resource, Some(peer)));
         }
-        // DRBD 9 keeps its policies for split brains while it is StandAlone, whatever drbd.conf says.
-        // So the options in force count too.
+        // DRBD 9 keeps its policies for split brains while it is StandAlone, whatever drbd.conf
+        // says. So the options in force count too.
         let name = &resource.replica.resource;
         let (drbd, mut in_force) = read_with_options(self.system, self.drbd.clone(), name)?;
         if in_force.options.is_none() {
@@ -71,8 +72,8 @@ impl ActionContext<'_> {
         }
         // `self.drbd` may be older than `resource`, so the role and the disks come from `resource`.
         in_force.replica = resource.replica.clone();
-        // The metadata may show that this end has begun no data generation of its own. `may_connect`
-        // then knows that it cannot overwrite the other end by its quorum.
+        // The metadata may show that this end has begun no data generation of its own.
+        // `may_connect` then knows that it cannot overwrite the other end by its quorum.
         if resource.configured.quorum {
             drbd.add_generations(self.system, [&mut in_force.replica]);
         }
