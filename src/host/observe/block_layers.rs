@@ -408,13 +408,15 @@ mod tests {
 33 22 0:51 / /nas rw - nfs4 nas:/images rw
 ";
 
+    fn write(root: &TempDir, path: &str, content: impl AsRef<[u8]>) {
+        let path = root.path().join(path);
+        fs::create_dir_all(path.parent().unwrap()).unwrap();
+        fs::write(path, content).unwrap();
+    }
+
     fn host() -> (TempDir, RealSystem) {
         let root = tempfile::tempdir().unwrap();
-        let put = |path: &str, text: &str| {
-            let path = root.path().join(path);
-            fs::create_dir_all(path.parent().unwrap()).unwrap();
-            fs::write(path, text).unwrap();
-        };
+        let put = |path: &str, text: &str| write(&root, path, text);
         let link = |path: &str, target: &str| {
             let path = root.path().join(path);
             fs::create_dir_all(path.parent().unwrap()).unwrap();
@@ -494,8 +496,7 @@ mod tests {
     #[test]
     fn a_loop_device_on_itself_comes_to_an_end() {
         let (root, system) = host();
-        let backing_file = root.path().join("sys/devices/loop0/loop/backing_file");
-        fs::write(backing_file, "/dev/loop0\n").unwrap();
+        write(&root, "sys/devices/loop0/loop/backing_file", "/dev/loop0\n");
         assert!(!layers_below(&system, "/dev/loop0").unwrap().has_drbd());
     }
 
@@ -503,7 +504,7 @@ mod tests {
     fn a_device_is_built_on_by_a_holder_or_a_mount() {
         let (root, system) = host();
         assert!(has_active_volume_or_mount(&system, 1));
-        fs::write(root.path().join("proc/self/mountinfo"), "").unwrap();
+        write(&root, "proc/self/mountinfo", "");
         fs::create_dir_all(root.path().join("sys/devices/drbd0/holders/dm-3")).unwrap();
         fs::create_dir_all(root.path().join("sys/devices/drbd1/holders")).unwrap();
         assert!(has_active_volume_or_mount(&system, 0));
@@ -513,9 +514,11 @@ mod tests {
     #[test]
     fn a_partition_has_the_sectors_of_its_disk() {
         let (root, system) = host();
-        let queue = root.path().join("sys/devices/loop0/queue");
-        fs::create_dir(&queue).unwrap();
-        fs::write(queue.join("logical_block_size"), "4096\n").unwrap();
+        write(
+            &root,
+            "sys/devices/loop0/queue/logical_block_size",
+            "4096\n",
+        );
         assert_eq!(sector_size(&system, "/dev/loop0p2"), Some(4096));
         assert_eq!(sector_size(&system, "/dev/vda"), None);
     }
@@ -525,7 +528,7 @@ mod tests {
         let (root, system) = host();
         assert!(!is_swap(&system, "/srv/web.img"));
         let bytes = [&[0; 4086][..], b"SWAPSPACE2", &[0; 100]].concat();
-        fs::write(root.path().join("srv/web.img"), bytes).unwrap();
+        write(&root, "srv/web.img", bytes);
         assert!(is_swap(&system, "/srv/web.img"));
         assert!(!is_swap(&system, "/srv"));
     }
@@ -534,11 +537,7 @@ mod tests {
     fn a_device_is_claimed_by_a_holder_of_its_partition() {
         let root = tempfile::tempdir().unwrap();
         let system = RealSystem::new(Some(root.path().to_path_buf()));
-        let add = |name: &str| {
-            let path = root.path().join(name);
-            fs::create_dir_all(path.parent().unwrap()).unwrap();
-            fs::write(path, "8\n").unwrap();
-        };
+        let add = |name: &str| write(&root, name, "8\n");
         add("dev/zd0");
         add("sys/class/block/zd0/size");
         add("sys/class/block/zd0/zd0p1/size");

@@ -307,18 +307,11 @@ mod tests {
             ended,
         };
         assert_eq!(EvacuatedDomus::parse(&sent.text()), sent);
+        let counts = |domu, since| sent.is_away_by_shutdown(&state_entry(domu, since));
+        assert!(counts("web", 100) && counts("web", 200));
+        assert!(!counts("web", 99) && !counts("web", 201) && !counts("mail", 150));
         assert!(
-            sent.is_away_by_shutdown(&state_entry("web", 100))
-                && sent.is_away_by_shutdown(&state_entry("web", 200))
-        );
-        assert!(
-            !sent.is_away_by_shutdown(&state_entry("web", 99))
-                && !sent.is_away_by_shutdown(&state_entry("web", 201))
-                && !sent.is_away_by_shutdown(&state_entry("mail", 150))
-        );
-        assert!(
-            sent.is_away_by_shutdown(&state_entry("db", 50))
-                && !sent.is_away_by_shutdown(&state_entry("db", 150)),
+            counts("db", 50) && !counts("db", 150),
             "an earlier shutdown sent it, and not the later migration"
         );
         sent.ended = None;
@@ -328,17 +321,8 @@ mod tests {
             "that run was killed, and the migration was recovered later"
         );
         assert!(!EvacuatedDomus::default().is_away_by_shutdown(&state_entry("web", 150)));
-        assert!(
-            sent.why_not_brought_back(&state_entry("web", 99))
-                .is_some_and(|text| text.contains("not by the shutdown"))
-        );
-        assert!(
-            sent.why_not_brought_back(&state_entry("web", 150))
-                .is_none()
-                && sent
-                    .why_not_brought_back(&state_entry("mail", 99))
-                    .is_none()
-                && sent.why_not_brought_back(&state_entry("db", 50)).is_none()
-        );
+        let why = |domu, since| sent.why_not_brought_back(&state_entry(domu, since));
+        assert!(why("web", 99).is_some_and(|text| text.contains("not by the shutdown")));
+        assert!(why("web", 150).is_none() && why("mail", 99).is_none() && why("db", 50).is_none());
     }
 }

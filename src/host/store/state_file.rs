@@ -34,13 +34,6 @@ const IN_MEMORY: &str = "/run/xen-migrate/migrate-status.txt";
 /// The name of the lock under which the state file is changed.
 const LOCK_NAME: &str = "record";
 
-/// A state file that was written under another host name.
-struct ForeignStateFile {
-    path: &'static str,
-    writer: HostName,
-    content: StateFile,
-}
-
 /// Whether the last change could not be written to `/etc/xen`.
 pub(crate) fn is_only_in_memory(system: &dyn System) -> bool {
     !system.read_text_or_empty(IN_MEMORY).is_empty()
@@ -51,39 +44,34 @@ pub(crate) fn is_only_in_memory(system: &dyn System) -> bool {
 ///
 /// It is an error if there are only foreign files, unless they are harmless ([`are_harmless`]).
 pub(crate) fn read(system: &dyn System, us: &HostName) -> Result<StateFile, InspectError> {
-    let mut foreign = Vec::new();
+    let (mut foreign, mut last_error) = (Vec::new(), None);
     for path in paths(system) {
         let Some(content) = read_file(system, path)? else {
             continue;
         };
-        let Some(writer) = content.other_writer(us).cloned() else {
+        let Some(writer) = content.other_writer(us) else {
             check_no_entry_names_us(path, &content, us)?;
             return Ok(content);
         };
-        foreign.push(ForeignStateFile {
-            path,
-            writer,
-            content,
-        });
+        last_error = Some(foreign_file_error(path, writer, us));
+        foreign.push((path, content));
     }
-    if let Some(file) = foreign.last()
-        && !are_harmless(&foreign)
-    {
-        return Err(foreign_file_error(file.path, &file.writer, us));
+    match last_error {
+        Some(error) if !are_harmless(&foreign) => Err(error),
+        _ => Ok(StateFile::default()),
     }
-    Ok(StateFile::default())
 }
 
 /// Whether these files, which are all that this host has, say no more than missing ones. That is so
 /// if the host was renamed or cloned while no domU was migrated: even the duplicate is foreign, the
 /// files agree, and they have no entries.
-fn are_harmless(foreign: &[ForeignStateFile]) -> bool {
-    let Some(duplicate) = foreign.iter().find(|file| file.path == DUPLICATE_PATH) else {
+fn are_harmless(foreign: &[(&str, StateFile)]) -> bool {
+    let Some((_, duplicate)) = foreign.iter().find(|(path, _)| *path == DUPLICATE_PATH) else {
         // The file in `/etc/xen` may have been copied over one with entries of this host.
         return false;
     };
-    let all_agree = foreign.iter().all(|file| file.content == duplicate.content);
-    all_agree && duplicate.content.state_entries.is_empty()
+    let all_agree = foreign.iter().all(|(_, file)| file == duplicate);
+    all_agree && duplicate.state_entries.is_empty()
 }
 
 fn is_foreign(file: &StateFile, us: &HostName) -> bool {
