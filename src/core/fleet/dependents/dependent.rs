@@ -1,9 +1,7 @@
 //! A domU that depends on this host: what it needs, how certain that is, and how it is reported.
 
-use crate::core::report::advice::{Advice, Note};
+use crate::core::report::advice::Note;
 use crate::core::report::command::OwnCommand;
-use crate::core::report::message::Message;
-use crate::core::report::names::HostName;
 use crate::msg;
 
 /// A domU on another host that needs this one.
@@ -15,8 +13,8 @@ pub(crate) struct Dependent {
     pub host: String,
     pub need: Dependency,
     pub certainty: Certainty,
-    /// The names of the third hosts that cannot stand in for this one, each with the reason.
-    pub(super) unavailable_thirds: Vec<(String, WhyUnavailable)>,
+    /// For each third host that cannot stand in for this one, why not.
+    pub(super) unavailable_thirds: Vec<Note>,
 }
 
 /// What a domU on another host needs this one for.
@@ -42,20 +40,6 @@ pub(crate) enum Certainty {
     TiebreakerNotInspected,
     /// The domU may run on a host of which nothing shows that it is up.
     HostMayBeDown,
-}
-
-/// Why a third host cannot stand in for this one.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum WhyUnavailable {
-    NotConnected,
-    NotUpToDate,
-    /// An answer is missing: its own, or that of the host which would rely on it.
-    NotConfirmed,
-    NoKey {
-        has_narrow_keys: bool,
-    },
-    /// The host was emptied, or shuts down.
-    MayGoDown(HostName),
 }
 
 impl Dependent {
@@ -92,35 +76,13 @@ impl Dependent {
             Dependency::Quorum => msg!("runs on {}, and needs this host for its quorum", host),
         };
         let mut advice = Vec::new();
-        for (third, why) in &self.unavailable_thirds {
-            what += msg!("; {}", why.describe(third));
-            if let WhyUnavailable::MayGoDown(third) = why {
-                let command = OwnCommand::ReverseEvacuated.to_string();
-                advice.push(Advice::If(msg!("{} stays up", third), command).on(third));
-            }
-            if let WhyUnavailable::NoKey { has_narrow_keys } = why {
-                let setup = OwnCommand::for_missing_key(third, *has_narrow_keys);
-                advice.push(setup.as_fix_if(msg!("{} is a Dom0", third)));
-            }
+        for third in &self.unavailable_thirds {
+            what += msg!("; {}", third.what);
+            advice.extend(third.advice.clone());
         }
         if advice.is_empty() {
             advice.push(OwnCommand::StatusOfFleet.as_see());
         }
         Note::new(what, advice)
-    }
-}
-
-impl WhyUnavailable {
-    fn describe(&self, host: &str) -> Message {
-        match self {
-            WhyUnavailable::NotConnected => msg!("{} is not connected", host),
-            WhyUnavailable::NotUpToDate => msg!("the disk on {} is not UpToDate", host),
-            WhyUnavailable::NotConfirmed => msg!("cannot check whether {} can stand in", host),
-            WhyUnavailable::NoKey { .. } => msg!(
-                "without a migration key, {} cannot be asked whether it stays up",
-                host
-            ),
-            WhyUnavailable::MayGoDown(_) => msg!("{} is about to go down", host),
-        }
     }
 }

@@ -25,11 +25,13 @@ mod third_hosts;
 pub(crate) use self::dependent::{Certainty, Dependency, Dependent};
 
 use self::answers::HostReaction;
-use self::dependent::WhyUnavailable;
 use super::hosts::Fleet;
 use crate::core::drbd::links::{DrbdLink, links};
 use crate::core::drbd::{Replica, ResourceConfig, Role};
+use crate::core::report::advice::Note;
+use crate::core::report::command::OwnCommand;
 use crate::core::report::names::{HostName, ResourceName, unique};
+use crate::msg;
 
 /// DRBD on this host, and what other hosts have answered.
 pub(crate) struct DependencyFacts<'a> {
@@ -49,26 +51,10 @@ struct RemoteUse<'a> {
     configured: Option<&'a ResourceConfig>,
     /// The link to the host on which the resource is in use.
     user_link: &'a DrbdLink<'a>,
-    user_evidence: UserEvidence<'a>,
+    /// The replica in the user's answer, if it is not connected. Otherwise the link shows its disk.
+    unconnected_replica: Option<&'a Replica>,
     /// The links to all other hosts of the resource.
     third_links: Vec<&'a DrbdLink<'a>>,
-}
-
-/// What shows the state of the user's own disk.
-#[derive(Clone, Copy)]
-enum UserEvidence<'a> {
-    /// DRBD's link from this host.
-    Link,
-    /// The user is not connected, and has shown this replica in its answer.
-    OwnAnswer(&'a Replica),
-}
-
-/// Whether the host at the other end of a link uses the resource.
-enum UseByHost<'a> {
-    InUse(UserEvidence<'a>),
-    NotInUse,
-    /// DRBD is not connected to the host, and no complete answer of it shows its role.
-    Unknown,
 }
 
 impl DependencyFacts<'_> {
@@ -76,7 +62,10 @@ impl DependencyFacts<'_> {
     pub(crate) fn dependents(&self) -> Vec<Dependent> {
         let mut found = Vec::new();
         for replica in self.replicas {
-            found.extend(self.dependents_of_resource(replica));
+            let all_links = links(replica, self.configured_of(replica));
+            for link in &all_links {
+                found.extend(self.dependent_behind(replica, link, &all_links));
+            }
         }
         most_certain_of_each(found)
     }
@@ -107,58 +96,37 @@ impl DependencyFacts<'_> {
         unique(hosts)
     }
 
-    /// The domUs on other hosts that need this replica, or may.
-    fn dependents_of_resource(&self, replica: &Replica) -> Vec<Dependent> {
-        let configured = self.configured_of(replica);
-        let all_links = links(replica, configured);
-        let mut found = Vec::new();
-        for link in &all_links {
-            match self.use_by_host(replica, link) {
-                UseByHost::InUse(user_evidence) => {
-                    let remote_use = RemoteUse {
-                        replica,
-                        configured,
-                        user_link: link,
-                        user_evidence,
-                        third_links: all_links.iter().filter(|other| *other != link).collect(),
-                    };
-                    found.extend(self.dependent_on_user(&remote_use));
-                }
-                UseByHost::Unknown => {
-                    found.extend(self.dependent_on_unseen_host(&replica.resource, link));
-                }
-                UseByHost::NotInUse => {}
-            }
-        }
-        found
-    }
-
-    /// Whether the link's host uses the resource, or will after the planned migrations.
-    fn use_by_host(&self, replica: &Replica, link: &DrbdLink<'_>) -> UseByHost<'_> {
-        if link.is_primary() || self.is_use_planned(&replica.resource, link) {
-            return UseByHost::InUse(UserEvidence::Link);
-        }
-        // DRBD here would show a connected host as Primary.
-        if link.is_connected() {
-            return UseByHost::NotInUse;
-        }
-        if !may_serve_others(replica, self.configured_of(replica)) {
-            return UseByHost::NotInUse;
-        }
-        // DRBD here does not show the host's role, but its answer does.
-        if let Some(inventory) = self.complete_inventory_of(link) {
-            return match inventory.replica(&replica.resource) {
-                Some(replica_there) if replica_there.role == Role::Primary => {
-                    UseByHost::InUse(UserEvidence::OwnAnswer(replica_there))
-                }
-                _ => UseByHost::NotInUse,
-            };
-        }
-        // Nothing shows the host's role, but the domU is known to run on another one.
-        if replica.peer_is_primary() {
-            return UseByHost::NotInUse;
-        }
-        UseByHost::Unknown
+    /// The domU that needs this replica, or may, if the link's host uses the resource or will after
+    /// the planned migrations.
+    fn dependent_behind(
+        &self,
+        replica: &Replica,
+        link: &DrbdLink<'_>,
+        all_links: &[DrbdLink<'_>],
+    ) -> Option<Dependent> {
+        let (name, configured) = (&replica.resource, self.configured_of(replica));
+        let unconnected_replica = if link.is_primary() || self.is_use_planned(name, link) {
+            None
+        } else if link.is_connected() || !may_serve_others(replica, configured) {
+            // DRBD here would show a connected host as Primary.
+            return None;
+        } else if let Some(inventory) = self.complete_inventory_of(link) {
+            // DRBD here does not show the host's role, but its answer does.
+            let there = inventory.replica(name);
+            Some(there.filter(|it| it.role == Role::Primary)?)
+        } else if replica.peer_is_primary() {
+            // Nothing shows the host's role, but the domU is known to run on another one.
+            return None;
+        } else {
+            return self.dependent_on_unseen_host(name, link);
+        };
+        self.dependent_on_user(&RemoteUse {
+            replica,
+            configured,
+            user_link: link,
+            unconnected_replica,
+            third_links: all_links.iter().filter(|other| *other != link).collect(),
+        })
     }
 
     fn is_use_planned(&self, resource: &ResourceName, link: &DrbdLink<'_>) -> bool {
@@ -175,8 +143,14 @@ impl DependencyFacts<'_> {
         if certainty != Certainty::Certain {
             let has_narrow_keys = self.fleet.is_some_and(|it| it.here.has_narrow_keys);
             for link in &thirds.without_key {
-                let why = WhyUnavailable::NoKey { has_narrow_keys };
-                unavailable_thirds.push((link.display_name(), why));
+                let third = link.display_name();
+                let what = msg!(
+                    "without a migration key, {} cannot be asked whether it stays up",
+                    third
+                );
+                let setup = OwnCommand::for_missing_key(&third, has_narrow_keys);
+                let setup = setup.as_fix_if(msg!("{} is a Dom0", third));
+                unavailable_thirds.push(Note::new(what, [setup]));
             }
         }
         Some(Dependent {

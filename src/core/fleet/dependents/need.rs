@@ -1,7 +1,7 @@
 //! Decides what the user of a resource needs this host for: its data, its vote, or nothing.
 
 use super::third_hosts::ThirdHostsOfUse;
-use super::{Certainty, Dependency, RemoteUse, UserEvidence};
+use super::{Certainty, Dependency, RemoteUse};
 use crate::core::drbd::links::DrbdLink;
 use crate::core::drbd::{Disk, Replica};
 use crate::core::fleet::quorum::QuorumVotes;
@@ -47,9 +47,9 @@ impl RemoteUse<'_> {
 
     /// The dependency of a user whose own disk is not UpToDate, while the one here has data for it.
     fn need_of_data(&self) -> Option<Dependency> {
-        match self.user_evidence {
-            UserEvidence::Link => self.need_of_data_by_link(),
-            UserEvidence::OwnAnswer(user_replica) => self.need_of_data_by_answer(user_replica),
+        match self.unconnected_replica {
+            None => self.need_of_data_by_link(),
+            Some(user_replica) => self.need_of_data_by_answer(user_replica),
         }
     }
 
@@ -106,9 +106,9 @@ impl RemoteUse<'_> {
     }
 
     fn is_user_up_to_date(&self) -> bool {
-        match self.user_evidence {
-            UserEvidence::Link => self.user_link.is_up_to_date(),
-            UserEvidence::OwnAnswer(user_replica) => user_replica.is_up_to_date(),
+        match self.unconnected_replica {
+            None => self.user_link.is_up_to_date(),
+            Some(user_replica) => user_replica.is_up_to_date(),
         }
     }
 }

@@ -2,9 +2,11 @@
 //! can rely on them instead.
 
 use super::answers::HostReaction;
-use super::dependent::WhyUnavailable;
 use super::{DependencyFacts, RemoteUse};
 use crate::core::drbd::links::{DrbdLink, links};
+use crate::core::report::advice::Note;
+use crate::core::report::command::OwnCommand;
+use crate::msg;
 
 /// The third hosts of a [`RemoteUse`], by whether its user can rely on them.
 #[derive(Default)]
@@ -13,8 +15,8 @@ pub(super) struct ThirdHostsOfUse<'a> {
     pub staying: Vec<&'a DrbdLink<'a>>,
     /// These can stand in if they stay up. There is no migration key to ask them about that.
     pub without_key: Vec<&'a DrbdLink<'a>>,
-    /// The names of those that cannot stand in, each with the reason.
-    pub unavailable: Vec<(String, WhyUnavailable)>,
+    /// For each of those that cannot stand in, why not.
+    pub unavailable: Vec<Note>,
 }
 
 impl DependencyFacts<'_> {
@@ -22,7 +24,7 @@ impl DependencyFacts<'_> {
         let mut thirds = ThirdHostsOfUse::default();
         for &third in &remote_use.third_links {
             if let Some(why) = self.why_unavailable(remote_use, third) {
-                thirds.unavailable.push((third.display_name(), why));
+                thirds.unavailable.push(why);
             } else if self.reaction_of(third) == HostReaction::NoKey {
                 thirds.without_key.push(third);
             } else {
@@ -33,32 +35,32 @@ impl DependencyFacts<'_> {
     }
 
     /// Why the user of the resource cannot rely on that third host. `None` if nothing shows that.
-    fn why_unavailable(
-        &self,
-        remote_use: &RemoteUse<'_>,
-        third: &DrbdLink<'_>,
-    ) -> Option<WhyUnavailable> {
-        let is_tiebreaker = third.is_diskless;
+    fn why_unavailable(&self, remote_use: &RemoteUse<'_>, third: &DrbdLink<'_>) -> Option<Note> {
+        let (name, is_tiebreaker) = (third.display_name(), third.is_diskless);
         // What matters is the user's own link to the third host. If no answer of the user shows
         // that, the link from here is taken instead.
         let link_from_user = self.link_from_user(remote_use, third);
         let link = link_from_user.as_ref().unwrap_or(third);
         if !link.is_connected() {
-            return Some(WhyUnavailable::NotConnected);
+            return Some(msg!("{} is not connected", name).into());
         }
         if !is_tiebreaker && !link.is_up_to_date() {
-            return Some(WhyUnavailable::NotUpToDate);
+            return Some(msg!("the disk on {} is not UpToDate", name).into());
         }
         if let Some(inventory) = self.inventory_of(third)
             && inventory.may_go_down
         {
-            return Some(WhyUnavailable::MayGoDown(inventory.host.clone()));
+            let reverse =
+                OwnCommand::ReverseEvacuated.as_fix_if(msg!("{} stays up", inventory.host));
+            let what = msg!("{} is about to go down", name);
+            return Some(Note::new(what, [reverse.on(&inventory.host)]));
         }
+        let not_confirmed = Note::from(msg!("cannot check whether {} can stand in", name));
         // Without a word from the user, nothing confirms that it reaches the third host as this one
         // does. So no third host stands in before the hosts were asked.
         let user_reaction = self.reaction_of(remote_use.user_link);
         if matches!(user_reaction, HostReaction::Silent | HostReaction::NotAsked) {
-            return Some(WhyUnavailable::NotConfirmed);
+            return Some(not_confirmed);
         }
         // A tiebreaker need not be a Dom0, nor have an sshd, so no answer is expected of it.
         if is_tiebreaker {
@@ -68,7 +70,7 @@ impl DependencyFacts<'_> {
             // Even a host that refuses the login, or gives an error, may be half way through its
             // shutdown.
             HostReaction::Silent | HostReaction::NotAsked | HostReaction::Failed => {
-                Some(WhyUnavailable::NotConfirmed)
+                Some(not_confirmed)
             }
             // This only makes the dependency less certain: see `ThirdHostsOfUse::without_key`.
             HostReaction::NoKey => None,
