@@ -1,13 +1,13 @@
 //! What `status` says of a host that the cluster has lost: which domUs its loss stalls, and what has
 //! come of its failover.
 
-use super::cluster::ClusterAdvice;
 use crate::core::cluster::status::ClusterStatus;
 use crate::core::cluster::unattended::{FenceRecord, is_stalled_by_fencing};
 use crate::core::fleet::{DomuOnHost, Fleet};
 use crate::core::inventory::Inventory;
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;
+use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, HostName, ResourceName, join, unique};
 use crate::core::stored::failover_result::DomuOutcome;
 use crate::msg;
@@ -17,11 +17,12 @@ use std::collections::BTreeMap;
 type Records<'a> = BTreeMap<&'a HostName, &'a FenceRecord>;
 
 impl Fleet {
+    /// Fails with the reason if no host does the failover.
     pub(super) fn advice_after_fence(
         &self,
         dead: &HostName,
         status: &ClusterStatus,
-    ) -> ClusterAdvice {
+    ) -> Result<Vec<Advice>, Message> {
         let mut records = Records::new();
         for (host, report) in self.cluster_reports() {
             let record = report.fences.iter().find(|record| record.host == *dead);
@@ -66,14 +67,12 @@ impl Fleet {
                 host
             )));
         } else {
-            let why = msg!("The cluster has fenced it, but no host does the failover.");
-            return self.advice_without_failover(dead, why);
+            return Err(msg!(
+                "The cluster has fenced it, but no host does the failover."
+            ));
         }
         advice.extend(self.sentence_of_stalled_domus(dead));
-        ClusterAdvice {
-            advice,
-            needs_typed_failover: false,
-        }
+        Ok(advice)
     }
 
     fn advice_to_power_on(&self, dead: &HostName) -> Option<Advice> {

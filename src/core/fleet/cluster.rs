@@ -13,13 +13,6 @@ use crate::core::report::names::{HostName, join};
 use crate::msg;
 use std::collections::BTreeSet;
 
-/// What the cluster does about a host that does not answer.
-pub(crate) struct ClusterAdvice {
-    pub advice: Vec<Advice>,
-    /// Otherwise the cluster starts its domUs, has started them, or says what they need.
-    pub needs_typed_failover: bool,
-}
-
 impl Fleet {
     pub(super) fn cluster_reports(
         &self,
@@ -44,26 +37,32 @@ impl Fleet {
         if !self.has_cluster() {
             return Vec::new();
         }
-        let mut problems = Vec::new();
-        for note in self.problems_of_whole_cluster() {
-            problems.push((Subject::Cluster, note));
-        }
+        let mut problems =
+            self.cluster_findings(Subject::Cluster, self.problems_of_whole_cluster());
         for inventory in self.inventories() {
-            let note = self.membership_problem(inventory);
-            problems.extend(note.map(|note| (Subject::from(&inventory.host), note)));
+            problems
+                .extend(self.cluster_findings(&inventory.host, self.membership_problem(inventory)));
         }
         for (host, report) in self.cluster_reports() {
-            for note in report.installation.problems(&self.cluster_setup_advice()) {
-                problems.push((host.into(), note));
-            }
+            let notes = report.installation.problems(&self.cluster_setup_advice());
+            problems.extend(self.cluster_findings(host, notes));
         }
         problems.extend(self.daemon_problems());
         problems.extend(self.readiness_problems());
         problems.extend(self.unchecked_members());
-        let finding = |(subject, note): (Subject, Note)| {
-            Finding::warning(subject, "cluster", note.for_reader(&self.here.host))
-        };
-        problems.into_iter().map(finding).collect()
+        problems
+    }
+
+    /// These notes as problems of the cluster, for a reader on this host.
+    pub(super) fn cluster_findings(
+        &self,
+        subject: impl Into<Subject>,
+        notes: impl IntoIterator<Item = Note>,
+    ) -> Vec<Finding> {
+        let subject = subject.into();
+        let finding =
+            |note: Note| Finding::warning(&subject, "cluster", note.for_reader(&self.here.host));
+        notes.into_iter().map(finding).collect()
     }
 
     /// The advice to run the set-up again. That drops a member that has no disk left.
@@ -97,12 +96,12 @@ impl Fleet {
     }
 
     /// The members whose part could not be seen. One without a vote is named for that.
-    fn unchecked_members(&self) -> Vec<(Subject, Note)> {
+    fn unchecked_members(&self) -> Vec<Finding> {
         let mut problems = Vec::new();
         for inventory in self.inventories() {
             if inventory.cluster.is_some() && !inventory.read_errors.is_empty() {
                 let what = msg!("its DRBD cannot be read, so it may not take over a domU");
-                problems.push((Subject::from(&inventory.host), what.into()));
+                problems.extend(self.cluster_findings(&inventory.host, [what.into()]));
             }
         }
         let Some(status) = self.cluster_status() else {
@@ -120,7 +119,8 @@ impl Fleet {
                     .cluster_reports()
                     .any(|(_, it)| !it.members.contains(name));
                 let advice = is_dropped.then(|| self.cluster_setup_advice());
-                problems.push((Subject::Cluster, Note::new(what, advice)));
+                let note = Note::new(what, advice);
+                problems.extend(self.cluster_findings(Subject::Cluster, [note]));
             }
         }
         problems
@@ -247,25 +247,36 @@ impl Fleet {
             .is_some_and(|(_, node)| matches!(node.state, NodeState::Online | NodeState::Unclean))
     }
 
-    /// What becomes of a silent host and its domUs. `None` without a cluster.
-    pub(crate) fn cluster_advice(&self, dead: &HostName) -> Option<ClusterAdvice> {
+    /// What becomes of a silent host and its domUs. `by_hand` gives the advice for a failover that
+    /// has to be typed.
+    pub(crate) fn advice_for_silent_host(
+        &self,
+        dead: &HostName,
+        by_hand: impl FnOnce() -> Vec<Advice>,
+    ) -> Vec<Advice> {
         let mut reports = self.cluster_reports();
         if !reports.any(|(_, report)| report.members.contains(dead)) {
-            return None;
+            return by_hand();
         }
+        self.failover_by_cluster(dead).unwrap_or_else(|why| {
+            let mut advice = vec![Advice::Do(why)];
+            advice.extend(self.sentence_of_stalled_domus(dead));
+            advice.extend(by_hand());
+            advice
+        })
+    }
+
+    /// How far the cluster has come with the failover of a member, or else why it makes none.
+    fn failover_by_cluster(&self, dead: &HostName) -> Result<Vec<Advice>, Message> {
         let Some((status, node)) = self.watched_node(dead) else {
-            return Some(
-                self.advice_without_failover(dead, msg!("The cluster cannot fence it now.")),
-            );
+            return Err(msg!("The cluster cannot fence it now."));
         };
         if status.is_down(dead) {
-            return Some(self.advice_after_fence(dead, status));
+            return self.advice_after_fence(dead, status);
         }
         if !self.cluster_would_fence(dead) {
-            let why = msg!("It was outside the cluster, so it is not fenced.");
-            return Some(self.advice_without_failover(dead, why));
+            return Err(msg!("It was outside the cluster, so it is not fenced."));
         }
-
         let mut advice = vec![Advice::Do(match node.state {
             NodeState::Online => {
                 msg!("The cluster still hears it. If it is dead, it is fenced within a minute.")
@@ -281,19 +292,6 @@ impl Fleet {
             advice
                 .push(OwnCommand::failover_fleet(dead).as_fix_if(msg!("{} is switched off", dead)));
         }
-        Some(ClusterAdvice {
-            advice,
-            needs_typed_failover: false,
-        })
-    }
-
-    /// For a host that the cluster is not going to fail over.
-    pub(super) fn advice_without_failover(&self, dead: &HostName, why: Message) -> ClusterAdvice {
-        let mut advice = vec![Advice::Do(why)];
-        advice.extend(self.sentence_of_stalled_domus(dead));
-        ClusterAdvice {
-            advice,
-            needs_typed_failover: true,
-        }
+        Ok(advice)
     }
 }

@@ -4,7 +4,7 @@ use super::Fleet;
 use crate::core::cluster::ClusterReport;
 use crate::core::cluster::daemons::{FIRST_PORT, STATE_FOLDER};
 use crate::core::report::advice::{Advice, Note};
-use crate::core::report::finding::Subject;
+use crate::core::report::finding::{Finding, Subject};
 use crate::core::report::names::{HostName, join};
 use crate::msg;
 use std::cmp::Reverse;
@@ -12,15 +12,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 impl Fleet {
     /// The unmet conditions that a set-up must not leave behind.
-    pub(crate) fn daemon_problems(&self) -> Vec<(Subject, Note)> {
+    pub(crate) fn daemon_problems(&self) -> Vec<Finding> {
         let mut problems = self.missing_votes();
-        for note in self.broken_links() {
-            problems.push((Subject::Cluster, note));
-        }
+        problems.extend(self.cluster_findings(Subject::Cluster, self.broken_links()));
         for (host, report) in self.cluster_reports() {
-            for note in problems_of_host(host, report) {
-                problems.push((host.into(), note));
-            }
+            problems.extend(self.cluster_findings(host, problems_of_host(host, report)));
         }
         problems
     }

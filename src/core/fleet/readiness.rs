@@ -7,7 +7,7 @@ use crate::core::cluster::status::{ClusterNode, NodeState};
 use crate::core::power::POWER_TAB;
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;
-use crate::core::report::finding::Subject;
+use crate::core::report::finding::{Finding, Subject};
 use crate::core::report::names::{HostName, join, unique};
 use crate::msg;
 use std::collections::BTreeMap;
@@ -36,7 +36,7 @@ impl Fleet {
         layout.limit()
     }
 
-    pub(super) fn readiness_problems(&self) -> Vec<(Subject, Note)> {
+    pub(super) fn readiness_problems(&self) -> Vec<Finding> {
         let mut problems = Vec::new();
         for (host, report) in self.cluster_reports() {
             let notes = [
@@ -44,11 +44,9 @@ impl Fleet {
                 self.unchecked_switches(host, report),
                 self.narrow_keys(host, report),
             ];
-            problems.extend(notes.into_iter().flatten().map(|note| (host.into(), note)));
+            problems.extend(self.cluster_findings(host, notes.into_iter().flatten()));
         }
-        for note in self.switch_faults() {
-            problems.push((Subject::Cluster, note));
-        }
+        problems.extend(self.cluster_findings(Subject::Cluster, self.switch_faults()));
         problems
     }
 

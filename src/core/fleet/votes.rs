@@ -7,7 +7,7 @@ use crate::core::cluster::installation::{Installation, QdeviceReport};
 use crate::core::cluster::status::{ClusterNode, NodeState};
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;
-use crate::core::report::finding::Subject;
+use crate::core::report::finding::{Finding, Subject};
 use crate::core::report::message::Message;
 use crate::core::report::names::{HostName, join};
 use crate::msg;
@@ -44,9 +44,8 @@ impl Fleet {
         missing
     }
 
-    pub(super) fn missing_votes(&self) -> Vec<(Subject, Note)> {
-        let mut problems =
-            Vec::from_iter(self.missing_hosts_note().map(|it| (Subject::Cluster, it)));
+    pub(super) fn missing_votes(&self) -> Vec<Finding> {
+        let mut problems = self.cluster_findings(Subject::Cluster, self.missing_hosts_note());
         for (host, report) in self.cluster_reports() {
             // Pacemaker starts the daemon that it needs.
             let is_missed = |it: &&QdeviceReport| !it.is_stopped || report.status.is_some();
@@ -59,7 +58,7 @@ impl Fleet {
                 } else if !qdevice.is_stopped {
                     note.what = msg!("no connection to the qdevice {}", qdevice.host);
                 }
-                problems.push((host.into(), note));
+                problems.extend(self.cluster_findings(host, [note]));
             }
         }
         problems

@@ -110,20 +110,10 @@ impl<'a> MissingHosts<'a> {
                 [just_died].into_iter().chain(no_answer.advice.clone()),
             )
         } else {
-            Note::new(no_answer.describe(), self.advice_for_silent_host(host))
-                .for_reader(&self.fleet.here.host)
+            let by_hand = || self.advice_if_dead(host);
+            let advice = self.fleet.advice_for_silent_host(host, by_hand);
+            Note::new(no_answer.describe(), advice).for_reader(&self.fleet.here.host)
         }
-    }
-
-    fn advice_for_silent_host(&self, host: &HostName) -> Vec<Advice> {
-        let Some(cluster) = self.fleet.cluster_advice(host) else {
-            return self.advice_if_dead(host);
-        };
-        let mut advice = cluster.advice;
-        if cluster.needs_typed_failover {
-            advice.extend(self.advice_if_dead(host));
-        }
-        advice
     }
 
     /// The domUs that `failover ALL` would start. Nothing, if the host shows any sign of life.

@@ -3,7 +3,6 @@
 use crate::core::fleet::Fleet;
 use crate::core::report::advice::Note;
 use crate::core::report::exit::{CommandResult, failed};
-use crate::core::report::finding::Finding;
 use crate::core::report::message::{Message, ToMessage};
 use crate::fleet;
 use crate::host::context::Context;
@@ -24,11 +23,9 @@ pub(super) fn run(context: Context<'_>) -> CommandResult<Fleet> {
         if poll.pause() {
             continue;
         }
-        let (us, mut paragraphs) = (&fleet.here.host, Vec::new());
-        for (subject, note) in problems {
-            let advice = Vec::from_iter(note.advice.iter().map(|it| it.as_seen_from(us)));
-            let headline = Finding::warning(subject, "cluster", note).headline();
-            paragraphs.push(Note::new(headline, advice).to_message());
+        let mut paragraphs = Vec::new();
+        for problem in problems {
+            paragraphs.push(Note::new(problem.headline(), problem.note.advice).to_message());
         }
         return Err(failed(Message::join(paragraphs, "\n")));
     }
