@@ -224,17 +224,17 @@ pub(super) fn try_here(
 pub(super) fn lacks(needs: &DomuStartNeeds, us: &HostName, interfaces: &[String]) -> Vec<Message> {
     let mut lacks = Vec::new();
     if needs.has_qemu == Some(false) {
-        lacks.push(FailoverObstacle::NoQemu(us.clone()));
+        lacks.push(FailoverObstacle::no_qemu(us));
     }
     if needs.has_uefi_firmware == Some(false) {
-        lacks.push(FailoverObstacle::NoUefiFirmware(us.clone()));
+        lacks.push(FailoverObstacle::no_uefi_firmware(us));
     }
     for bridge in &needs.bridges {
         if !interfaces.contains(bridge) {
-            lacks.push(FailoverObstacle::NoBridge(us.clone(), bridge.clone()));
+            lacks.push(FailoverObstacle::no_bridge(us, bridge));
         }
     }
-    let described = lacks.iter().map(FailoverObstacle::describe);
+    let described = lacks.into_iter().map(|lack| lack.why);
     needs
         .obstacle
         .clone()

@@ -44,12 +44,14 @@ pub(super) fn add_to_report(report: &mut ProblemReport, rehearsal: &Rehearsal, f
         let cause = risk.cause(&note);
         report.add_with_cause(&risk.domu, note, cause);
     }
-    for risk in &rehearsal.restart_risks {
-        report.add(&risk.domu, "restart-risk", risk.note.clone());
-    }
+    report.extend(rehearsal.restart_risks.clone());
     if !rehearsal.accepts_low_memory {
         for shortage in &rehearsal.shortages {
-            report.add(&shortage.dying_host, "failover-memory", shortage.note());
+            report.add(
+                &shortage.dying_host,
+                "failover-memory",
+                shortage.note.clone(),
+            );
         }
     }
 }
@@ -72,7 +74,7 @@ pub(super) fn risks_as_json<'a>(
         risks.push(FailoverRiskJson {
             host: &shortage.dying_host,
             domus: shortage.domus.iter().collect(),
-            note: shortage.note(),
+            note: shortage.note.clone(),
             accepted: rehearsal.accepts_low_memory,
         });
     }

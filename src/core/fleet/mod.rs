@@ -38,7 +38,7 @@
 //! | whether a host keeps its quorum without others | yes or no | `quorum.rs` |
 //! | what a dead host leaves behind | [`Orphans`] | `orphans/` |
 //! | how much memory a host can spare | [`HostRoom`] | `room.rs` |
-//! | what would stay down if a host died now | [`Rehearsal`] | `rehearsal/`; its words and advice: `failover_risk.rs` |
+//! | what would stay down if a host died now | [`Rehearsal`] | `rehearsal/`, `failover_risk.rs` |
 //!
 //! The inventories are a few seconds apart, so a domU that migrates meanwhile may be seen on both
 //! hosts or on neither. The model alone never permits to start one.

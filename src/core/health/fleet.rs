@@ -48,11 +48,11 @@ pub(super) fn check_failovers(facts: &HostFacts<'_>, findings: &mut Findings) {
     }
     for risk in &facts.rehearsal.restart_risks {
         let note = risk.note.clone();
-        findings.warn(&risk.domu, "restart", note.what, note.advice);
+        findings.warn(&risk.subject, "restart", note.what, note.advice);
     }
     for shortage in &facts.rehearsal.shortages {
         let about = Subject::Host(shortage.dying_host.clone());
-        report_low_memory(facts, about, "failover", shortage.note(), findings);
+        report_low_memory(facts, about, "failover", shortage.note.clone(), findings);
     }
 }
 

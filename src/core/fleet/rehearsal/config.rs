@@ -10,8 +10,10 @@ use crate::core::fleet::on_host::DomuOnHost;
 use crate::core::host_facts::network::{LostUplink, Uplink, lost_uplinks};
 use crate::core::inventory::ConfigSummary;
 use crate::core::inventory::capacity::DomuStartNeeds;
+use crate::core::report::advice::Advice;
+use crate::core::report::command::OwnCommand;
 use crate::core::report::message::Message;
-use crate::core::report::names::{HostName, ResourceName};
+use crate::core::report::names::{HostName, ResourceName, join};
 use crate::core::report::xen::{DEFAULT_BRIDGE, Toolstack};
 use crate::core::standby::selection::missing_disks;
 use crate::core::storage::volumes::{SharedVolume, first_not_in};
@@ -22,8 +24,8 @@ impl RehearsedGuest<'_, '_> {
     /// Why the domU would not come up from the config on that host, or not with its data.
     pub(super) fn config_obstacle(&self, host: &HostName) -> Option<FailoverObstacle> {
         let needs = self.start_needs(host);
-        if let Some(why) = needs.and_then(|needs| needs.obstacle.clone()) {
-            return Some(FailoverObstacle::CannotBoot(host.clone(), why));
+        if let Some(why) = needs.and_then(|needs| needs.obstacle.as_ref()) {
+            return Some(FailoverObstacle::cannot_boot(host, why));
         }
         if let Some(why) = needs.and_then(|needs| needs.local_disk_refusal.clone()) {
             return Some(self.local_disk_obstacle(host, why));
@@ -34,12 +36,14 @@ impl RehearsedGuest<'_, '_> {
         {
             return Some(lack);
         }
-        let (standby, missing) = (host.clone(), self.disks_missing_in_config(host));
+        let missing = self.disks_missing_in_config(host);
         if !missing.is_empty() {
-            return Some(FailoverObstacle::ConfigLacksResources(standby, missing));
+            let why = msg!("its config on {} lacks DRBD {}", host, join(missing, ", "));
+            return Some(FailoverObstacle::of_config(host, why));
         }
         if let Some(SharedVolume { path, .. }) = self.differing_volume(host) {
-            return Some(FailoverObstacle::ConfigVolumeDiffers(standby, path.clone()));
+            let why = msg!("its config on {} differs in the volume {}", host, path);
+            return Some(FailoverObstacle::of_config(host, why));
         }
         self.network_obstacle(host, &needs?.bridges)
     }
@@ -49,8 +53,8 @@ impl RehearsedGuest<'_, '_> {
     pub(super) fn restart_obstacle(&self) -> Option<FailoverObstacle> {
         let host = self.dead;
         let needs = self.start_needs(host)?;
-        if let Some(why) = needs.obstacle.clone() {
-            return Some(FailoverObstacle::CannotBoot(host.clone(), why));
+        if let Some(why) = &needs.obstacle {
+            return Some(FailoverObstacle::cannot_boot(host, why));
         }
         if let (Some(needed), Some(total)) = (needs.memory, self.hosts.capacity(host)?.total_memory)
             && needed > total
@@ -60,7 +64,7 @@ impl RehearsedGuest<'_, '_> {
                 needed,
                 total
             );
-            return Some(FailoverObstacle::CannotBoot(host.clone(), why));
+            return Some(FailoverObstacle::cannot_boot(host, &why));
         }
         self.missing_program(host)
             .or_else(|| self.network_obstacle(host, &needs.bridges))
@@ -69,9 +73,9 @@ impl RehearsedGuest<'_, '_> {
     /// The qemu or the firmware that the domU needs, and that host lacks.
     fn missing_program(&self, host: &HostName) -> Option<FailoverObstacle> {
         if self.lacks(host, |needs| needs.has_qemu) {
-            Some(FailoverObstacle::NoQemu(host.clone()))
+            Some(FailoverObstacle::no_qemu(host))
         } else if self.lacks(host, |needs| needs.has_uefi_firmware) {
-            Some(FailoverObstacle::NoUefiFirmware(host.clone()))
+            Some(FailoverObstacle::no_uefi_firmware(host))
         } else {
             None
         }
@@ -97,7 +101,7 @@ impl RehearsedGuest<'_, '_> {
         let mut devices = self.start_needs(host)?.pci_models.iter();
         let (address, _) = devices.find(|(_, model)| !present.values().any(|own| own == *model))?;
         let why = msg!("PCI device {} is of another kind", address);
-        Some(FailoverObstacle::CannotBoot(host.clone(), why))
+        Some(FailoverObstacle::cannot_boot(host, &why))
     }
 
     /// The obstacle for a domU that writes to a disk outside DRBD, which the standby refuses for
@@ -107,16 +111,22 @@ impl RehearsedGuest<'_, '_> {
     /// entry see the same data on such a disk. A standby learns of this from the list that the host
     /// with the entry sends. If it is one of those hosts and still refuses, it lacks that list.
     fn local_disk_obstacle(&self, standby: &HostName, why: Message) -> FailoverObstacle {
-        match self.host_whose_entry_ignores_disks() {
-            Some(with_entry) if entry_names_standby(with_entry, standby) => {
-                let can_send_list = with_entry.toolstack == Toolstack::Xl;
-                FailoverObstacle::IgnoreDisksUnknown {
-                    standby: standby.clone(),
-                    sender: can_send_list.then(|| with_entry.host.clone()),
-                }
-            }
-            _ => FailoverObstacle::LocalDisk(why),
-        }
+        let with_entry = self.host_whose_entry_ignores_disks();
+        let Some(sender) = with_entry.filter(|it| entry_names_standby(it, standby)) else {
+            let advice = msg!(
+                "Give it a DRBD resource. If both hosts share the disk, add --ignore disks to the domU's entry."
+            );
+            return FailoverObstacle::new(why, Advice::Do(advice));
+        };
+        let why = msg!(
+            "{} does not know that its entry has --ignore disks",
+            standby
+        );
+        let advice = match sender.toolstack {
+            Toolstack::Xl => OwnCommand::CheckSync.as_fix().on(sender.host),
+            Toolstack::Xm => Advice::Do(msg!("With xm, only a failover by name starts it.")),
+        };
+        FailoverObstacle::new(why, advice)
     }
 
     /// Whether `failover ALL` on this standby leaves the domU to other hosts. It does so if it
@@ -182,11 +192,12 @@ impl RehearsedGuest<'_, '_> {
             // host does not have that one, the card must be on another.
             let is_unused = bridge == DEFAULT_BRIDGE && !has_bridge(self.dead, bridge);
             if !is_unused && !has_bridge(host, bridge) {
-                return Some(FailoverObstacle::NoBridge(host.clone(), bridge.clone()));
+                return Some(FailoverObstacle::no_bridge(host, bridge));
             }
         }
         let lost = self.first_lost_uplink(host, bridges)?;
-        Some(FailoverObstacle::NoUplink(host.clone(), lost))
+        let advice = lost.advice().on(host);
+        Some(FailoverObstacle::new(lost.describe(host), advice))
     }
 
     /// The first of the domU's bridges that would not reach other machines on that host.

@@ -3,7 +3,9 @@
 use crate::core::drbd::links::DrbdLink;
 use crate::core::fleet::failover_risk::FailoverObstacle;
 use crate::core::fleet::on_host::DiskOnHost;
-use crate::core::report::names::HostName;
+use crate::core::report::advice::Advice;
+use crate::core::report::names::{HostName, join};
+use crate::msg;
 
 /// The first of these disks of `host` that needs `dead` for its quorum.
 pub(super) fn lost_quorum<'d, 'a: 'd>(
@@ -14,10 +16,16 @@ pub(super) fn lost_quorum<'d, 'a: 'd>(
     let disk = disks.find(|disk| disk.needs_for_quorum(dead))?;
     let is_absent = |link: &&DrbdLink<'_>| !link.is_connected() && !link.leads_to(dead);
     let absent = disk.links.iter().filter(is_absent);
-    Some(FailoverObstacle::NoQuorum {
-        host: host.clone(),
-        resource: disk.name().clone(),
-        absent: absent.filter_map(DrbdLink::host).cloned().collect(),
+    let absent_hosts = Vec::from_iter(absent.filter_map(DrbdLink::host).cloned());
+    let why = msg!("DRBD {} would lose its quorum on {}", disk.name(), host);
+    if absent_hosts.is_empty() {
+        let advice = msg!("Add a tiebreaker in drbd.conf, or turn the quorum off.");
+        return Some(FailoverObstacle::new(why, Advice::Do(advice)));
+    }
+    let restore = msg!("Restore the connection to {}.", join(&absent_hosts, ", "));
+    Some(FailoverObstacle {
+        absent_hosts,
+        ..FailoverObstacle::consequence(why, Some(Advice::Do(restore)))
     })
 }
 
@@ -31,6 +39,7 @@ pub(super) fn lost_disk<'d, 'a: 'd>(
         let mut good = disk.links.iter().filter(|it| it.is_up_to_date()).peekable();
         disk.is_diskless() && good.peek().is_some() && good.all(|link| link.leads_to(dead))
     })?;
-    let resource = disk.name().clone();
-    Some(FailoverObstacle::NoDiskOfItsOwn(host.clone(), resource))
+    let why = msg!("DRBD {} has no disk on {}", disk.name(), host);
+    let advice = Advice::Do(msg!("Give it a second disk in drbd.conf."));
+    Some(FailoverObstacle::new(why, advice))
 }

@@ -9,7 +9,9 @@ use crate::core::fleet::failover_risk::FailoverObstacle;
 use crate::core::fleet::location::Domu;
 use crate::core::fleet::on_host::DomuOnHost;
 use crate::core::fleet::orphans::Orphans;
+use crate::core::report::command::OwnCommand;
 use crate::core::report::names::HostName;
+use crate::msg;
 use std::slice;
 
 /// A domU whose host is about to die.
@@ -22,48 +24,30 @@ pub(super) struct RehearsedGuest<'r, 'a> {
     pub dead: &'r HostName,
 }
 
-/// What would become of a guest, if memory is left aside.
-pub(super) enum GuestFate {
-    /// Each of these survivors would start it. There is at least one.
-    StartsOn(Vec<HostName>),
-    /// Only a host that was not asked may start it. Nothing is known of that host, so the guest
-    /// does not count as at risk.
-    LeftToUnaskedHost,
-    StaysDown(FailoverObstacle),
-}
-
-/// What `failover ALL` on one survivor would do with a guest.
-enum SurvivorOutcome {
-    Starts,
-    /// It does not try, and another survivor may.
-    LeavesAlone,
-    Fails(FailoverObstacle),
-}
-
 impl RehearsedGuest<'_, '_> {
-    /// Plans the failover on each survivor. `orphan` is `None` if no survivor has anything of the
+    /// The survivors that would start the guest, if memory is left aside. There is none if only a
+    /// host that was not asked may start it. `orphan` is `None` if no survivor has anything of the
     /// dead host's guests.
-    pub(super) fn fate(&self, orphan: Option<&Domu<'_>>) -> GuestFate {
+    pub(super) fn starting_hosts(
+        &self,
+        orphan: Option<&Domu<'_>>,
+    ) -> Result<Vec<HostName>, FailoverObstacle> {
         if self.has_split_disks() {
-            return GuestFate::StaysDown(FailoverObstacle::NoStandby);
+            return Err(FailoverObstacle::no_standby());
         }
-        let Some(orphan) = orphan else {
-            return self.fate_if_no_survivor_tries();
-        };
-        let mut starting_hosts = Vec::new();
-        for seen in orphan.as_each_host_sees_it() {
-            let survivor = seen.here();
-            match self.outcome_on_survivor(&seen) {
-                SurvivorOutcome::Starts => starting_hosts.push(survivor.host.clone()),
-                SurvivorOutcome::LeavesAlone => {}
-                // One failure is enough, because the operator may choose this very survivor.
-                SurvivorOutcome::Fails(obstacle) => return GuestFate::StaysDown(obstacle),
+        let mut hosts = Vec::new();
+        for seen in orphan.into_iter().flat_map(Domu::as_each_host_sees_it) {
+            // One failure is enough, because the operator may choose this very survivor.
+            if self.is_started_by_survivor(&seen)? {
+                hosts.push(seen.here().host.clone());
             }
         }
-        if starting_hosts.is_empty() {
-            return self.fate_if_no_survivor_tries();
+        if hosts.is_empty()
+            && let Some(obstacle) = self.why_no_survivor_tries()
+        {
+            return Err(obstacle);
         }
-        GuestFate::StartsOn(starting_hosts)
+        Ok(hosts)
     }
 
     /// Whether other hosts have some of its disks, and none has all. Its own host reports that.
@@ -76,11 +60,12 @@ impl RehearsedGuest<'_, '_> {
         peers.peek().is_some() && !peers.any(has_all)
     }
 
-    /// Plans `failover ALL` on the survivor from which `orphan` is seen.
-    fn outcome_on_survivor(&self, orphan: &Domu<'_>) -> SurvivorOutcome {
+    /// Plans `failover ALL` on the survivor from which `orphan` is seen. `false`: it does not try,
+    /// and another survivor may.
+    fn is_started_by_survivor(&self, orphan: &Domu<'_>) -> Result<bool, FailoverObstacle> {
         let (survivor, dead) = (orphan.here(), slice::from_ref(self.dead));
         if self.is_reserved_for_other_hosts(survivor.host) {
-            return SurvivorOutcome::LeavesAlone;
+            return Ok(false);
         }
         let plan = Orphans::of([orphan], dead);
         let mut to_start = plan.to_start.iter();
@@ -93,28 +78,28 @@ impl RehearsedGuest<'_, '_> {
             && survivor.disks.iter().all(|it| it.replica.is_up_to_date());
         let mut skipped = plan.skipped.iter();
         if is_planned || is_advised {
-            self.outcome_of_start(survivor)
+            // A failover overrules the quorum of a domU's own resources, but not of a shared one.
+            let shared = survivor.disks.iter().filter(|disk| disk.is_shared());
+            let obstacle = lost_quorum(survivor.host, shared, self.dead)
+                .or_else(|| self.config_obstacle(survivor.host));
+            obstacle.map_or(Ok(true), Err)
         } else if skipped.any(|(it, _)| it.start_on.as_ref() == Some(survivor.host))
             && let Some(why) = orphan.objection_by_cut_off_hosts(survivor.host)
         {
-            SurvivorOutcome::Fails(FailoverObstacle::CutOff(survivor.host.clone(), why.what))
+            let why = msg!("on {}, {}", survivor.host, why.what);
+            Err(FailoverObstacle::consequence(why, None))
         } else {
-            self.outcome_without_start(plan, survivor)
+            self.obstacle_in_plan(plan, survivor).map_or(Ok(false), Err)
         }
     }
 
-    /// Whether the domU would come up on a survivor that tries to start it.
-    fn outcome_of_start(&self, survivor: &DomuOnHost<'_>) -> SurvivorOutcome {
-        // A failover overrules the quorum of a domU's own resources, but not that of a shared one.
-        let shared = survivor.disks.iter().filter(|disk| disk.is_shared());
-        let obstacle = lost_quorum(survivor.host, shared, self.dead)
-            .or_else(|| self.config_obstacle(survivor.host));
-        obstacle.map_or(SurvivorOutcome::Starts, SurvivorOutcome::Fails)
-    }
-
-    /// Whether it is a failure that a survivor's `plan` does not start the domU there. The plan is
-    /// for this domU alone, so the field that is not empty tells the planner's reason.
-    fn outcome_without_start(&self, plan: Orphans, survivor: &DomuOnHost<'_>) -> SurvivorOutcome {
+    /// The obstacle, if it is a failure that a survivor's `plan` does not start the domU there. The
+    /// plan is for this domU alone, so the field that is not empty tells the planner's reason.
+    fn obstacle_in_plan(
+        &self,
+        plan: Orphans,
+        survivor: &DomuOnHost<'_>,
+    ) -> Option<FailoverObstacle> {
         let host = survivor.host;
         // The planner skips the domU, as when the list that the dead host has sent speaks against
         // a start. That counts only on a host that could otherwise have started it: one that has a
@@ -122,22 +107,30 @@ impl RehearsedGuest<'_, '_> {
         for (skipped, reason) in plan.skipped {
             let is_for_this_host = skipped.start_on.as_ref().is_none_or(|other| other == host);
             if is_for_this_host && survivor.has_config {
-                let skip = FailoverObstacle::Skipped(host.clone(), reason);
+                let why = msg!("{} would leave it out ({})", host, reason.describe());
+                let skip = FailoverObstacle::new(why, OwnCommand::CheckSync.as_fix().on(self.dead));
                 // If the config has a fault too, that is reported instead.
-                return SurvivorOutcome::Fails(self.config_obstacle(host).unwrap_or(skip));
+                return self.config_obstacle(host).or(Some(skip));
             }
         }
         // A survivor has the mark of a `stop`, or cannot read its mark.
         if !plan.kept_off.is_empty() || !plan.maybe_kept_off.is_empty() {
-            return SurvivorOutcome::Fails(FailoverObstacle::MarkedAsOff);
+            let why = msg!("a standby takes it for stopped on purpose");
+            return Some(FailoverObstacle::consequence(why, None));
         }
         // The domU's home survives, but nothing there shows that the domU ran on the dead host, and
         // `xen-drbd-auto` is not waiting to start it. So the planner takes it for stopped on
         // purpose.
         let mut stopped_at_home = plan.stopped_at_home.iter();
         if stopped_at_home.any(|stopped| stopped.is_ready_on(host)) {
-            return SurvivorOutcome::Fails(FailoverObstacle::TakenForStoppedAtHome(host.clone()));
+            let why = msg!(
+                "its home {} does not know that it runs, and would not start it",
+                host
+            );
+            let advice =
+                OwnCommand::Rebalance.as_fix_if(msg!("{} should run at home", self.domu.name));
+            return Some(FailoverObstacle::consequence(why, Some(advice)));
         }
-        SurvivorOutcome::LeavesAlone
+        None
     }
 }

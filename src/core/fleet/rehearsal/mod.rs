@@ -32,11 +32,11 @@ use super::hosts::{Fleet, HostAnswer};
 use super::location::{Domu, Location};
 use crate::core::drbd::links::DrbdLink;
 use crate::core::fleet::{DomuOnHost, RoomPlan};
+use crate::core::report::finding::Finding;
 use crate::core::report::names::{DomuName, HostName, unique};
 use disks::{lost_disk, lost_quorum};
-use guest::{GuestFate, RehearsedGuest};
+use guest::RehearsedGuest;
 use hosts::RehearsedHosts;
-use restart::RestartRisk;
 use std::collections::{BTreeMap, HashSet};
 
 /// The domUs to rehearse, by the host that runs them.
@@ -52,7 +52,7 @@ pub(crate) struct Rehearsal {
     pub risks: Vec<FailoverRisk>,
     pub shortages: Vec<MemoryShortage>,
     /// What would go wrong at the next start of a domU on its own host.
-    pub restart_risks: Vec<RestartRisk>,
+    pub restart_risks: Vec<Finding>,
     /// One of the hosts has the setting `ACCEPT_LOW_MEMORY`, by which the operator accepts the
     /// shortages.
     pub accepts_low_memory: bool,
@@ -138,24 +138,22 @@ impl Rehearsal {
             self.domus_with_host.push((domu.name.clone(), dead.clone()));
             let guest = RehearsedGuest { hosts, domu, dead };
             let orphan = orphans.as_ref().map(|orphans| &orphans[position]);
-            match guest.fate(orphan) {
-                GuestFate::StartsOn(starting_hosts) => {
+            match guest.starting_hosts(orphan) {
+                Ok(starting_hosts) => {
                     let domain = domu.on(dead).and_then(DomuOnHost::domain);
                     let present_mib = domain.map_or(0, |domain| domain.memory);
                     let request =
                         |it: &Domu<'_>| it.room_request(starting_hosts, present_mib, None);
                     requests.extend(orphan.and_then(request));
                 }
-                GuestFate::LeftToUnaskedHost => {}
-                GuestFate::StaysDown(obstacle) => self.add_risk(domu, dead, obstacle),
+                Err(obstacle) => self.add_risk(domu, dead, obstacle),
             }
         }
         let free = survivors.as_ref().map(Fleet::free_memory);
         let plan = RoomPlan::new(requests, &free.unwrap_or_default());
-        if let Some(mut shortage) = MemoryShortage::of(dead, &plan) {
-            shortage.new_standby = hosts.advice_for_larger_standby(&plan, guests);
-            self.shortages.push(shortage);
-        }
+        let new_standby = hosts.advice_for_larger_standby(&plan, guests);
+        self.shortages
+            .extend(MemoryShortage::of(dead, &plan, new_standby));
         self.planned_hosts.extend(plan.starts);
     }
 
@@ -192,10 +190,10 @@ impl Rehearsal {
     ) -> Vec<&FailoverRisk> {
         let mut risks: Vec<&FailoverRisk> = self.risks.iter().collect();
         risks.retain(|risk| {
-            !(risk.obstacle.follows_from_other_problem() && troubled.contains(&risk.domu))
+            !(risk.obstacle.follows_from_other_problem && troubled.contains(&risk.domu))
         });
         for unanswered in asked.iter().filter(|other| other.answer.is_err()) {
-            risks.retain(|risk| !risk.obstacle.is_absence_of(&unanswered.host));
+            risks.retain(|risk| !risk.obstacle.absent_hosts.contains(&unanswered.host));
         }
         risks
     }
@@ -203,7 +201,8 @@ impl Rehearsal {
     /// Drops the risks and shortages that concern none of these domUs.
     pub(crate) fn keep_only(&mut self, domus: &[DomuName]) {
         self.risks.retain(|risk| domus.contains(&risk.domu));
-        self.restart_risks.retain(|risk| domus.contains(&risk.domu));
+        self.restart_risks
+            .retain(|risk| risk.subject.domu().is_some_and(|it| domus.contains(it)));
         self.shortages
             .retain(|shortage| shortage.domus.iter().any(|domu| domus.contains(domu)));
     }

@@ -8,26 +8,15 @@ use crate::core::fleet::location::{Domu, Location};
 use crate::core::fleet::on_host::DomuOnHost;
 use crate::core::inventory::ConfigSummary;
 use crate::core::report::advice::{Advice, Note};
+use crate::core::report::finding::Finding;
 use crate::core::report::names::{DomuName, HostName, join, unique};
 use crate::msg;
 use std::collections::BTreeMap;
 
-/// What would go wrong at the next start of a domU, although no host has died.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct RestartRisk {
-    pub domu: DomuName,
-    pub note: Note,
-}
-
-impl RestartRisk {
-    fn new(domu: &DomuName, note: Note) -> RestartRisk {
-        let domu = domu.clone();
-        RestartRisk { domu, note }
-    }
-}
+const RESTART_RISK: &str = "restart-risk";
 
 /// The domUs that would not start on their own hosts.
-pub(super) fn failing_starts(hosts: &RehearsedHosts<'_>, domus: &[&Domu<'_>]) -> Vec<RestartRisk> {
+pub(super) fn failing_starts(hosts: &RehearsedHosts<'_>, domus: &[&Domu<'_>]) -> Vec<Finding> {
     let mut risks = Vec::new();
     for domu in domus {
         let Some(on) = own_host(domu).filter(|on| !is_reported_otherwise(on)) else {
@@ -45,7 +34,10 @@ pub(super) fn failing_starts(hosts: &RehearsedHosts<'_>, domus: &[&Domu<'_>]) ->
         } else {
             guest.restart_obstacle()
         };
-        risks.extend(obstacle.map(|it| RestartRisk::new(&domu.name, it.note_for_restart())));
+        if let Some(FailoverObstacle { why, advice, .. }) = obstacle {
+            let note = Note::new(msg!("would not start again: {}", why), advice);
+            risks.push(Finding::warning(&domu.name, RESTART_RISK, note));
+        }
     }
     risks
 }
@@ -66,12 +58,12 @@ fn missing_config(hosts: &RehearsedHosts<'_>, on: &DomuOnHost<'_>) -> Option<Fai
         }
         None => return None,
     };
-    Some(FailoverObstacle::CannotBoot(on.host.clone(), why))
+    Some(FailoverObstacle::cannot_boot(on.host, &why))
 }
 
 /// The domUs whose configs have the same MAC address on one bridge. Bridges of one name count as
 /// one, because a domU may migrate between them.
-pub(super) fn shared_macs(hosts: &RehearsedHosts<'_>, domus: &[&Domu<'_>]) -> Vec<RestartRisk> {
+pub(super) fn shared_macs(hosts: &RehearsedHosts<'_>, domus: &[&Domu<'_>]) -> Vec<Finding> {
     let mut users: BTreeMap<&(String, String), Vec<&DomuName>> = BTreeMap::new();
     for domu in domus {
         let needs = own_host(domu).and_then(|on| hosts.start_needs(on.host, &domu.name));
@@ -93,13 +85,15 @@ pub(super) fn shared_macs(hosts: &RehearsedHosts<'_>, domus: &[&Domu<'_>]) -> Ve
         );
         let advice = Advice::Do(msg!("Give each its own mac=, and restart it."));
         let note = Note::new(what, [advice]);
-        risks.extend(names.iter().map(|it| RestartRisk::new(it, note.clone())));
+        for name in names {
+            risks.push(Finding::warning(name, RESTART_RISK, note.clone()));
+        }
     }
     risks
 }
 
 /// The domUs that insist on one console port, and that some host could both run.
-pub(super) fn shared_ports(hosts: &RehearsedHosts<'_>, domus: &[&Domu<'_>]) -> Vec<RestartRisk> {
+pub(super) fn shared_ports(hosts: &RehearsedHosts<'_>, domus: &[&Domu<'_>]) -> Vec<Finding> {
     let mut risks = Vec::new();
     for inventory in &hosts.inventories {
         let mut listeners = Vec::new();
@@ -125,7 +119,7 @@ pub(super) fn shared_ports(hosts: &RehearsedHosts<'_>, domus: &[&Domu<'_>]) -> V
             );
             let advice = msg!("Give it vncunused=1 or a port of its own, and restart it.");
             let note = Note::new(what, [Advice::Do(advice)]);
-            risks.push(RestartRisk::new(domu, note));
+            risks.push(Finding::warning(*domu, RESTART_RISK, note));
         }
     }
     unique(risks)
