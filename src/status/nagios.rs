@@ -8,7 +8,6 @@ use super::report::{DomuSummary, ProblemReport};
 use crate::cli::status::{CheckArgs, StatusArgs};
 use crate::core::config::file_error::printable;
 use crate::core::fleet::{DomuState, DrbdHealth};
-use crate::core::health::Level;
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::exit::{Exit, Failure};
 use crate::core::report::finding::{Finding, Severity, Subject};
@@ -115,8 +114,8 @@ pub(crate) fn check(context: Context<'_>, args: &CheckArgs) -> PluginOutput {
         Ok(inspected) => inspected,
         Err(failure) => return PluginOutput::of_failure(failure),
     };
-    let count = |level| findings.iter().filter(|it| it.level() == level).count();
-    let problems = findings.iter().filter(|it| it.level() != Level::Ok);
+    let count = |level| findings.iter().filter(|it| it.severity == level).count();
+    let problems = findings.iter().filter(|it| it.severity != Severity::Ok);
     // The domUs that are ready to migrate, or to return home.
     let ready: BTreeSet<_> = findings.iter().filter_map(Finding::ready_domu).collect();
     PluginOutput {
@@ -125,8 +124,8 @@ pub(crate) fn check(context: Context<'_>, args: &CheckArgs) -> PluginOutput {
         performance_data: vec![
             ("domus", domu_count),
             ("ready", ready.len()),
-            ("errors", count(Level::Fault)),
-            ("warnings", count(Level::Warning)),
+            ("errors", count(Severity::Critical)),
+            ("warnings", count(Severity::Warning)),
         ],
     }
 }

@@ -4,7 +4,7 @@
 use std::collections::HashSet;
 
 use crate::core::fleet::Fleet;
-use crate::core::health::{Findings, HostFacts, Level};
+use crate::core::health::{Findings, HostFacts};
 use crate::core::inventory::ProblemKind;
 use crate::core::report::advice::Note;
 use crate::core::report::finding::Subject;
@@ -31,10 +31,7 @@ pub(super) fn check_hangs(facts: &HostFacts<'_>, findings: &mut Findings) {
 pub(super) fn check_failovers(facts: &HostFacts<'_>, findings: &mut Findings) {
     // A risk that only follows from a reported fault, such as a lost connection, is left out. So
     // this check has to come after those that find such faults.
-    let faults = findings
-        .0
-        .iter()
-        .filter(|finding| finding.level() == Level::Fault);
+    let faults = findings.0.iter().filter(|finding| finding.is_fault());
     let domus_with_fault: HashSet<DomuName> = faults
         .filter_map(|finding| finding.subject.domu())
         .cloned()

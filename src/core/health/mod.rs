@@ -10,7 +10,6 @@
 //! * `evacuation`: all domUs together, as `migrate ALL` would plan them.
 //! * `fleet`: what [`crate::core::fleet`] finds beyond that, and what the death of a host would
 //!   leave down.
-//! * `settings`: wrong settings in `/etc/default`. [`findings`] does not include these.
 
 pub(crate) mod disks;
 pub(crate) mod domus;
@@ -19,7 +18,6 @@ pub(crate) mod fleet;
 pub(crate) mod host;
 mod hotplug;
 pub(crate) mod power;
-pub(crate) mod settings;
 
 use crate::core::batch::deadline::MigrationSpeeds;
 use crate::core::config::file_error::Fault;
@@ -30,7 +28,6 @@ use crate::core::report::finding::{Finding, Severity, Subject};
 use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, HostName};
 use crate::core::snapshot::DomuSnapshot;
-use serde::Serialize;
 use std::time::Duration;
 
 /// The code for a domain that xen-drbd does not manage. It is no warning, because a domU may be
@@ -42,18 +39,6 @@ const READY: &str = "ready";
 
 /// The code for a peer that was not reached, so that its other problems are unknown.
 const UNREACHABLE: &str = "unreachable";
-
-/// The [`Severity`] of a finding, in the words of `check`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-#[serde(rename_all = "lowercase")]
-pub(crate) enum Level {
-    /// As it should be.
-    Ok,
-    /// Nothing is refused because of it.
-    Warning,
-    /// A migration would be refused or fail.
-    Fault,
-}
 
 /// Everything that `check` has gathered, here and from the peers.
 #[derive(Debug, Clone)]
@@ -119,7 +104,8 @@ pub(crate) enum KeyState {
     Mode(u32),
 }
 
-/// What the checks have found so far.
+/// What the checks have found so far. Nothing is refused because of a warning. A *fault* is
+/// critical: a migration would be refused or fail.
 #[derive(Debug, Default)]
 pub(crate) struct Findings(pub Vec<Finding>);
 
@@ -159,7 +145,7 @@ pub(crate) fn findings(facts: &HostFacts<'_>) -> Findings {
 pub(crate) fn has_faults(found: &[Finding]) -> bool {
     found
         .iter()
-        .any(|finding| finding.level() == Level::Fault && !finding.is_unreachable_peer())
+        .any(|finding| finding.is_fault() && !finding.is_unreachable_peer())
 }
 
 /// Whether a peer could not be reached, so that the findings are incomplete.
@@ -181,12 +167,8 @@ impl Finding {
         self.code == UNREACHABLE
     }
 
-    pub(crate) fn level(&self) -> Level {
-        match self.severity {
-            Severity::Ok => Level::Ok,
-            Severity::Warning => Level::Warning,
-            Severity::Unknown | Severity::Critical => Level::Fault,
-        }
+    pub(crate) fn is_fault(&self) -> bool {
+        self.severity > Severity::Warning
     }
 
     /// The domU of this finding, if it says that the domU is ready to migrate or to return.
@@ -223,13 +205,13 @@ impl Findings {
         advice: impl IntoIterator<Item = Advice>,
     ) {
         let note = Note::new(what, advice);
-        self.0
-            .push(Finding::new(about, code, Severity::Critical, note));
+        self.0.push(Finding::critical(about, code, note));
     }
 
     /// The number of warnings and faults.
     fn problem_count(&self) -> usize {
-        self.0.iter().filter(|it| it.level() != Level::Ok).count()
+        let problems = self.0.iter().filter(|it| it.severity != Severity::Ok);
+        problems.count()
     }
 }
 

@@ -145,9 +145,7 @@ fn saying<'a>(found: &'a [Finding], words: &str) -> Vec<&'a Finding> {
 }
 
 fn has_fault_saying(found: &[Finding], words: &str) -> bool {
-    saying(found, words)
-        .iter()
-        .any(|f| f.level() == Level::Fault)
+    saying(found, words).iter().any(|f| f.is_fault())
 }
 
 fn set(option: &str, policy: &str) -> AfterSplitBrain {
@@ -161,7 +159,10 @@ fn set(option: &str, policy: &str) -> AfterSplitBrain {
 #[test]
 fn a_healthy_pair_is_all_ok_and_lists_what_was_checked() {
     let found = well().findings();
-    assert!(found.iter().all(|f| f.level() == Level::Ok), "{found:#?}");
+    assert!(
+        found.iter().all(|f| f.severity == Severity::Ok),
+        "{found:#?}"
+    );
     let abouts: Vec<String> = found.iter().map(|f| f.subject.to_string()).collect();
     assert_eq!(
         abouts,
@@ -182,99 +183,103 @@ fn a_healthy_pair_is_all_ok_and_lists_what_was_checked() {
 #[test]
 fn everything_that_can_be_wrong_is_reported() {
     type Spoil = fn(&mut Fixture);
-    let cases: [(&str, Level, Spoil); 39] = [
-        ("no space left", Level::Fault, |f| {
+    let cases: [(&str, Severity, Spoil); 39] = [
+        ("no space left", Severity::Critical, |f| {
             f.health_there().is_etc_xen_full = true
         }),
-        ("waits without limit for its peer", Level::Warning, |f| {
+        ("waits without limit for its peer", Severity::Warning, |f| {
             f.health_here().waits_at_boot = true
         }),
-        ("/etc is read-only", Level::Fault, |f| {
+        ("/etc is read-only", Severity::Critical, |f| {
             f.health_here().is_etc_xen_read_only = true
         }),
-        ("DRBD is not started at boot", Level::Warning, |f| {
+        ("DRBD is not started at boot", Severity::Warning, |f| {
             f.health_there().drbd_disabled = true
         }),
-        ("does not have this host, only xen1", Level::Fault, |f| {
-            f.health_here().hosts_named_instead = vec!["xen1".into()]
-        }),
-        ("is outdated, a duplicate of", Level::Warning, |f| {
+        (
+            "does not have this host, only xen1",
+            Severity::Critical,
+            |f| f.health_here().hosts_named_instead = vec!["xen1".into()],
+        ),
+        ("is outdated, a duplicate of", Severity::Warning, |f| {
             f.is_copied = false
         }),
-        ("/k is missing", Level::Fault, |f| f.key = KeyState::Missing),
-        ("(mode 0644)", Level::Fault, |f| {
+        ("/k is missing", Severity::Critical, |f| {
+            f.key = KeyState::Missing
+        }),
+        ("(mode 0644)", Severity::Critical, |f| {
             f.key = KeyState::Mode(0o644)
         }),
-        ("(mode 0620)", Level::Fault, |f| {
+        ("(mode 0620)", Severity::Critical, |f| {
             f.key = KeyState::Mode(0o620)
         }),
-        ("does not belong to root", Level::Fault, |f| {
+        ("does not belong to root", Severity::Critical, |f| {
             f.key = KeyState::NotOwnedByRoot
         }),
-        ("has a passphrase", Level::Fault, |f| {
+        ("has a passphrase", Severity::Critical, |f| {
             f.key = KeyState::HasPassphrase
         }),
-        ("entry ignored", Level::Fault, |f| {
+        ("entry ignored", Severity::Critical, |f| {
             f.table.push(Fault::new(1, 1, "no host", ""))
         }),
-        ("cannot connect back", Level::Fault, |f| {
+        ("cannot connect back", Severity::Critical, |f| {
             f.health_there().reverse_ssh_error = Some("Permission denied".into())
         }),
-        ("clock is 42 s ahead", Level::Warning, |f| {
+        ("clock is 42 s ahead", Severity::Warning, |f| {
             f.there.now = Moment(143)
         }),
-        ("clock is 42 s behind", Level::Warning, |f| {
+        ("clock is 42 s behind", Severity::Warning, |f| {
             f.there.now = Moment(57)
         }),
-        ("xen-migrate 2, here", Level::Warning, |f| {
+        ("xen-migrate 2, here", Severity::Warning, |f| {
             f.there.version = "2".into()
         }),
-        ("xm and xl cannot migrate", Level::Fault, |f| {
+        ("xm and xl cannot migrate", Severity::Critical, |f| {
             f.there.toolstack = Toolstack::Xm
         }),
-        ("no migration to the older one", Level::Warning, |f| {
+        ("no migration to the older one", Severity::Warning, |f| {
             f.health_there().xen = "4.18.0".into()
         }),
-        ("DRBD 9.2.16, here", Level::Warning, |f| {
+        ("DRBD 9.2.16, here", Severity::Warning, |f| {
             f.health_there().major_version = Some(DrbdVersion::V9);
             f.health_there().drbd_module_version = Some("9.2.16".into());
         }),
-        ("block-drbd is missing", Level::Fault, |f| {
+        ("block-drbd is missing", Severity::Critical, |f| {
             f.health_there().snapshots[0]
                 .disks
                 .to_mut()
                 .push(testing::disk(Some("r0")))
         }),
-        ("(disable_sendpage)", Level::Warning, |f| {
+        ("(disable_sendpage)", Severity::Warning, |f| {
             f.health_here().disable_sendpage = Some(false)
         }),
-        ("xen-drbd-auto has crashed", Level::Warning, |f| {
+        ("xen-drbd-auto has crashed", Severity::Warning, |f| {
             f.health_here().daemon_died = true
         }),
-        ("drbd.conf: broken", Level::Fault, |f| {
+        ("drbd.conf: broken", Severity::Critical, |f| {
             f.there.read_errors.push("drbd.conf: broken".into())
         }),
-        ("even if a peer is running it", Level::Warning, |f| {
+        ("even if a peer is running it", Severity::Warning, |f| {
             auto(f, &["/etc/xen/auto/web"]);
             started_by_xendomains(f);
             f.health_here().block_drbd_is_ours = Some(false);
         }),
-        ("xendomains starts web at boot", Level::Warning, |f| {
+        ("xendomains starts web at boot", Severity::Warning, |f| {
             auto(f, &[]);
             f.here.configs[0].path = "/etc/xen/auto/web".into();
             started_by_xendomains(f);
             f.health_here().block_drbd_is_ours = Some(false);
         }),
-        ("was left enabled", Level::Warning, |f| {
+        ("was left enabled", Severity::Warning, |f| {
             options_in_force(f.health_there()).two_primaries = true
         }),
-        ("not those of drbd.conf", Level::Warning, |f| {
+        ("not those of drbd.conf", Severity::Warning, |f| {
             options_in_force(f.health_here()).fencing = Fencing::Stonith
         }),
-        ("cannot read the DRBD options", Level::Warning, |f| {
+        ("cannot read the DRBD options", Severity::Warning, |f| {
             f.health_here().resources[0].options = None
         }),
-        ("two Primaries are always allowed", Level::Warning, |f| {
+        ("two Primaries are always allowed", Severity::Warning, |f| {
             for health in [
                 f.here.health.as_mut().unwrap(),
                 f.there.health.as_mut().unwrap(),
@@ -283,44 +288,44 @@ fn everything_that_can_be_wrong_is_reported() {
                 options_in_force(health).two_primaries = true;
             }
         }),
-        ("(split brain): r0", Level::Warning, |f| {
+        ("(split brain): r0", Severity::Warning, |f| {
             unfenced(f.health_here())
         }),
-        ("(split brain): r0", Level::Warning, |f| {
+        ("(split brain): r0", Severity::Warning, |f| {
             unfenced(f.health_here());
             f.health_here().major_version = Some(DrbdVersion::V83);
             f.health_there().major_version = Some(DrbdVersion::V83);
         }),
         (
             "discard-younger-primary of r0 can discard data",
-            Level::Warning,
+            Severity::Warning,
             |f| both(f, set("after-sb-0pri", "discard-younger-primary")),
         ),
         (
             "discard-secondary of r0 can discard data",
-            Level::Warning,
+            Severity::Warning,
             |f| both(f, set("after-sb-1pri", "discard-secondary")),
         ),
         (
             "discard-by-dice of r0 can discard data",
-            Level::Warning,
+            Severity::Warning,
             |f| both(f, set("after-sb-0pri", "discard-by-dice")),
         ),
-        ("DRBD will not reconnect", Level::Fault, |f| {
+        ("DRBD will not reconnect", Severity::Critical, |f| {
             f.health_here()
                 .after_split_brain
                 .push(set("after-sb-0pri", "discard-zero-changes"))
         }),
-        ("dom0-b has ", Level::Fault, |f| {
+        ("dom0-b has ", Severity::Critical, |f| {
             f.health_there().snapshots[0].free_memory = 100
         }),
-        ("has no bridge", Level::Fault, |f| {
+        ("has no bridge", Severity::Critical, |f| {
             f.health_there().snapshots[0].interfaces.clear()
         }),
-        ("without its config", Level::Warning, |f| {
+        ("without its config", Severity::Warning, |f| {
             f.health_there().snapshots[0].config = IfRequested::Known(None)
         }),
-        ("interrupted migration", Level::Fault, |f| {
+        ("interrupted migration", Severity::Critical, |f| {
             f.health_here().snapshots[0].state_entry =
                 Some(testing::state_entry(MigrationState::Leaving))
         }),
@@ -339,12 +344,12 @@ fn everything_that_can_be_wrong_is_reported() {
         let speaks_for_itself = ["entry ignored", "drbd.conf: broken"].contains(&words);
         assert!(
             text.iter()
-                .all(|f| f.level() == level && f.note.advice.is_empty() == speaks_for_itself),
+                .all(|f| f.severity == level && f.note.advice.is_empty() == speaks_for_itself),
             "{words}: {text:#?}"
         );
-        let worst = found.iter().map(|f| f.level()).max();
+        let worst = found.iter().map(|f| f.severity).max();
         assert_eq!(worst, Some(level), "{words}: {found:#?}");
-        assert_eq!(has_faults(&found), level == Level::Fault, "{words}");
+        assert_eq!(has_faults(&found), level == Severity::Critical, "{words}");
     }
 }
 
@@ -359,7 +364,7 @@ fn an_entry_without_a_domu_is_a_typing_error() {
         end.replicas.clear();
     }
     let found = fixture.findings();
-    let text = found.iter().find(|f| f.level() == Level::Fault).unwrap();
+    let text = found.iter().find(|f| f.is_fault()).unwrap();
     assert_eq!(
         text.note.what.english(),
         "/etc/xen/migrate-tab.txt:1: no domU or config named \"web\""
@@ -398,17 +403,21 @@ fn both(fixture: &mut Fixture, set: AfterSplitBrain) {
 #[test]
 fn a_policy_that_discards_no_written_data_is_no_warning() {
     for (zero, one, level) in [
-        ("discard-zero-changes", "consensus", Level::Ok),
-        ("discard-zero-changes", "violently-as0p", Level::Ok),
-        ("discard-least-changes", "consensus", Level::Warning),
-        ("discard-zero-changes", "discard-secondary", Level::Warning),
+        ("discard-zero-changes", "consensus", Severity::Ok),
+        ("discard-zero-changes", "violently-as0p", Severity::Ok),
+        ("discard-least-changes", "consensus", Severity::Warning),
+        (
+            "discard-zero-changes",
+            "discard-secondary",
+            Severity::Warning,
+        ),
     ] {
         let mut fixture = well();
         both(&mut fixture, set("after-sb-0pri", zero));
         both(&mut fixture, set("after-sb-1pri", one));
         let found = fixture.findings();
         assert_eq!(
-            found.iter().map(|f| f.level()).max(),
+            found.iter().map(|f| f.severity).max(),
             Some(level),
             "{zero} {one}: {found:#?}"
         );
@@ -439,7 +448,7 @@ fn options_may_differ_while_a_migration_runs() {
 #[test]
 fn an_unreachable_peer_is_one_fault() {
     let found = well().asked(Err(no_answer("No route to host", Some("ssh root@dom0-b"))));
-    let text: Vec<&Finding> = found.iter().filter(|f| f.level() == Level::Fault).collect();
+    let text: Vec<&Finding> = found.iter().filter(|f| f.is_fault()).collect();
     assert_eq!(text.len(), 1, "{found:#?}");
     assert_eq!(
         text[0].note.what,
@@ -480,13 +489,13 @@ fn for_a_domu_that_is_away_its_return_is_checked() {
     assert!(
         found
             .iter()
-            .any(|f| f.subject.to_string() == "web <- dom0-b" && f.level() == Level::Ok),
+            .any(|f| f.subject.to_string() == "web <- dom0-b" && f.severity == Severity::Ok),
         "{found:#?}"
     );
     fixture.health_here().snapshots[0].free_memory = 10;
     let found = fixture.findings();
     let text = found.iter().find(|f| f.code == "memory").unwrap();
-    assert_eq!(text.level(), Level::Fault);
+    assert_eq!(text.severity, Severity::Critical);
     let what = text.note.what.english();
     assert!(what.starts_with("dom0-a has 10 MiB free"), "{what}");
 
@@ -497,7 +506,8 @@ fn for_a_domu_that_is_away_its_return_is_checked() {
     let found = fixture.findings();
     let text = found.iter().find(|f| f.code == "way-back").unwrap();
     assert!(
-        text.level() == Level::Fault && text.note.what.english().contains("no entry for web"),
+        text.severity == Severity::Critical
+            && text.note.what.english().contains("no entry for web"),
         "{text:#?}"
     );
     fixture.health_there().snapshots[0].table_hosts = Some(vec!["dom0-a".parse().unwrap()]);
@@ -515,7 +525,7 @@ fn third(fixture: &Fixture) -> Inventory {
 }
 
 fn subjects_of_faults(found: &[Finding]) -> Vec<String> {
-    let faults = found.iter().filter(|f| f.level() == Level::Fault);
+    let faults = found.iter().filter(|f| f.is_fault());
     faults.map(|f| f.subject.to_string()).collect()
 }
 
@@ -523,7 +533,10 @@ fn subjects_of_faults(found: &[Finding]) -> Vec<String> {
 fn each_host_of_an_entry_is_checked_and_a_problem_here_is_reported_once() {
     let fixture = well();
     let found = fixture.check([Ok(fixture.there.clone()), Ok(third(&fixture))], &["web"]);
-    assert!(found.iter().all(|f| f.level() == Level::Ok), "{found:#?}");
+    assert!(
+        found.iter().all(|f| f.severity == Severity::Ok),
+        "{found:#?}"
+    );
     assert_eq!(
         found
             .iter()
@@ -609,7 +622,7 @@ fn all_domus_together_are_planned_as_by_migrate_all() {
         .iter()
         .find(|f| f.subject.to_string() == "ALL")
         .unwrap();
-    assert_eq!(all.level(), Level::Warning);
+    assert_eq!(all.severity, Severity::Warning);
     let what = all.note.what.english();
     assert!(
         what.contains("not enough memory on the other hosts"),

@@ -3,13 +3,13 @@
 use crate::core::report::message::Message;
 use crate::msg;
 use std::str::FromStr;
-use strum::{Display, VariantArray};
+use strum::{Display, IntoStaticStr, VariantArray};
 
 /// One of the checks before a migration. Each variant says what must be true for it to pass.
 ///
 /// `Display` gives the name in `--json` and `--ignore`. Programs read it, so it stays as it is even
 /// where the variant has a plainer name.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Display, VariantArray)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Display, IntoStaticStr, VariantArray)]
 #[strum(serialize_all = "lowercase")]
 pub enum Check {
     /// The domU is on the source, in a state in which it can leave.

@@ -4,8 +4,6 @@
 use crate::core::config::file_error;
 use crate::core::config::plain_text;
 use crate::core::config::settings::{HostSettings, SettingsFile};
-use crate::core::health::settings::wrong_setting;
-use crate::core::report::finding::Finding;
 use crate::core::report::message::Message;
 use crate::host::context::Context;
 use crate::host::observe::hostname;
@@ -53,11 +51,6 @@ pub(crate) fn read(context: Context<'_>, file: SettingsFile) -> HostSettings {
 pub(crate) fn read_without_warnings(system: &dyn System, file: SettingsFile) -> HostSettings {
     let (settings, _faults) = file.parse(&read_text(system, file).unwrap_or_default());
     settings
-}
-
-/// Every error in the settings files, for `check`.
-pub(crate) fn findings(system: &dyn System) -> Vec<Finding> {
-    errors(system).into_iter().map(wrong_setting).collect()
 }
 
 /// Every error in the settings files. Each begins with the name of its file.

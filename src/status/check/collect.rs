@@ -10,7 +10,7 @@ use crate::core::health::{self, HostFacts, Key, KeyState};
 use crate::core::inventory::InventoryScope;
 use crate::core::memory_stream::options::WireOptions;
 use crate::core::report::exit::CommandResult;
-use crate::core::report::finding::Finding;
+use crate::core::report::finding::{Finding, Subject};
 use crate::core::report::names::{DomuName, HostName};
 use crate::core::stored::state_file::Moment;
 use crate::fleet::{self, own_inventory};
@@ -91,7 +91,10 @@ pub(crate) fn run_checks(
         let fleet = whole_fleet.as_ref();
         beyond_domus::check(context, &facts, host_state, fleet, &mut findings)?;
     }
-    findings.0.extend(settings::findings(context.system));
+    // A wrong setting does not prevent a migration by hand.
+    for error in settings::errors(context.system) {
+        findings.warn(Subject::File("settings"), "settings", error, []);
+    }
     Ok((here.host, findings.0, checked_names.len()))
 }
 

@@ -21,10 +21,10 @@ mod text;
 pub(super) use collect::run_checks;
 
 use crate::cli::status::CheckArgs;
-use crate::core::health::{self, Level};
+use crate::core::health;
 use crate::core::report::advice::Advice;
 use crate::core::report::exit::{CommandResult, Exit};
-use crate::core::report::finding::Finding;
+use crate::core::report::finding::{Finding, Severity};
 use crate::core::report::message::Message;
 use crate::core::report::names::HostName;
 use crate::host::context::Context;
@@ -44,7 +44,7 @@ pub(crate) fn run(context: Context<'_>, args: &CheckArgs) -> CommandResult {
     } else {
         text::print(context, &host, &found, domu_count, args.verbose);
     }
-    let has_warnings = found.iter().any(|f| f.level() == Level::Warning);
+    let has_warnings = found.iter().any(|f| f.severity == Severity::Warning);
     // An error ends `check` with the code of a refused migration. A warning counts only with
     // `--exit-code`, which promises the code 1.
     Ok(if health::has_faults(&found) {
@@ -69,7 +69,7 @@ struct CheckJson<'a> {
 /// One finding in `check --json`.
 #[derive(Serialize)]
 struct FindingJson<'a> {
-    level: Level,
+    level: &'static str,
     about: String,
     check: &'static str,
     what: &'a Message,
@@ -80,7 +80,11 @@ struct FindingJson<'a> {
 impl<'a> FindingJson<'a> {
     fn of(finding: &'a Finding) -> FindingJson<'a> {
         FindingJson {
-            level: finding.level(),
+            level: match finding.severity {
+                Severity::Ok => "ok",
+                Severity::Warning => "warning",
+                Severity::Unknown | Severity::Critical => "fault",
+            },
             about: finding.subject.to_string(),
             check: finding.check(),
             what: &finding.note.what,

@@ -1,9 +1,8 @@
 //! Prints the findings of `check` for a person: one line for each, with its advice, and a summary.
 //! Findings that differ only in their host or domU share a line.
 
-use crate::core::health::Level;
 use crate::core::report::advice::Advice;
-use crate::core::report::finding::{Finding, Subject};
+use crate::core::report::finding::{Finding, Severity, Subject};
 use crate::core::report::message::Message;
 use crate::core::report::names::{HostName, add_missing, join};
 use crate::host::context::Context;
@@ -23,11 +22,11 @@ fn findings_to_show(found: &[Finding], verbose: bool) -> Vec<&Finding> {
     // A domU can be ok and still not ready to migrate, as when its home is another host. If nothing
     // is wrong and no domU is ready, the findings of the check "domu" are shown, which say why.
     let is_ok_but_not_ready =
-        |finding: &Finding| finding.level() == Level::Ok && finding.ready_domu().is_none();
+        |finding: &Finding| finding.severity == Severity::Ok && finding.ready_domu().is_none();
     let must_explain_none_ready = found.iter().all(is_ok_but_not_ready);
     let is_shown = |finding: &&Finding| {
         verbose
-            || finding.level() != Level::Ok
+            || finding.severity != Severity::Ok
             || finding.is_unmanaged_domain()
             || (must_explain_none_ready && finding.check() == "domu")
     };
@@ -40,7 +39,7 @@ fn group_findings<'a>(this_host: &HostName, shown: Vec<&'a Finding>) -> Vec<Find
     // The index in `groups` for each level and text. A new one gets the index after the last.
     let mut positions = BTreeMap::new();
     for finding in shown {
-        let key = (finding.level(), finding.note.what.english());
+        let key = (finding.severity, finding.note.what.english());
         let position = *positions.entry(key).or_insert(groups.len());
         if position == groups.len() {
             groups.push(FindingGroup {
@@ -71,11 +70,11 @@ pub(super) fn print(
     let groups = group_findings(this_host, findings_to_show(found, verbose));
     for group in &groups {
         let what = &group.first.note.what;
-        let level = match group.first.level() {
-            Level::Ok if group.first.is_unmanaged_domain() => "note     ",
-            Level::Ok => "ok       ",
-            Level::Warning => "WARNING  ",
-            Level::Fault => "ERROR    ",
+        let level = match group.first.severity {
+            Severity::Ok if group.first.is_unmanaged_domain() => "note     ",
+            Severity::Ok => "ok       ",
+            Severity::Warning => "WARNING  ",
+            Severity::Unknown | Severity::Critical => "ERROR    ",
         };
         // A finding about a file needs no subject, because its text begins with the file's name.
         let what = if matches!(group.first.subject, Subject::File(_)) {
@@ -100,8 +99,8 @@ fn print_summary(
     groups: &[FindingGroup<'_>],
     domu_count: usize,
 ) {
-    let count = |level| groups.iter().filter(|g| g.first.level() == level).count();
-    let (errors, warnings) = (count(Level::Fault), count(Level::Warning));
+    let count = |level| groups.iter().filter(|g| g.first.severity == level).count();
+    let (errors, warnings) = (count(Severity::Critical), count(Severity::Warning));
     let ready: BTreeSet<_> = found.iter().filter_map(Finding::ready_domu).collect();
     let domus_checked = match domu_count {
         1 => msg!("1 domU checked"),

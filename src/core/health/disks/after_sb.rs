@@ -37,24 +37,18 @@ pub(super) fn check_policies(dom0: &CheckedHost<'_>, findings: &mut Findings) {
 
 /// Reports `after-sb` options that differ between this host and a peer, because DRBD then refuses
 /// to connect (`drbd_receiver.c`, `receive_protocol`).
-pub(super) fn check_same_on_all_hosts(
-    here: &CheckedHost<'_>,
-    peers: &[CheckedHost<'_>],
-    findings: &mut Findings,
-) {
-    for peer in peers {
-        for resource in &here.health.resources {
-            let name = &resource.replica.resource;
-            let mut on_peer = peer.health.resources.iter();
-            let is_on_peer = on_peer.any(|resource| resource.replica.resource == *name);
-            if is_on_peer && settings_of(here.health, name) != settings_of(peer.health, name) {
-                let what = msg!(
-                    "after-sb options of {} differ, DRBD will not reconnect",
-                    name
-                );
-                let advice = change_drbd_conf(peer, msg!("Set the same after-sb options"));
-                findings.fault(peer.host, "after-sb", what, [advice]);
-            }
+pub(super) fn compare(here: &CheckedHost<'_>, peer: &CheckedHost<'_>, findings: &mut Findings) {
+    for resource in &here.health.resources {
+        let name = &resource.replica.resource;
+        let mut on_peer = peer.health.resources.iter();
+        let is_on_peer = on_peer.any(|resource| resource.replica.resource == *name);
+        if is_on_peer && settings_of(here.health, name) != settings_of(peer.health, name) {
+            let what = msg!(
+                "after-sb options of {} differ, DRBD will not reconnect",
+                name
+            );
+            let advice = change_drbd_conf(peer, msg!("Set the same after-sb options"));
+            findings.fault(peer.host, "after-sb", what, [advice]);
         }
     }
 }

@@ -14,52 +14,32 @@ use crate::msg;
 /// The name in `--json` of the check of the options in force.
 const OPTIONS_CHECK: &str = "window";
 
-/// What is wrong with the options in force of a resource.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum OptionsProblem {
-    /// Two Primaries are allowed, and not by drbd.conf.
-    LeftDualPrimary,
-    Unreadable,
-    OtherwiseChanged,
-}
-
-impl OptionsProblem {
-    fn of(resource: &ResourceSnapshot) -> Option<OptionsProblem> {
-        if resource.is_temporarily_dual_primary() {
-            Some(OptionsProblem::LeftDualPrimary)
-        } else if resource.options.is_none() {
-            Some(OptionsProblem::Unreadable)
-        } else if resource.has_changed_options() {
-            Some(OptionsProblem::OtherwiseChanged)
-        } else {
-            None
-        }
-    }
-}
-
 /// Warns of options that differ from drbd.conf or cannot be read, with one warning for each kind of
 /// problem.
 pub(super) fn check_options(dom0: &CheckedHost<'_>, findings: &mut Findings) {
-    let names_with = |problem: OptionsProblem| {
+    let names_with = |has_problem: fn(&ResourceSnapshot) -> bool| {
         names_where(&dom0.health.resources, |resource| {
             resource.replica.is_up()
                 && !is_change_expected(dom0, &resource.replica.resource)
-                && OptionsProblem::of(resource) == Some(problem)
+                && has_problem(resource)
         })
     };
     let adjust = |names: &str| {
         let fix = dom0.fix(format!("drbdadm adjust {names}"));
         if_safe_to_connect(dom0, fix)
     };
-    if let Some(names) = names_with(OptionsProblem::LeftDualPrimary) {
+    if let Some(names) = names_with(ResourceSnapshot::is_temporarily_dual_primary) {
         let what = msg!("dual-primary mode of {} was left enabled", names);
         findings.warn(dom0.host, OPTIONS_CHECK, what, [adjust(&names)]);
     }
-    if let Some(names) = names_with(OptionsProblem::OtherwiseChanged) {
+    let is_otherwise_changed = |it: &ResourceSnapshot| {
+        it.options.is_some() && it.has_changed_options() && !it.is_temporarily_dual_primary()
+    };
+    if let Some(names) = names_with(is_otherwise_changed) {
         let what = msg!("the options of {} are not those of drbd.conf", names);
         findings.warn(dom0.host, OPTIONS_CHECK, what, [adjust(&names)]);
     }
-    if let Some(names) = names_with(OptionsProblem::Unreadable) {
+    if let Some(names) = names_with(|it| it.options.is_none()) {
         let show = dom0.advice(Advice::See(format!("drbdsetup show {names}")));
         let what = msg!("cannot read the DRBD options of {}", names);
         findings.warn(dom0.host, OPTIONS_CHECK, what, [show]);

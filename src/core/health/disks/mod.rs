@@ -34,9 +34,11 @@ pub(crate) fn check_drbd_options(facts: &HostFacts<'_>, findings: &mut Findings)
         check_host(dom0, findings);
     }
     if let [here, peers @ ..] = hosts.as_slice() {
-        after_sb::check_same_on_all_hosts(here, peers, findings);
-        agreement::check_connection_terms(here, peers, findings);
-        sectors::check_are_alike(here, peers, findings);
+        for compare in [after_sb::compare, agreement::compare, sectors::compare] {
+            for peer in peers {
+                compare(here, peer, findings);
+            }
+        }
         out_of_sync::check_third_hosts(here, &facts.domus, findings);
     }
 }

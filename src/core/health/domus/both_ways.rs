@@ -57,29 +57,11 @@ pub(super) fn finding(about: impl Into<Subject>, objection: &Objection) -> Findi
         Check::Busy => Severity::Warning,
         _ => Severity::Critical,
     };
-    Finding::new(about, word_for(objection.check), severity, note)
-}
-
-/// The word by which `check --json` names the kind of a finding.
-fn word_for(check: Check) -> &'static str {
-    match check {
-        Check::Domu => "domu",
-        // An earlier migration is still in flight.
-        Check::Interrupted => "flight",
-        Check::Host | Check::Toolstack | Check::Versions => "versions",
-        Check::Busy => "busy",
-        Check::Name => "name",
-        Check::Drbd => "drbd",
-        // DRBD cannot allow two Primaries for the time of the migration, which is its "window".
-        Check::DualPrimary => "window",
-        Check::Memory => "memory",
-        Check::Config => "config",
-        Check::Bridges => "bridges",
-        Check::Disks => "disks",
-        Check::Cpu => "cpu",
-        Check::Devices => "devices",
-        Check::Files => "files",
-    }
+    let code = match objection.check {
+        Check::Host | Check::Toolstack => Check::Versions,
+        check => check,
+    };
+    Finding::new(about, code.into(), severity, note)
 }
 
 /// Warns of the changes here of which `there` has not been told, and that a sync would send.

@@ -33,150 +33,162 @@ use std::ops::ControlFlow;
 pub(crate) fn check_domus(facts: &HostFacts<'_>, findings: &mut Findings) {
     for checked in &facts.domus {
         if let Some(here) = facts.snapshot_here(checked) {
-            check_domu(facts, checked, here, findings);
+            let there = facts.snapshots_of_peers(checked);
+            let check = DomuCheck {
+                facts,
+                checked,
+                here,
+                on_all_hosts: Domu::from_snapshots(here, there).without_namesakes(),
+            };
+            check.run(findings);
         }
     }
 }
 
-/// Checks one domU: its problems, its config, and then its next migration.
-fn check_domu(
-    facts: &HostFacts<'_>,
-    checked: &CheckedDomu,
-    here: &DomuSnapshot,
-    findings: &mut Findings,
-) {
-    let domu = &checked.domu;
-    let on_all_hosts =
-        Domu::from_snapshots(here, facts.snapshots_of_peers(checked)).without_namesakes();
-    if report_problems(domu, &on_all_hosts, &here.host, findings).is_break() {
-        return;
-    }
-    let running = on_all_hosts.current_host().and_then(|it| it.snapshot);
-    if let Some(running) = running.filter(|it| it.host != here.host)
-        && let Some(blank) = both_ways::blank_target(running, here)
-    {
-        let about = Subject::Return(domu.clone(), running.host.clone());
-        findings.0.push(both_ways::finding(&about, &blank));
-        return;
-    }
-    findings
-        .0
-        .extend(warning_of_loss_at_restart(facts, &on_all_hosts, here));
-    if let Some(running) = running {
-        // A card without `mac=` gets a new address at each start.
-        for note in network::cards_without_mac(running, here) {
-            findings.warn(domu, "config", note.what, note.advice);
-        }
-    }
-    check_next_migration(facts, checked, here, &on_all_hosts, findings);
+/// The check of one domU.
+struct DomuCheck<'a> {
+    facts: &'a HostFacts<'a>,
+    checked: &'a CheckedDomu,
+    here: &'a DomuSnapshot,
+    on_all_hosts: Domu<'a>,
 }
 
-/// Reports those of the domU's problems that `check` shows as well as `status`. `Break`: one of
-/// them makes all further checks of the domU pointless.
-fn report_problems(
-    domu: &DomuName,
-    on_all_hosts: &Domu<'_>,
-    us: &HostName,
-    findings: &mut Findings,
-) -> ControlFlow<()> {
-    for problem in on_all_hosts.problems() {
-        let note = problem.note(us);
-        match problem.problem.in_check() {
-            Some(InCheck::Warn(code)) => findings.warn(domu, code, note.what, note.advice),
-            Some(InCheck::Fault(code)) => findings.fault(domu, code, note.what, note.advice),
-            Some(InCheck::OwnFault(code)) if problem.host == *us => {
-                findings.fault(domu, code, note.what, note.advice);
+impl DomuCheck<'_> {
+    /// Checks its problems, its config, and then its next migration.
+    fn run(&self, findings: &mut Findings) {
+        let (domu, here) = (&self.checked.domu, self.here);
+        if self.report_problems(findings).is_break() {
+            return;
+        }
+        let running = self.on_all_hosts.current_host().and_then(|it| it.snapshot);
+        if let Some(running) = running.filter(|it| it.host != here.host)
+            && let Some(blank) = both_ways::blank_target(running, here)
+        {
+            let about = Subject::Return(domu.clone(), running.host.clone());
+            findings.0.push(both_ways::finding(&about, &blank));
+            return;
+        }
+        findings.0.extend(self.warning_of_loss_at_restart());
+        if let Some(running) = running {
+            // A card without `mac=` gets a new address at each start.
+            for note in network::cards_without_mac(running, here) {
+                findings.warn(domu, "config", note.what, note.advice);
             }
-            Some(InCheck::LastFault(code)) => {
-                findings.fault(domu, code, note.what, note.advice);
-                return ControlFlow::Break(());
-            }
-            Some(InCheck::OwnFault(_)) | None => {}
         }
+        self.check_next_migration(findings);
     }
-    ControlFlow::Continue(())
-}
 
-/// Checks the migration that fits where the domU is: the return if it runs on another host, and
-/// otherwise the migration to each partner. If there is none to check, it reports why.
-fn check_next_migration(
-    facts: &HostFacts<'_>,
-    checked: &CheckedDomu,
-    here: &DomuSnapshot,
-    on_all_hosts: &Domu<'_>,
-    findings: &mut Findings,
-) {
-    let domu = &checked.domu;
-    // The domU runs on another host, so its next migration is the return.
-    if here.domains.is_empty()
-        && let Some(on_host) = on_all_hosts
-            .hosts
-            .iter()
-            .find(|on_host| on_host.running_domain().is_some())
-        && let Some(there) = on_host.snapshot
-    {
-        return way_back::check_return(facts, checked, on_host.host, there, here, findings);
+    /// Reports those of the domU's problems that `check` shows as well as `status`. `Break`: one of
+    /// them makes all further checks of the domU pointless.
+    fn report_problems(&self, findings: &mut Findings) -> ControlFlow<()> {
+        let (domu, us) = (&self.checked.domu, &self.here.host);
+        for problem in self.on_all_hosts.problems() {
+            let note = problem.note(us);
+            match problem.problem.in_check() {
+                Some(InCheck::Warn(code)) => findings.warn(domu, code, note.what, note.advice),
+                Some(InCheck::Fault(code)) => findings.fault(domu, code, note.what, note.advice),
+                Some(InCheck::OwnFault(code)) if problem.host == *us => {
+                    findings.fault(domu, code, note.what, note.advice);
+                }
+                Some(InCheck::LastFault(code)) => {
+                    findings.fault(domu, code, note.what, note.advice);
+                    return ControlFlow::Break(());
+                }
+                Some(InCheck::OwnFault(_)) | None => {}
+            }
+        }
+        ControlFlow::Continue(())
     }
-    // This host only has the disks of another host's domU, so there is no migration to check.
-    if let Some(host) = on_all_hosts.primary_host_if_standby() {
-        findings.ok(domu, "domu", msg!("running on {}", host));
-        return;
+
+    /// Checks the migration that fits where the domU is: the return if it runs on another host, and
+    /// otherwise the migration to each partner. If there is none to check, it reports why.
+    fn check_next_migration(&self, findings: &mut Findings) {
+        let (checked, domu) = (self.checked, &self.checked.domu);
+        // The domU runs on another host, so its next migration is the return.
+        if self.here.domains.is_empty()
+            && let Some(there) = self.running_snapshot()
+        {
+            return self.check_return(there, findings);
+        }
+        // This host only has the disks of another host's domU, so there is no migration to check.
+        if let Some(host) = self.on_all_hosts.primary_host_if_standby() {
+            findings.ok(domu, "domu", msg!("running on {}", host));
+            return;
+        }
+        if checked.partners.is_empty() {
+            return self.check_without_valid_entry(findings);
+        }
+        // An entry for a domU of which no host knows anything may have a mistyped name.
+        if let Some(line) = checked.table_line
+            && self.on_all_hosts.location == Location::NotFound
+            && !self.on_all_hosts.is_kept_off()
+        {
+            let path = migrate_tab::PATH;
+            let what = msg!("{}:{}: no domU or config named \"{}\"", path, line, domu);
+            let advice = suggest_similar_name(self.facts, domu);
+            findings.fault(Subject::File("table"), "table", what, advice);
+            return;
+        }
+        self.check_migrations(findings);
     }
-    if checked.partners.is_empty() {
-        return check_without_valid_entry(facts, checked, here, findings);
-    }
-    // An entry for a domU of which no host knows anything may have a mistyped name.
-    if let Some(line) = checked.table_line
-        && on_all_hosts.location == Location::NotFound
-        && !on_all_hosts.is_kept_off()
-    {
+
+    /// Checks a domU that has no valid entry in the table, and so no migration to check.
+    fn check_without_valid_entry(&self, findings: &mut Findings) {
+        let (domu, here) = (&self.checked.domu, self.here);
+        // The domU may run here on a StandAlone disk. The peer cannot see that, and may have
+        // started it too. With a valid entry, the checks of the migration report such a disk.
+        if let Some(warning) = running_twice_warning(here) {
+            findings.fault(domu, "drbd", warning.what, [Advice::compare_sides()]);
+        }
+        // The table has an entry, but with an error. That is reported with the faults of the table.
+        if self.checked.table_line.is_some() {
+            return;
+        }
+        if let Some(takeover) = self.facts.here.taken_over.get(domu) {
+            let what = match &takeover.home {
+                Some(home) => msg!("taken over from {}", home),
+                None => msg!("taken over; its home is unknown"),
+            };
+            findings.ok(domu, "domu", what);
+            return;
+        }
+        // It was started here, and `migrate ALL` sends it home.
+        if let Home::On(home) = Placement::resolve(&[HostRecords::of(here)]).home {
+            findings.ok(domu, "domu", msg!("its home is {}", home));
+            return;
+        }
+        if let Some(why) = here.why_tied_to_this_host() {
+            findings.warn(domu, "disks", why, [own_resource_advice()]);
+            return;
+        }
         let path = migrate_tab::PATH;
-        let what = msg!("{}:{}: no domU or config named \"{}\"", path, line, domu);
-        let advice = suggest_similar_name(facts, domu);
-        findings.fault(Subject::File("table"), "table", what, advice);
-        return;
+        let what = msg!("no entry in {}, so migrate ALL leaves it here", path);
+        let advice = OwnCommand::InitWrite.as_fix_if(msg!("no other host lists it"));
+        findings.warn(domu, "table", what, [advice]);
     }
-    partners::check_migrations(facts, checked, here, on_all_hosts, findings);
-}
 
-/// Checks a domU that has no valid entry in the table, and so no migration to check.
-fn check_without_valid_entry(
-    facts: &HostFacts<'_>,
-    checked: &CheckedDomu,
-    here: &DomuSnapshot,
-    findings: &mut Findings,
-) {
-    let domu = &checked.domu;
-    // The domU may run here on a StandAlone disk. The peer cannot see that, and may have started it
-    // too. For a domU with a valid entry, the checks of the migration report such a disk.
-    if let Some(warning) = running_twice_warning(here) {
-        findings.fault(domu, "drbd", warning.what, [Advice::compare_sides()]);
+    /// The warning for a running domU that has disks, network cards or memory that its config here
+    /// lacks.
+    fn warning_of_loss_at_restart(&self) -> Option<Finding> {
+        let (here, running) = (self.here, self.running_snapshot()?);
+        // The snapshot has the path of the config, and the inventory has its DRBD resources.
+        let config = here.config.found()?;
+        let resources = &self.facts.here.config(&here.domu)?.resources;
+        let lost = configs::lost_at_next_start(running, here, resources)?;
+        let what = msg!(
+            "a restart or a failover would lose what it has now: {}",
+            lost
+        );
+        let advice = Advice::Do(msg!("Correct {} on {}.", config.path, here.host));
+        let note = Note::new(what, [advice]);
+        Some(Finding::warning(&here.domu, "config", note))
     }
-    // The table has an entry, but with an error. That is reported with the faults of the table.
-    if checked.table_line.is_some() {
-        return;
+
+    /// The snapshot of the first host that runs the domU.
+    fn running_snapshot(&self) -> Option<&DomuSnapshot> {
+        let mut hosts = self.on_all_hosts.hosts.iter();
+        hosts.find(|on| on.running_domain().is_some())?.snapshot
     }
-    if let Some(takeover) = facts.here.taken_over.get(domu) {
-        let what = match &takeover.home {
-            Some(home) => msg!("taken over from {}", home),
-            None => msg!("taken over; its home is unknown"),
-        };
-        findings.ok(domu, "domu", what);
-        return;
-    }
-    // It was started here, and `migrate ALL` sends it home.
-    if let Home::On(home) = Placement::resolve(&[HostRecords::of(here)]).home {
-        findings.ok(domu, "domu", msg!("its home is {}", home));
-        return;
-    }
-    if let Some(why) = here.why_tied_to_this_host() {
-        findings.warn(domu, "disks", why, [own_resource_advice()]);
-        return;
-    }
-    let path = migrate_tab::PATH;
-    let what = msg!("no entry in {}, so migrate ALL leaves it here", path);
-    let advice = OwnCommand::InitWrite.as_fix_if(msg!("no other host lists it"));
-    findings.warn(domu, "table", what, [advice]);
 }
 
 /// Suggests the known domU that a mistyped name may mean.
@@ -188,31 +200,6 @@ fn suggest_similar_name(facts: &HostFacts<'_>, domu: &DomuName) -> Option<Advice
         .collect();
     let meant = similar::most_similar(domu.as_str(), &others);
     meant.map(|name| Advice::Do(msg!("Did you mean \"{}\"?", name)))
-}
-
-/// The warning for a running domU that has disks, network cards or memory that its config here
-/// lacks.
-fn warning_of_loss_at_restart(
-    facts: &HostFacts<'_>,
-    on_all_hosts: &Domu<'_>,
-    here: &DomuSnapshot,
-) -> Option<Finding> {
-    let running = on_all_hosts
-        .hosts
-        .iter()
-        .find(|on_host| on_host.running_domain().is_some())?
-        .snapshot?;
-    // The snapshot has the path of the config, and the inventory has its DRBD resources.
-    let config = here.config.found()?;
-    let resources = &facts.here.config(&here.domu)?.resources;
-    let lost = configs::lost_at_next_start(running, here, resources)?;
-    let what = msg!(
-        "a restart or a failover would lose what it has now: {}",
-        lost
-    );
-    let advice = Advice::Do(msg!("Correct {} on {}.", config.path, here.host));
-    let note = Note::new(what, [advice]);
-    Some(Finding::warning(&here.domu, "config", note))
 }
 
 impl HostFacts<'_> {
