@@ -17,11 +17,17 @@ use std::collections::HashSet;
 
 impl LocalStatus {
     /// The problems of the stray replicas that are StandAlone, and of those that are still Primary
-    /// although their domU has gone.
+    /// although their domU has gone, and no process is working on it.
     pub(crate) fn stray_replica_problems(&self, system: &dyn System) -> Vec<ResourceProblem> {
         let stray = self.stray_replicas();
         let mut problems = self.standalone_problems(system, &stray);
-        problems.extend(self.unused_primary_problems(system, &stray));
+        let primary = stray.iter().copied().filter(|it| it.role == Role::Primary);
+        for (name, domu) in owners(system, &self.host_state, primary) {
+            if !self.fleet.here.busy_domus.contains(&domu) {
+                let file = self.host_state.drbd.configured_resource(&name);
+                problems.push(split_brain::unused_primary_problem(&name, &domu, file));
+            }
+        }
         problems
     }
 
@@ -72,26 +78,6 @@ impl LocalStatus {
             guests.get(name).map(Vec::as_slice),
         );
         split.into_split_brain().map(ResourceProblem::from)
-    }
-
-    /// The problems of those `stray` replicas that are Primary, unless a process is working on
-    /// their domU.
-    fn unused_primary_problems(
-        &self,
-        system: &dyn System,
-        stray: &[&Replica],
-    ) -> Vec<ResourceProblem> {
-        let drbd = &self.host_state.drbd;
-        let mut found = Vec::new();
-        let primary = stray.iter().copied().filter(|it| it.role == Role::Primary);
-        let busy: HashSet<&DomuName> = self.fleet.here.busy_domus.iter().collect();
-        for (name, domu) in owners(system, &self.host_state, primary) {
-            if !busy.contains(&domu) {
-                let file = drbd.configured_resource(&name);
-                found.push(split_brain::unused_primary_problem(&name, &domu, file));
-            }
-        }
-        found
     }
 
     /// The problems of the stray replicas that have lost their disk.
