@@ -1,7 +1,7 @@
 //! The problem of a host whose own disk has failed, while the domU on it is another host's, or
 //! there is none.
 
-use super::on_host::DiskOnHost;
+use super::DiskOnHost;
 use crate::core::drbd::{Replica, ResourceConfig};
 use crate::core::inventory::{HostProblem, ProblemKind};
 use crate::core::report::advice::Advice;

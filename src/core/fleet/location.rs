@@ -13,9 +13,7 @@
 //! 5. an unseen host may have the domU, so its location is unknown;
 //! 6. it is stopped, or was not found at all.
 
-pub(super) use super::domu::Domu;
-
-use super::on_host::{DiskOnHost, DomuOnHost};
+use super::{DiskOnHost, Domu, DomuOnHost};
 use crate::core::drbd::Role;
 use crate::core::drbd::links::DrbdLink;
 use crate::core::report::names::{HostName, sole};

@@ -23,7 +23,7 @@
 //! * `domus_that_others_keep_for_it`, from alpha's inventory: what beta keeps for alpha, by the
 //!   list that alpha has received from it. This works even if beta does not answer.
 
-use super::hosts::Fleet;
+use super::Fleet;
 use crate::core::inventory::{ConfigSummary, HostProblem, Inventory};
 use crate::core::report::advice::Note;
 use crate::core::report::command::OwnCommand;
@@ -76,7 +76,7 @@ impl Fleet {
         // `home` still has the domU in its state file or table, or another host is its home now.
         lost.retain(|domu| {
             home.state_entry(domu).is_none()
-                && home.table_entries.iter().all(|entry| entry.domu != **domu)
+                && home.table_hosts(domu).is_none()
                 && self.domu(domu).hosts_with_own_entry().is_empty()
         });
         lost
@@ -114,7 +114,7 @@ impl Fleet {
             for (domu, earlier) in received.current_records() {
                 if earlier.starts_from_boot_folder()
                     && !home.listed_domus.contains(domu)
-                    && home.table_entries.iter().any(|entry| entry.domu == *domu)
+                    && home.table_hosts(domu).is_some()
                     && !home.config(domu).is_some_and(ConfigSummary::is_for_boot)
                 {
                     domus.insert(domu);

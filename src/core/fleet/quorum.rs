@@ -1,6 +1,6 @@
 //! Foresees whether a host keeps DRBD's `quorum majority` when it loses others.
 
-use super::on_host::DiskOnHost;
+use super::DiskOnHost;
 use crate::core::report::names::HostName;
 
 /// Counts the hosts of a resource, and those of them that stay. Only disks vote, and a majority of

@@ -54,8 +54,8 @@ impl Fleet {
     /// Another host that has answered, and whose table has the domU as its own.
     pub(crate) fn other_host_with_own_entry(&self, domu: &DomuName) -> Option<&HostName> {
         for other in self.inventories().into_iter().skip(1) {
-            let entry = other.table_entries.iter().find(|entry| entry.domu == *domu);
-            if entry.is_some_and(|entry| is_own_entry(&other.host, &entry.hosts)) {
+            let hosts = other.table_hosts(domu);
+            if hosts.is_some_and(|hosts| is_own_entry(&other.host, hosts)) {
                 return Some(&other.host);
             }
         }

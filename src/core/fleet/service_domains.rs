@@ -43,7 +43,7 @@ impl ServiceFacts for Inventory {
 
     fn is_on_drbd(&self, domain: &Domain) -> bool {
         let mut configs = self.configs.iter();
-        configs.any(|it| it.domu.as_str() == domain.name && it.all_resources().next().is_some())
+        configs.any(|it| it.domu.as_str() == domain.name && it.is_on_drbd())
     }
 
     /// An inventory does not tell.

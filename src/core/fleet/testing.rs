@@ -3,7 +3,7 @@
 
 use super::{Fleet, HostAnswer, NoAnswer, NoAnswerKind};
 use crate::core::drbd::{Connection, Disk, Peer, Replica, Role, UNNAMED_PEER};
-use crate::core::inventory::{Inventory, InventoryTableEntry};
+use crate::core::inventory::{ConfigSummary, Inventory, InventoryTableEntry};
 use crate::core::migration::testing::copy;
 use crate::core::report::names::{DomuName, HostName};
 use crate::core::snapshot::DomainNameKind;
@@ -156,6 +156,10 @@ pub(crate) fn no_answer(kind: NoAnswerKind) -> NoAnswer {
     }
 }
 
+pub(crate) fn config(domu: &str, path: &str, resources: &[&str]) -> ConfigSummary {
+    serde_json::from_value(json!({"domu": domu, "path": path, "resources": resources})).unwrap()
+}
+
 /// As a peer sends it.
 pub(crate) fn inventory(name: &str, all: &[&str]) -> Inventory {
     let others = all.iter().filter(|other| **other != name);
@@ -172,7 +176,7 @@ pub(crate) fn inventory(name: &str, all: &[&str]) -> Inventory {
     serde_json::from_value(json!({
         "protocol": 1, "version": "0", "host": name, "toolstack": "xl", "now": 0,
         "domains": [], "rows": [], "listed": [], "unseen": [], "listed_domus": [],
-        "configs": [{"domu": "web", "path": "/etc/xen/web.cfg", "resources": ["r0"]}],
+        "configs": [config("web", "/etc/xen/web.cfg", &["r0"])],
         "replicas": [{
             "resource": "r0", "role": "Secondary", "peers": peers,
             "volumes": [{"number": 0, "minor": 1, "disk": "UpToDate"}],

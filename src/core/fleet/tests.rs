@@ -1,9 +1,9 @@
-use super::testing::{TestHosts, host, no_answer, web};
+use super::testing::{TestHosts, config, host, no_answer, web};
 use super::*;
 use crate::core::drbd::{Connection, Disk, Replication, Role};
 use crate::core::host_facts::lock_holder::LockHolder;
 use crate::core::host_facts::lock_holder::LockHolderState::{Running, Suspended};
-use crate::core::inventory::{ConfigSummary, Reachability};
+use crate::core::inventory::Reachability;
 use crate::core::migration::testing::{end, pair};
 use crate::core::report::advice::{Advice, Note};
 use crate::core::snapshot::DomainNameKind;
@@ -358,16 +358,8 @@ fn only_domus_that_may_be_on_drbd_or_were_named_are_listed() {
     let mut hosts = TestHosts::pair().domain("alpha", DomainNameKind::Plain, "-b----");
     hosts.on("alpha").domains[0].name = "scratch".to_string();
     assert_eq!(names(&hosts.local("alpha"), &[]), ["web", "scratch"]);
-    hosts.on("alpha").configs.push(ConfigSummary {
-        domu: "scratch".parse().unwrap(),
-        path: "/etc/xen/scratch.cfg".to_string(),
-        resources: vec![],
-        read_only: vec![],
-        shared_resources: vec![],
-        missing_disk: None,
-        one_host_disk: None,
-        other_paths: vec![],
-    });
+    let without_drbd = config("scratch", "/etc/xen/scratch.cfg", &[]);
+    hosts.on("alpha").configs.push(without_drbd);
     assert_eq!(names(&hosts.local("alpha"), &[]), ["web"]);
 
     // No table of beta has web.

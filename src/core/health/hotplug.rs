@@ -5,7 +5,6 @@
 //! * xendomains is Xen's service that starts domUs at boot, and saves or stops them at shutdown.
 
 use crate::core::health::{CheckedHost, Findings};
-use crate::core::inventory::ConfigSummary;
 use crate::core::inventory::xendomains::{NoShutdownReason, SAVE_SETTING, clear_setting};
 use crate::core::report::command::OwnCommand;
 use crate::core::report::message::Message;
@@ -17,8 +16,7 @@ use crate::msg;
 /// Checks `block-drbd` on a host on which a domU has a `drbd:` disk.
 pub(super) fn check_block_drbd(dom0: &CheckedHost<'_>, findings: &mut Findings) {
     let (host, health) = (dom0.host, dom0.health);
-    let has_script = |snapshot: &&DomuSnapshot| attached_by_script(snapshot).next().is_some();
-    let users: Vec<&DomuSnapshot> = health.snapshots.iter().filter(has_script).collect();
+    let users = Vec::from_iter(health.snapshots.iter().filter(|it| has_script_disk(it)));
     if users.is_empty() {
         return;
     }
@@ -34,6 +32,10 @@ pub(super) fn check_block_drbd(dom0: &CheckedHost<'_>, findings: &mut Findings) 
             findings.warn(host, "block-drbd", what, [fix.clone()]);
         }
     }
+}
+
+fn has_script_disk(snapshot: &DomuSnapshot) -> bool {
+    attached_by_script(snapshot).next().is_some()
 }
 
 /// The resources of the domU's `drbd:` disks, which `block-drbd` attaches.
@@ -109,18 +111,13 @@ pub(super) fn check_xendomains(dom0: &CheckedHost<'_>, findings: &mut Findings) 
 /// Warns of each domU on DRBD that xendomains starts at boot.
 fn warn_of_starts_at_boot(dom0: &CheckedHost<'_>, findings: &mut Findings) {
     let (host, health) = (dom0.host, dom0.health);
-    let is_on_drbd = |config: &&ConfigSummary| config.all_resources().next().is_some();
-    for config in dom0.inventory.configs.iter().filter(is_on_drbd) {
+    for config in dom0.inventory.configs.iter().filter(|it| it.is_on_drbd()) {
         // `starts` has each domU that xendomains starts, with the way to prevent that.
         let Some(fix) = health.xendomains.starts.get(&config.domu) else {
             continue;
         };
         let domu = &config.domu;
-        let mut snapshots = health
-            .snapshots
-            .iter()
-            .filter(|snapshot| snapshot.domu == *domu);
-        let has_script = snapshots.any(|snapshot| attached_by_script(snapshot).next().is_some());
+        let has_script = health.snapshot_of(domu).is_some_and(has_script_disk);
         // Our script refuses an unsafe start, but xendomains does not try again later.
         let what = if has_script && health.block_drbd_is_ours == Some(true) {
             msg!("xendomains does not start {} if a peer boots later", domu)

@@ -1,11 +1,11 @@
 use super::*;
 use crate::core::drbd::{DrbdVersion, Fencing, Options};
-use crate::core::fleet::testing::inventory;
+use crate::core::fleet::testing::{config, inventory};
 use crate::core::fleet::{NoAnswer, NoAnswerKind};
 use crate::core::host_facts::asked::IfRequested;
 use crate::core::host_facts::lock_holder::LockHolder;
 use crate::core::inventory::xendomains::AutoFolderFix;
-use crate::core::inventory::{AfterSplitBrain, ConfigSummary, Health};
+use crate::core::inventory::{AfterSplitBrain, Health};
 use crate::core::migration::testing;
 use crate::core::report::xen::Toolstack;
 use crate::core::snapshot::DomuSnapshot;
@@ -372,16 +372,9 @@ fn an_entry_without_a_domu_is_a_typing_error() {
 }
 
 fn auto(fixture: &mut Fixture, also: &[&str]) {
-    fixture.here.configs.push(ConfigSummary {
-        domu: "web".parse().unwrap(),
-        path: "/etc/xen/drbd-auto/web.cfg".into(),
-        resources: vec!["r0".parse().unwrap()],
-        read_only: vec![],
-        shared_resources: vec![],
-        missing_disk: None,
-        one_host_disk: None,
-        other_paths: also.iter().map(|p| p.to_string()).collect(),
-    });
+    let mut web = config("web", "/etc/xen/drbd-auto/web.cfg", &["r0"]);
+    web.other_paths = also.iter().map(|p| p.to_string()).collect();
+    fixture.here.configs.push(web);
 }
 
 fn started_by_xendomains(fixture: &mut Fixture) {

@@ -469,6 +469,12 @@ impl Inventory {
         self.state_entries.iter().find(|r| &r.domu == domu)
     }
 
+    /// The hosts of the domU's entry in the table, if it has one.
+    pub(crate) fn table_hosts(&self, domu: &DomuName) -> Option<&[HostName]> {
+        let entry = self.table_entries.iter().find(|it| it.domu == *domu)?;
+        Some(&entry.hosts)
+    }
+
     pub fn config(&self, domu: &DomuName) -> Option<&ConfigSummary> {
         self.configs.iter().find(|c| &c.domu == domu)
     }

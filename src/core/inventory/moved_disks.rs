@@ -170,7 +170,7 @@ impl Inventory {
     pub(crate) fn split_disk_problems(&self) -> Vec<HostProblem> {
         let mut problems = Vec::new();
         for config in &self.configs {
-            let targets = self.table_hosts(&config.domu);
+            let targets = self.table_hosts(&config.domu).unwrap_or_default();
             let is_home = !targets.is_empty() && !targets.contains(&self.host);
             let is_ours = is_home || self.has_domain_of(&config.domu);
             // The job's own problem names the command.
@@ -180,11 +180,6 @@ impl Inventory {
             }
         }
         problems
-    }
-
-    fn table_hosts(&self, domu: &DomuName) -> &[HostName] {
-        let entry = self.table_entries.iter().find(|it| it.domu == *domu);
-        entry.map_or(&[], |it| &it.hosts)
     }
 
     fn split_disk_problem(&self, config: &ConfigSummary) -> Option<HostProblem> {
@@ -210,8 +205,8 @@ impl Inventory {
                 records.filter(|it| config.resources.contains(&it.resource) && it.host == *host);
             its.map(|it| it.has_old_copy).max()
         };
-        let is_in_table = |host: &HostName| self.table_hosts(&config.domu).contains(host);
-        let target = standbys.min_by_key(|host| (was_left(host), !is_in_table(host)))?;
+        let in_table = self.table_hosts(&config.domu).unwrap_or_default();
+        let target = standbys.min_by_key(|host| (was_left(host), !in_table.contains(host)))?;
         let (mut places, mut commands) = (Vec::new(), Vec::new());
         for (name, hosts) in &disks {
             places.push(msg!("{} on {}", name, join(hosts, ", ")));

@@ -25,7 +25,7 @@ mod third_hosts;
 pub(crate) use self::dependent::{Certainty, Dependency, Dependent};
 
 use self::answers::HostReaction;
-use super::hosts::Fleet;
+use super::Fleet;
 use crate::core::drbd::links::{DrbdLink, links};
 use crate::core::drbd::{Replica, ResourceConfig, Role};
 use crate::core::report::advice::Note;

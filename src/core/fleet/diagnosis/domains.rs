@@ -3,7 +3,7 @@
 //! `on` is the domU as one host has it. An *unseen* host has not answered, or was not asked.
 
 use crate::core::drbd::links::DrbdLink;
-use crate::core::fleet::location::Domu;
+use crate::core::fleet::Domu;
 use crate::core::fleet::on_host::{DiskOnHost, DomuDomain, DomuOnHost};
 use crate::core::fleet::problem::{PeerName, Problem};
 use crate::core::report::advice::Note;

@@ -4,8 +4,8 @@
 //! A domU is *in a migration* here if one is in flight, or if one has left a domain such as
 //! `web--incoming`. A wrong Primary is then left to `recover`.
 
+use crate::core::fleet::Domu;
 use crate::core::fleet::diagnosis::other_domu_using_disks;
-use crate::core::fleet::location::Domu;
 use crate::core::fleet::on_host::{DiskOnHost, DiskSharing, DomuOnHost};
 use crate::core::fleet::problem::{PeerName, PrimaryFix, Problem};
 

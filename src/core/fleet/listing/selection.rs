@@ -51,17 +51,17 @@ pub(super) fn domus_with_entry<'a>(
 /// nothing shows that.
 fn has_only_local_disks(domu: &DomuName, indexes: &[InventoryIndex<'_>]) -> bool {
     let configs = Vec::from_iter(indexes.iter().filter_map(|it| it.configs.get(domu)));
-    let is_local = |config: &ConfigSummary| config.all_resources().next().is_none();
     // If the path of a disk does not exist on a host, that host guesses that the disk may lie on a
     // shared resource. For such a config, the guess is the only tie to DRBD.
     let is_guess =
         |config: &ConfigSummary| config.missing_disk.is_some() && config.resources.is_empty();
     // A host that runs the domU does have the disk. If it finds no DRBD below, the guess is wrong.
     let runs_locally = indexes.iter().any(|index| {
-        index.domains.contains_key(domu) && index.configs.get(domu).is_some_and(|it| is_local(it))
+        index.domains.contains_key(domu)
+            && index.configs.get(domu).is_some_and(|it| !it.is_on_drbd())
     });
     !configs.is_empty()
         && configs
             .iter()
-            .all(|config| is_local(config) || (runs_locally && is_guess(config)))
+            .all(|config| !config.is_on_drbd() || (runs_locally && is_guess(config)))
 }

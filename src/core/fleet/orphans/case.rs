@@ -3,9 +3,7 @@
 //! `dead` are the hosts that the failover is for. `start_on` is the host that would start the domU:
 //! its config and the lists that it has received count. If it is `None`, those of this host do.
 
-use crate::core::fleet::domu::Domu;
-use crate::core::fleet::location::Location;
-use crate::core::fleet::on_host::DomuOnHost;
+use crate::core::fleet::{Domu, DomuOnHost, Location};
 use crate::core::placement::{DesiredState, Keeper};
 use crate::core::report::message::Message;
 use crate::core::report::names::HostName;

@@ -5,9 +5,7 @@
 //! An *unseen* host has not answered, or was not asked. Only the lists of such hosts matter: the
 //! others have said themselves what they run.
 
-use crate::core::fleet::domu::Domu;
-use crate::core::fleet::hosts::{AnswerStatus, Fleet};
-use crate::core::fleet::on_host::DomuOnHost;
+use crate::core::fleet::{AnswerStatus, Domu, DomuOnHost, Fleet};
 use crate::core::inventory::Inventory;
 use crate::core::report::names::{DomuName, HostName, add_missing};
 use crate::core::standby::selection::{Selection, SkipReason, select};

@@ -29,9 +29,8 @@ pub(crate) use room::{FreeMemory, RoomPlan, RoomRequest};
 pub use start_host::Orphan;
 
 use self::case::OrphanCase;
-use super::domu::Domu;
-use super::location::Location;
 use super::on_host::{DiskOnHost, DomuOnHost, has_never_run, is_migrated_away_domain};
+use super::{Domu, Location};
 use crate::core::drbd::ResourceConfig;
 use crate::core::drbd::links::DrbdLink;
 use crate::core::placement::Keeper;

@@ -1,8 +1,7 @@
 //! Chooses the host on which an orphan is best started, and says whether its data there may be old.
 
 use crate::core::drbd::{Disk, Peer};
-use crate::core::fleet::domu::Domu;
-use crate::core::fleet::on_host::{DiskOnHost, DomuOnHost};
+use crate::core::fleet::{DiskOnHost, Domu, DomuOnHost};
 use crate::core::inventory::describe_split_disks;
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;

@@ -5,8 +5,7 @@
 //! This file reads those results, and compares the standby's config with the running domU.
 
 use super::guest::RehearsedGuest;
-use crate::core::fleet::failover_risk::FailoverObstacle;
-use crate::core::fleet::on_host::DomuOnHost;
+use crate::core::fleet::{DomuOnHost, FailoverObstacle};
 use crate::core::host_facts::network::{LostUplink, Uplink, lost_uplinks};
 use crate::core::inventory::ConfigSummary;
 use crate::core::inventory::capacity::DomuStartNeeds;

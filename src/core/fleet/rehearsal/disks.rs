@@ -1,8 +1,7 @@
 //! Finds the disks that would stop working on a host when another host dies.
 
 use crate::core::drbd::links::DrbdLink;
-use crate::core::fleet::failover_risk::FailoverObstacle;
-use crate::core::fleet::on_host::DiskOnHost;
+use crate::core::fleet::{DiskOnHost, FailoverObstacle};
 use crate::core::report::advice::Advice;
 use crate::core::report::names::{HostName, join};
 use crate::msg;

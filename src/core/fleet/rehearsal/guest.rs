@@ -5,10 +5,7 @@
 
 use super::disks::lost_quorum;
 use super::hosts::RehearsedHosts;
-use crate::core::fleet::failover_risk::FailoverObstacle;
-use crate::core::fleet::location::Domu;
-use crate::core::fleet::on_host::DomuOnHost;
-use crate::core::fleet::orphans::Orphans;
+use crate::core::fleet::{Domu, DomuOnHost, FailoverObstacle, Orphans};
 use crate::core::report::command::OwnCommand;
 use crate::core::report::names::HostName;
 use crate::msg;

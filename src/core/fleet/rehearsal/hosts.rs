@@ -2,10 +2,7 @@
 
 use crate::core::drbd::links::DrbdLink;
 use crate::core::drbd::{Connection, Disk, Replica, Replication, ResourceConfig, Role};
-use crate::core::fleet::RoomPlan;
-use crate::core::fleet::hosts::{Fleet, HostAnswer};
-use crate::core::fleet::location::Domu;
-use crate::core::fleet::on_host::{DiskOnHost, DomuOnHost};
+use crate::core::fleet::{DiskOnHost, Domu, DomuOnHost, Fleet, HostAnswer, RoomPlan};
 use crate::core::inventory::capacity::{DomuStartNeeds, StartCapacity};
 use crate::core::inventory::{ConfigSummary, Inventory};
 use crate::core::report::advice::Advice;

@@ -28,8 +28,7 @@ mod no_start;
 mod restart;
 
 use super::failover_risk::{FailoverObstacle, FailoverRisk, MemoryShortage};
-use super::hosts::{Fleet, HostAnswer};
-use super::location::{Domu, Location};
+use super::{Domu, Fleet, HostAnswer, Location};
 use crate::core::drbd::links::DrbdLink;
 use crate::core::fleet::{DomuOnHost, RoomPlan};
 use crate::core::report::finding::Finding;

@@ -6,9 +6,7 @@
 
 use super::guest::RehearsedGuest;
 use crate::core::drbd::links::DrbdLink;
-use crate::core::fleet::failover_risk::FailoverObstacle;
-use crate::core::fleet::hosts::AnswerStatus;
-use crate::core::fleet::on_host::{DiskOnHost, DomuOnHost};
+use crate::core::fleet::{AnswerStatus, DiskOnHost, DomuOnHost, FailoverObstacle};
 use crate::core::report::advice::Advice;
 use crate::core::report::command::OwnCommand;
 use crate::core::report::names::HostName;

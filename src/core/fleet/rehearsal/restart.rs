@@ -3,9 +3,7 @@
 
 use super::guest::RehearsedGuest;
 use super::hosts::RehearsedHosts;
-use crate::core::fleet::failover_risk::FailoverObstacle;
-use crate::core::fleet::location::{Domu, Location};
-use crate::core::fleet::on_host::DomuOnHost;
+use crate::core::fleet::{Domu, DomuOnHost, FailoverObstacle, Location};
 use crate::core::inventory::ConfigSummary;
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::finding::Finding;
