@@ -2,7 +2,7 @@
 
 use crate::cli::common::{BadValue, domu, expected, host};
 use crate::cli::xen_migrate::program;
-use crate::core::report::names::{BadName, DomuName, HostName, ResourceName};
+use crate::core::report::names::{BadName, DomuName, HostName, ResourceName, is_made_of};
 use crate::core::report::size::Size;
 use crate::msg;
 use clap::{Args, Subcommand};
@@ -183,8 +183,7 @@ fn group_of_host(word: &str) -> Result<(Option<HostName>, String), BadValue> {
         Some((name, group)) => (Some(host(name)?), group),
         None => (None, word),
     };
-    let is_allowed = |c: char| c.is_ascii_alphanumeric() || "_-.+".contains(c);
-    if group.is_empty() || !group.chars().all(is_allowed) {
+    if group.is_empty() || !is_made_of(group, "_-.+") {
         return Err(BadValue(msg!(
             "only letters, digits and _ - . + are allowed"
         )));

@@ -1,8 +1,7 @@
 //! The command lines of `xen-migrate snapshot` and `rollback`.
 
 use crate::cli::common::{domu, expected};
-use crate::cli::disk::DiskConsent;
-use crate::cli::xen_migrate::program;
+use crate::cli::guests::RootOptions;
 use crate::core::report::names::DomuName;
 use crate::core::report::size::Size;
 use crate::core::stored::guest_snapshot::Label;
@@ -43,10 +42,7 @@ pub struct SnapshotArgs {
     #[arg(long, requires = "label", conflicts_with_all = ["list", "json"])]
     pub delete: bool,
     #[command(flatten)]
-    pub consent: DiskConsent,
-    /// Where xen-migrate is on the other hosts, if not in a usual place
-    #[arg(long, value_name = "FILE", value_parser = program, hide_short_help = true)]
-    pub program: Option<String>,
+    pub how: RootOptions,
     /// Resume the writes that a snapshot holds on this host, when their time is over
     #[arg(long, hide = true)]
     pub watch_hold: bool,
@@ -61,8 +57,5 @@ pub struct RollbackArgs {
     #[arg(value_parser = expected::<Label>)]
     pub label: Option<Label>,
     #[command(flatten)]
-    pub consent: DiskConsent,
-    /// Where xen-migrate is on the other hosts, if not in a usual place
-    #[arg(long, value_name = "FILE", value_parser = program, hide_short_help = true)]
-    pub program: Option<String>,
+    pub how: RootOptions,
 }

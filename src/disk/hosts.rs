@@ -259,12 +259,8 @@ impl<'a> DiskHosts<'a> {
     }
 
     fn replace(&mut self, facts: HostDisks, has_domus: bool) {
-        let Some(known) = self
-            .survey
-            .hosts
-            .iter_mut()
-            .find(|it| it.host == facts.host)
-        else {
+        let mut hosts = self.survey.hosts.iter_mut();
+        let Some(known) = hosts.find(|it| it.host == facts.host) else {
             return;
         };
         let earlier = mem::replace(known, facts);

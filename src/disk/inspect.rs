@@ -205,11 +205,11 @@ pub(super) fn device_size(system: &dyn System, minor: &str) -> Option<Size> {
 fn bitmap_slots(system: &dyn System, host: &HostDisks) -> Option<BTreeMap<String, BitmapSlots>> {
     let with_slots = |volume: &ConfiguredVolume| {
         let device = *host.device_sizes.get(&volume.minor)?;
-        let size = host.volume(&VolumeName::of_path(&volume.disk)?)?.size;
+        let size = host.volume_at(&volume.disk)?.size;
         let superblock = image::read_superblock(system, &volume.disk, size).ok()??;
         Some((volume.disk.clone(), superblock.slots(device)?))
     };
-    let volumes = host.configured.iter().flat_map(|it| &it.volumes);
+    let volumes = host.configured_volumes();
     (host.version == Some(DrbdVersion::V9)).then(|| volumes.filter_map(with_slots).collect())
 }
 
@@ -251,15 +251,12 @@ fn add_files(system: &dyn System, host: &mut HostDisks) -> Result<(), Message> {
 fn add_metadata(system: &dyn System, host: &mut HostDisks) {
     for configured in host.configured.clone() {
         let resource = configured.resource;
-        let in_kernel = host
-            .replica(&resource)
-            .map_or(Vec::new(), |it| it.volumes.clone());
+        let in_kernel = host.kernel_volumes(&resource).to_vec();
         let is_unused = |volume: &&ConfiguredVolume| {
             in_kernel
                 .iter()
                 .all(|it| it.number != volume.number || it.disk.is_lost())
-                && VolumeName::of_path(&volume.disk)
-                    .is_some_and(|name| host.volume(&name).is_some())
+                && host.volume_at(&volume.disk).is_some()
         };
         let mut unused = configured.volumes.iter().filter(is_unused);
         if unused.any(|volume| may_have_metadata(system, host.version, volume)) {
@@ -335,17 +332,11 @@ fn add_domus(
         host.data_of_disks = Some(data_of_disks(system, &state.drbd, host));
     }
     host.configs = state.all_configs(system).to_vec();
-    host.kept_domus
-        .extend(state.table.entries.iter().map(|it| it.domu.clone()));
-    host.kept_domus.extend(
-        state
-            .state_file
-            .state_entries
-            .iter()
-            .map(|it| it.domu.clone()),
-    );
-    host.kept_domus
-        .extend(state.takeovers_in_force(system).keys().cloned());
+    let kept = &mut host.kept_domus;
+    kept.extend(state.table.entries.iter().map(|it| it.domu.clone()));
+    let state_entries = state.state_file.state_entries.iter();
+    kept.extend(state_entries.map(|it| it.domu.clone()));
+    kept.extend(state.takeovers_in_force(system).keys().cloned());
     for disk in state
         .domains_with_disks(system)
         .flat_map(|(_, disks)| disks)

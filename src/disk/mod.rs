@@ -31,6 +31,7 @@ mod work;
 use crate::cli::disk::{DiskAddArgs, DiskArgs, DiskConsent, DiskVerb};
 use crate::core::disk::plan::{self, DiskPlan};
 use crate::core::disk::request::DiskRequest;
+use crate::core::report::advice::Note;
 use crate::core::report::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::report::message::ToMessage;
 use crate::core::report::names::HostName;
@@ -68,11 +69,9 @@ fn change(context: Context<'_>, args: &DiskArgs, verb: &DiskVerb) -> CommandResu
     };
     let consent = request::consent(verb);
     search.run(context, &command, |hosts| match verb {
-        DiskVerb::Add(
-            add @ DiskAddArgs {
-                domu: Some(domu), ..
-            },
-        ) => guests::add_disk::run(hosts, add, domu, &command),
+        DiskVerb::Add(add) if let Some(domu) = &add.domu => {
+            guests::add_disk::run(hosts, add, domu, &command)
+        }
         DiskVerb::Cancel { which, .. } => take_out::cancel(hosts, which.0.as_ref(), consent),
         DiskVerb::Remove { name, .. } => take_out::remove(hosts, name, consent),
         _ => do_jobs(hosts, verb, consent),
@@ -173,6 +172,10 @@ fn other_command(host: &HostName, command: &str) -> Failure {
 
 fn refused(why: impl ToMessage) -> Failure {
     Failure::new(Exit::Refused, why)
+}
+
+fn as_failure(why: Note) -> Failure {
+    Failure::of_note(Exit::Failed, why)
 }
 
 fn unchanged(failure: Failure) -> Failure {

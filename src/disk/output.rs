@@ -2,16 +2,16 @@
 
 use super::steps::COPIES_FOLDER;
 use crate::core::disk::alike::remarks;
-use crate::core::disk::domus::{DomuPreview, disks_left_to_move, preview, without_config_on};
+use crate::core::disk::domus::{disks_left_to_move, preview, without_config_on};
 use crate::core::disk::edit::FileChange;
-use crate::core::disk::job::{DiskJob, DiskStep, DiskTask, DiskWork, Relocation};
+use crate::core::disk::job::{DiskJob, DiskStep, DiskWork, Relocation};
 use crate::core::disk::left_volumes::{LeftVolume, LeftVolumes};
 use crate::core::disk::overlap::Overlap;
 use crate::core::disk::plan::{DiskPlan, PlannedJob};
+use crate::core::disk::relocate::Move;
 use crate::core::disk::snapshots::{effect_of_leaving, with_resource};
 use crate::core::disk::survey::Survey;
 use crate::core::drbd::Replica;
-use crate::core::lifecycle::events::replica_move::MoveWrite;
 use crate::core::report::advice::Advice;
 use crate::core::report::command::OwnCommand;
 use crate::core::report::message::{Message, ToMessage};
@@ -37,16 +37,13 @@ pub(super) fn print_plan(context: Context<'_>, plan: &DiskPlan, survey: &Survey)
             ));
         }
         print_volumes(context, planned, survey);
-        for remark in remarks(job, survey) {
-            context.out(msg!("  {}", remark));
-        }
         for line in effect_on_snapshots(job, survey) {
             context.out(msg!("  {}", line));
         }
         print_files(context, &planned.file_changes);
         if let DiskWork::Move(relocation) = &job.work {
-            for domu in preview(job, relocation, &moved, survey) {
-                for line in lines_about_domu(&domu, &relocation.from.host) {
+            for domu in &job.domus {
+                for line in preview(domu, Move::new(job, relocation, survey), &moved) {
                     if !said_of_domus.contains(&line) {
                         context.out(msg!("  {}", line));
                         said_of_domus.push(line);
@@ -108,9 +105,6 @@ pub(super) fn print_new_disks(context: Context<'_>, plan: &DiskPlan, survey: &Su
     }
     for planned in &plan.jobs {
         print_volumes(context, planned, survey);
-        for remark in remarks(&planned.job, survey) {
-            context.out(msg!("  {}", remark));
-        }
     }
     warn_of_unseen_hosts(context, plan);
 }
@@ -149,48 +143,6 @@ fn effect_on_quorum(job: &DiskJob, survey: &Survey) -> Message {
     msg!("Two replicas remain, which is too few for a quorum.")
 }
 
-pub(super) fn line_about_config((host, step): &DiskTask) -> Option<Message> {
-    match step {
-        DiskStep::WriteRecord(_, MoveWrite::SetAside(path)) => {
-            Some(msg!("{}: remove {}", host, path))
-        }
-        DiskStep::WriteRecord(_, MoveWrite::Config { path, replaces, .. }) => {
-            Some(match replaces {
-                Some(old) => msg!("{}: move {} to {}", host, old, path),
-                None => msg!("{}: create {}", host, path),
-            })
-        }
-        _ => None,
-    }
-}
-
-fn lines_about_domu(preview: &DomuPreview<'_>, from: &HostName) -> Vec<Message> {
-    let domu = preview.domu;
-    let mut lines = Vec::new();
-    match (&preview.tasks, preview.new_home) {
-        (Err(why), _) => lines.push(msg!("Warning: {}", why.to_message())),
-        (Ok(_), Some(home)) => lines.push(msg!("{} becomes the home of {}.", home, domu)),
-        (Ok(_), None) => {}
-    }
-    if preview.is_superseded {
-        lines.push(msg!("Warning: the other hosts have {} on other disks, so no host takes over the config on {}.", domu, from));
-    }
-    for task @ (host, step) in preview.tasks.iter().flatten() {
-        match step {
-            DiskStep::WriteTable(_) if host == from => {
-                lines.push(msg!("{}: remove the entry of {}", host, domu))
-            }
-            DiskStep::WriteTable(_) => lines.push(msg!("{}: add the entry of {}", host, domu)),
-            _ => lines.extend(line_about_config(task)),
-        }
-    }
-    if !preview.disks_left.is_empty() {
-        let left = join(&preview.disks_left, ", ");
-        lines.push(msg!("These disks of {} stay on {}: {}", domu, from, left));
-    }
-    lines
-}
-
 fn print_risks_of_growing(context: Context<'_>, job: &DiskJob, size: Size, survey: &Survey) {
     let resource = &job.resource;
     if !survey.is_in_use(job) {
@@ -203,9 +155,7 @@ fn print_risks_of_growing(context: Context<'_>, job: &DiskJob, size: Size, surve
         }
     }
     let is_needed = size_of_first_volume(job, survey) < Some(size);
-    let mut replicas = survey
-        .answering(&job.sites)
-        .filter_map(|it| it.replica(resource));
+    let mut replicas = survey.replicas(&job.sites, resource);
     if replicas.any(Replica::is_resync_target) {
         let what = msg!(
             "A resync of {} is running. Until it has ended, the standby cannot take over.",
@@ -255,30 +205,22 @@ fn headline(job: &DiskJob, survey: &Survey) -> Message {
             }
             None => msg!("Grow {} to {}:", resource, size),
         },
-        DiskWork::Move(Relocation {
-            from,
-            is_cleanup: true,
-            ..
-        }) => {
-            msg!(
-                "Take the old copy of {} on {} out of DRBD:",
-                resource,
-                from.host
-            )
-        }
+        DiskWork::Move(it) if it.is_cleanup => msg!(
+            "Take the old copy of {} on {} out of DRBD:",
+            resource,
+            it.from.host
+        ),
         DiskWork::Move(it) if it.is_reduction() => msg!(
             "Give up the replica of {} on {}, since no other host can take it:",
             resource,
             it.from.host
         ),
-        DiskWork::Move(Relocation { from, to, .. }) if survey.find(&from.host).is_none() => {
-            msg!(
-                "Replace the replica of {} on {}, which does not answer, by one on {}:",
-                resource,
-                from.host,
-                to
-            )
-        }
+        DiskWork::Move(it) if survey.find(&it.from.host).is_none() => msg!(
+            "Replace the replica of {} on {}, which does not answer, by one on {}:",
+            resource,
+            it.from.host,
+            it.to
+        ),
         DiskWork::Move(Relocation { from, to, .. }) => msg!(
             "Move the replica of {} from {} to {}:",
             resource,
@@ -292,27 +234,38 @@ fn headline(job: &DiskJob, survey: &Survey) -> Message {
 
 fn print_volumes(context: Context<'_>, planned: &PlannedJob, survey: &Survey) {
     for (host, step) in &planned.volume_tasks {
-        context.out(match step {
-            DiskStep::CreateVolume(name, size) => {
-                msg!("  {}: create the volume {} with {}", host, name, size)
-            }
-            DiskStep::ExtendVolume(name, size) => {
-                let volume = survey.find(host).and_then(|it| it.volume(name));
-                let more = Size(size.0.saturating_sub(volume.map_or(0, |it| it.size.0)));
-                msg!(
-                    "  {}: extend the volume {} by {} to {}",
-                    host,
-                    name,
-                    more,
-                    size
-                )
-            }
-            DiskStep::LeaveBehind(name) => {
-                msg!("  {}: keep the old {} under another name", host, name)
-            }
-            _ => continue,
-        });
+        print_volume_step(context, host, step, survey);
     }
+    for remark in remarks(&planned.job, survey) {
+        context.out(msg!("  {}", remark));
+    }
+}
+
+pub(super) fn print_volume_step(
+    context: Context<'_>,
+    host: &HostName,
+    step: &DiskStep,
+    survey: &Survey,
+) {
+    context.out(match step {
+        DiskStep::CreateVolume(name, size) => {
+            msg!("  {}: create the volume {} with {}", host, name, size)
+        }
+        DiskStep::ExtendVolume(name, size) => {
+            let volume = survey.find(host).and_then(|it| it.volume(name));
+            let more = Size(size.0.saturating_sub(volume.map_or(0, |it| it.size.0)));
+            msg!(
+                "  {}: extend the volume {} by {} to {}",
+                host,
+                name,
+                more,
+                size
+            )
+        }
+        DiskStep::LeaveBehind(name) => msg!("  {}: keep the old {} under another name", host, name),
+        DiskStep::DeleteVolume(name) => msg!("  {}: delete the volume {}", host, name),
+        _ => return,
+    });
 }
 
 /// A change that is the same on several hosts is shown once.
@@ -355,7 +308,7 @@ pub(super) fn print_result(context: Context<'_>, job: &DiskJob, survey: &Survey)
         ));
     }
     let mut good = Vec::from_iter(survey.answering(&job.sites));
-    good.retain(|host| host.replica(resource).is_some_and(|it| it.is_up_to_date()));
+    good.retain(|host| host.is_up_to_date(resource));
     context.out(msg!(
         "{} is UpToDate on {}.",
         resource,
@@ -417,7 +370,7 @@ pub(super) fn print_what_is_left(context: Context<'_>, plan: &DiskPlan, survey: 
 fn notes_after_move(job: &DiskJob, relocation: &Relocation, survey: &Survey) -> Vec<Message> {
     let from = &relocation.from.host;
     let to = &job.site(&relocation.to).unwrap_or(&job.sites[0]).host;
-    let mut notes = Vec::new();
+    let (old, mut notes) = (survey.find(from), Vec::new());
     let is_set_up = missing_setup(job, survey).is_none() && !relocation.is_cleanup;
     let disks_left = |domu: &DomuName| {
         let staying = survey.answering(job.staying_sites());
@@ -442,19 +395,13 @@ fn notes_after_move(job: &DiskJob, relocation: &Relocation, survey: &Survey) -> 
                 to,
                 join(left, ", ")
             ));
-        } else if survey
-            .find(from)
-            .is_some_and(|host| host.kept_domus.contains(domu))
-        {
+        } else if old.is_some_and(|host| host.kept_domus.contains(domu)) {
             notes.push(msg!("{} belongs on {}. Give it another home.", domu, from));
-        } else if let Some(host) = survey.find(from) {
-            let layout = survey.find(to).and_then(|it| it.own_layout(&job.resource));
+        } else if let Some(host) = old {
+            let layout = survey.layout_on(to, &job.resource);
             let has_other_config = layout.is_some_and(|it| !survey.configs_on(it).is_empty());
-            let configs = host.configs.iter().filter(|config| config.domu == *domu);
-            for path in configs
-                .flat_map(|it| it.files())
-                .filter(|path| path.starts_with("/etc/"))
-            {
+            let files = host.configs_of(domu).flat_map(|it| it.files());
+            for path in files.filter(|path| path.starts_with("/etc/")) {
                 notes.push(if has_other_config {
                     msg!(
                         "{} can no longer run on {}. Remove {} there.",
@@ -474,7 +421,7 @@ fn notes_after_move(job: &DiskJob, relocation: &Relocation, survey: &Survey) -> 
             }
         }
     }
-    for host in job.hosts().iter().filter(|it| survey.find(it).is_none()) {
+    for host in survey.absent_hosts(job) {
         notes.push(Advice::If(msg!("{} is up again", host), job.command.clone()).to_message());
     }
     notes

@@ -65,11 +65,9 @@ fn distinct_names(hosts: Vec<HostName>) -> CommandResult<Vec<HostName>> {
 
 /// The command as it can be typed again on any host.
 pub(super) fn command_line(verb: &DiskVerb, us: &HostName) -> String {
-    let word_of = |which: &DiskArgument| {
-        which
-            .0
-            .as_ref()
-            .map_or("ALL".to_string(), ToString::to_string)
+    let word_of = |which: &DiskArgument| match &which.0 {
+        Some(name) => name.to_string(),
+        None => "ALL".to_string(),
     };
     let words = match verb {
         DiskVerb::Add(add) => {
@@ -79,11 +77,9 @@ pub(super) fn command_line(verb: &DiskVerb, us: &HostName) -> String {
                 Some(domu) => format!(" --for {domu}"),
                 None => format!(" --on {}", join(with_image_first(add, us), ",")),
             };
-            words.extend(
-                add.image
-                    .iter()
-                    .map(|path| format!(" --image {}", quoted(path))),
-            );
+            if let Some(path) = &add.image {
+                words += &format!(" --image {}", quoted(path));
+            }
             words
         }
         DiskVerb::Grow { name, size, .. } => match size {
@@ -137,6 +133,7 @@ pub(super) fn choices_of(place: &ReplicaPlace) -> Choices {
 /// For the commands that become jobs.
 pub(super) fn read(verb: &DiskVerb, hosts: &DiskHosts<'_>) -> CommandResult<DiskRequest> {
     check_named_hosts(verb, hosts)?;
+    let (survey, mut disks) = (&hosts.survey, Vec::new());
     let (mut resource, wish) = match verb.clone() {
         DiskVerb::Add(add) => (Some(add.name.clone()), wish_to_add(&add, hosts)?),
         DiskVerb::Grow { name, size, .. } => match size {
@@ -145,11 +142,15 @@ pub(super) fn read(verb: &DiskVerb, hosts: &DiskHosts<'_>) -> CommandResult<Disk
         },
         DiskVerb::Move {
             which,
+            only_disk,
             from,
             to,
             accept_old_data: accepts_old_data,
             ..
         } => {
+            if let Some(name) = which.0.as_ref().filter(|_| !only_disk) {
+                disks = survey.disks_to_move(name, &from);
+            }
             let wish = DiskWish::Move {
                 from,
                 to,
@@ -157,25 +158,19 @@ pub(super) fn read(verb: &DiskVerb, hosts: &DiskHosts<'_>) -> CommandResult<Disk
             };
             (which.0, wish)
         }
-        DiskVerb::Rebuild { which, on, .. } => (which.0, DiskWish::Rebuild(on)),
+        DiskVerb::Rebuild { which, on, .. } => {
+            if let Some(name) = &which.0 {
+                disks = survey.disks_to_rebuild(name);
+            }
+            (which.0, DiskWish::Rebuild(on))
+        }
         DiskVerb::Cancel { .. } | DiskVerb::Remove { .. } => {
             return Err(refused(DiskAnswer::unexpected()));
         }
     };
     let mut disks_of_domu = None;
-    if let Some(name) = &resource {
-        let disks = match verb {
-            DiskVerb::Move {
-                from,
-                only_disk: false,
-                ..
-            } => hosts.survey.disks_to_move(name, from),
-            DiskVerb::Rebuild { .. } => hosts.survey.disks_to_rebuild(name),
-            _ => Vec::new(),
-        };
-        if !disks.is_empty() && disks != [name.clone()] {
-            (resource, disks_of_domu) = (None, Some(disks));
-        }
+    if !disks.is_empty() && disks != resource.as_slice() {
+        (resource, disks_of_domu) = (None, Some(disks));
     }
     Ok(DiskRequest {
         resource,
@@ -219,8 +214,7 @@ pub(super) fn named_host<'a>(host: &HostName, survey: &'a Survey) -> CommandResu
 
 fn wish_to_add(add: &DiskAddArgs, hosts: &DiskHosts<'_>) -> CommandResult<DiskWish> {
     // An unfinished job has chosen the host of the image already.
-    let jobs = hosts.survey.jobs();
-    let begun = jobs.iter().find(|job| job.resource == add.name);
+    let begun = hosts.survey.jobs_on(&add.name).next();
     let first = begun.and_then(|job| job.sites.first());
     let on = with_image_first(add, first.map_or(hosts.us(), |site| &site.host));
     let mut disk = AddedDisk {

@@ -79,9 +79,7 @@ impl DiskOrder {
     pub(super) fn can_be_repeated(&self) -> bool {
         match self {
             DiskOrder::Inspect { .. } | DiskOrder::SendLists => true,
-            DiskOrder::Steps(_, steps) => {
-                steps.iter().all(|it| matches!(it, DiskStep::Fill { .. }))
-            }
+            DiskOrder::Steps(_, steps) => steps.iter().all(|it| matches!(it, DiskStep::Fill(_))),
             _ => false,
         }
     }

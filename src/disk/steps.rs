@@ -9,7 +9,7 @@ use super::inspect::{
 use super::{fill, lvm, old_hosts, resync_rate, verify};
 use crate::core::config::plain_text::FileText;
 use crate::core::disk::edit::FileChange;
-use crate::core::disk::job::{DiskImage, DiskJob, DiskStep, DiskWork};
+use crate::core::disk::job::{DiskImage, DiskJob, DiskStep, DiskWork, Fill};
 use crate::core::disk::overlap::Overlap;
 use crate::core::disk::survey::busy_domu;
 use crate::core::drbd::layout::ConfLayout;
@@ -44,27 +44,19 @@ pub(super) fn perform(system: &dyn System, job: &DiskJob, step: &DiskStep) -> Re
     let us = hostname::host(system)?;
     let own_volume = job.site(&us).and_then(|site| site.volumes.first());
     let minor = own_volume.map_or(String::new(), |it| it.minor.to_string());
-    let here = JobOnHost { system, job, us };
+    let here = JobOnHost {
+        system,
+        job,
+        us,
+        minor,
+    };
     match step {
         DiskStep::CreateVolume(..) => {
             fill::forget(system, job)?;
             here.take_space(step)
         }
-        DiskStep::Fill {
-            volume,
-            image,
-            offset,
-            length,
-        } => {
-            let new_volume = volume.temporary(job.id).path();
-            match (&job.work, job.image().filter(|_| image.is_some())) {
-                (DiskWork::Grow(_), _) => here.zero_added_space(volume, *offset, *length)?,
-                (_, None) => here.filler(&new_volume, *offset, *length).zero()?,
-                (_, Some(image)) if job.guest_disk().is_some() => {
-                    here.copy_through_drbd(image, &minor, *offset, *length)?
-                }
-                (_, Some(image)) => here.filler(&new_volume, *offset, *length).copy(image)?,
-            }
+        DiskStep::Fill(fill) => {
+            here.fill(fill)?;
             fill::note_done(system, job, step)
         }
         DiskStep::CompleteVolume { volume, minor } => here.complete_volume(volume, *minor),
@@ -102,22 +94,23 @@ pub(super) fn perform(system: &dyn System, job: &DiskJob, step: &DiskStep) -> Re
         DiskStep::Leave(change) => here.leave(change.as_ref()),
         DiskStep::DropPeer(peer) => {
             old_hosts::remember(system, job, true)?;
+            let connection = format!("{}:{peer}", job.resource);
             match drbd::major_version(system)? {
-                Some(DrbdVersion::V9) => here.run(
-                    "drbdadm",
-                    &["del-peer", &format!("{}:{peer}", job.resource)],
-                ),
-                _ => here.run("drbdadm", &["disconnect", job.resource.as_str()]),
+                Some(DrbdVersion::V9) => here.run("drbdadm", &["del-peer", &connection]),
+                _ => here.drbdadm(&["disconnect"]),
             }
         }
-        DiskStep::Adjust => here.run("drbdadm", &["adjust", job.resource.as_str()]),
+        DiskStep::Adjust => here.drbdadm(&["adjust"]),
         DiskStep::DeclareEqual => {
             here.check_all_disks_are_new()?;
-            here.run("drbdsetup", &["new-current-uuid", &minor, "--clear-bitmap"])
+            here.run(
+                "drbdsetup",
+                &["new-current-uuid", &here.minor, "--clear-bitmap"],
+            )
         }
         DiskStep::DeclareSource => {
             here.check_all_disks_are_new()?;
-            here.as_primary(&["primary", "--force", job.resource.as_str()], || Ok(()))
+            here.as_primary(&["primary", "--force"], || Ok(()))
         }
         DiskStep::NoteMetadata => {
             // The new note is no sign of an attach, and must not hide one.
@@ -125,7 +118,7 @@ pub(super) fn perform(system: &dyn System, job: &DiskJob, step: &DiskStep) -> Re
             if is_owed {
                 verify::watch(system, job, true)?;
             }
-            here.run("drbdsetup", &["check-resize", &minor])?;
+            here.run("drbdsetup", &["check-resize", &here.minor])?;
             verify::watch_again(system, job, is_owed)
         }
         DiskStep::ExtendVolume(..) => {
@@ -134,16 +127,13 @@ pub(super) fn perform(system: &dyn System, job: &DiskJob, step: &DiskStep) -> Re
         }
         DiskStep::FindMetadata => {
             verify::watch(system, job, true)?;
-            here.run("drbdadm", &["check-resize", job.resource.as_str()])
+            here.drbdadm(&["check-resize"])
         }
-        DiskStep::HoldSize => here.hold_size(&minor),
-        DiskStep::ResizeZeroed => here.resize(&minor, &["--assume-clean"], true),
-        DiskStep::Resize => here.resize(&minor, &[], true),
+        DiskStep::HoldSize => here.hold_size(),
+        DiskStep::ResizeZeroed => here.resize(&["--assume-clean"], true),
+        DiskStep::Resize => here.resize(&[], true),
         // Otherwise DRBD goes on where an earlier verify was cut short.
-        DiskStep::Verify => here.run(
-            "drbdadm",
-            &["verify", "--setup-option=--start=0", job.resource.as_str()],
-        ),
+        DiskStep::Verify => here.drbdadm(&["verify", "--setup-option=--start=0"]),
         DiskStep::NoteVerified => verify::watch_again(system, job, false),
         DiskStep::RaiseResyncRate => resync_rate::raise(system, job),
         DiskStep::Demote => here.demote(),
@@ -159,11 +149,18 @@ struct JobOnHost<'a> {
     system: &'a dyn System,
     job: &'a DiskJob,
     us: HostName,
+    /// Of the first volume. It is empty unless the job has a site here.
+    minor: String,
 }
 
 impl JobOnHost<'_> {
     fn run(&self, program: &str, words: &[&str]) -> Result<(), Message> {
         change(self.system, self.job, program, words)
+    }
+
+    /// The resource of the job comes after the words.
+    fn drbdadm(&self, words: &[&str]) -> Result<(), Message> {
+        self.run("drbdadm", &[words, &[self.job.resource.as_str()]].concat())
     }
 
     fn take_space(&self, step: &DiskStep) -> Result<(), Message> {
@@ -179,6 +176,17 @@ impl JobOnHost<'_> {
         Ok(replica.unwrap_or_else(|| Replica::unknown(&self.job.resource)))
     }
 
+    fn fill(&self, fill: &Fill) -> Result<(), Message> {
+        let new_volume = fill.volume.temporary(self.job.id).path();
+        let filler = self.filler(&new_volume, fill.offset, fill.length);
+        match self.job.image().filter(|_| fill.image.is_some()) {
+            _ if matches!(self.job.work, DiskWork::Grow(_)) => self.zero_added_space(fill),
+            None => filler.zero(),
+            Some(image) if self.job.guest_disk().is_some() => self.copy_through_drbd(image, fill),
+            Some(image) => filler.copy(image),
+        }
+    }
+
     fn filler<'a>(&'a self, device: &'a str, offset: u64, length: u64) -> Filler<'a> {
         Filler {
             system: self.system,
@@ -190,13 +198,7 @@ impl JobOnHost<'_> {
     }
 
     /// The disk stays Primary for the next part. The mark leads to its demotion afterwards.
-    fn copy_through_drbd(
-        &self,
-        image: &DiskImage,
-        minor: &str,
-        offset: u64,
-        length: u64,
-    ) -> Result<(), Message> {
+    fn copy_through_drbd(&self, image: &DiskImage, fill: &Fill) -> Result<(), Message> {
         let mark = promotion_mark(&self.job.resource);
         if !exists(self.system, &mark) {
             let replica = self.replica()?;
@@ -204,37 +206,32 @@ impl JobOnHost<'_> {
                 return Err(has_changed(&replica));
             }
             write(self.system, &mark, b"")?;
-            self.run("drbdadm", &["primary", self.job.resource.as_str()])?;
+            self.drbdadm(&["primary"])?;
         }
-        self.filler(&format!("/dev/drbd{minor}"), offset, length)
-            .copy(image)?;
-        if offset + length == image.size.0 {
+        let device = format!("/dev/drbd{}", self.minor);
+        self.filler(&device, fill.offset, fill.length).copy(image)?;
+        if fill.end() == image.size.0 {
             fill::check_image_is_unchanged(self.system, image)?;
         }
         Ok(())
     }
 
-    fn zero_added_space(
-        &self,
-        volume: &VolumeName,
-        offset: u64,
-        length: u64,
-    ) -> Result<(), Message> {
+    fn zero_added_space(&self, fill: &Fill) -> Result<(), Message> {
         let unused_space = || {
             let in_kernel = read_kernel(self.system).unwrap_or_default();
             let space = added_space(self.system, self.job, &self.us, &in_kernel);
-            space.filter(|it| it.data.start <= offset && offset + length <= it.data.end)
+            space.filter(|it| it.data.start <= fill.offset && fill.end() <= it.data.end)
         };
         let Some(AddedSpace { data, bitmap }) = unused_space() else {
             return Err(has_changed(&self.replica()?));
         };
-        let zero = |offset, length| self.filler(&volume.path(), offset, length).zero();
+        let zero = |offset, length| self.filler(&fill.volume.path(), offset, length).zero();
         let mut written = Ok(());
         // It goes with the last part, so it needs no step of its own.
-        if offset + length == data.end && !bitmap.is_empty() {
+        if fill.end() == data.end && !bitmap.is_empty() {
             written = zero(bitmap.start, bitmap.end - bitmap.start);
         }
-        written = written.and_then(|()| zero(offset, length));
+        written = written.and_then(|()| zero(fill.offset, fill.length));
         // The device has grown meanwhile, so the zeros may have crossed its resync.
         if unused_space().is_none() {
             verify::watch(self.system, self.job, true)?;
@@ -256,11 +253,8 @@ impl JobOnHost<'_> {
         }
         let new = volume.temporary(self.job.id);
         let version = drbd::major_version(self.system)?;
-        let (minor, path, peers) = (
-            own_minor.to_string(),
-            new.path(),
-            self.job.bitmap_slots().to_string(),
-        );
+        let (minor, path) = (own_minor.to_string(), new.path());
+        let peers = self.job.bitmap_slots().to_string();
         // The checks fail for an image whose size they cannot tell, such as a volume of LVM.
         let mut words = vec![
             "--force",
@@ -342,16 +336,12 @@ impl JobOnHost<'_> {
     /// Takes the change back unless `drbdadm` reads it as it was meant.
     fn write_conf(&self, change: &FileChange) -> Result<(), Message> {
         self.write_file(change)?;
-        let checked = self.check_conf();
+        let checked = read_drbd(self.system, &self.us)
+            .and_then(|(_, conf)| check_is_as_meant(self.job, &self.us, &conf));
         if checked.is_err() {
             write(self.system, &change.path, &change.before.to_bytes())?;
         }
         checked.map_err(|why| msg!("the change to {} was taken back: {}", change.path, why))
-    }
-
-    fn check_conf(&self) -> Result<(), Message> {
-        let (_, conf) = read_drbd(self.system, &self.us)?;
-        check_is_as_meant(self.job, &self.us, &conf)
     }
 
     /// Frees the slot and the vote that a peer has in the metadata. drbd.conf must still have it.
@@ -396,7 +386,7 @@ impl JobOnHost<'_> {
             // A peer without a disk cannot leave as Outdated. The Primary's handler asks it, and
             // needs the file for the answer.
             if replica.peer_is_primary() && replica.volumes.iter().any(|it| it.disk.is_lost()) {
-                return self.run("drbdadm", &["disconnect", self.job.resource.as_str()]);
+                return self.drbdadm(&["disconnect"]);
             }
             self.write_conf(change)?;
         }
@@ -421,21 +411,20 @@ impl JobOnHost<'_> {
 
     /// DRBD 9 drops a resize that changes no size (`change_cluster_wide_device_size`). So it gets
     /// one block more. To shrink it again would shut out a peer that is lost in between.
-    fn hold_size(&self, minor: &str) -> Result<(), Message> {
-        let Some(size) = device_size(self.system, minor) else {
+    fn hold_size(&self) -> Result<(), Message> {
+        let Some(size) = device_size(self.system, &self.minor) else {
             return Err(has_changed(&self.replica()?));
         };
         let replica = self.replica()?;
         if drbd::major_version(self.system)? != Some(DrbdVersion::V9) {
-            self.resize(minor, &[&size_option(size.0)], false)?;
+            self.resize(&[&size_option(size.0)], false)?;
         } else if replica.role == Role::Primary {
-            self.add_zeroed_block(minor, size)?;
+            self.add_zeroed_block(size)?;
         } else if replica.peer_is_primary() {
             // We cannot write beside a Primary without a disk, so DRBD has to copy the block.
-            self.resize(minor, &[&size_option(size.0 + BLOCK)], true)?;
+            self.resize(&[&size_option(size.0 + BLOCK)], true)?;
         } else {
-            let promotion = ["primary", self.job.resource.as_str()];
-            self.as_primary(&promotion, || self.add_zeroed_block(minor, size))?;
+            self.as_primary(&["primary"], || self.add_zeroed_block(size))?;
         }
         // The peers follow a moment later.
         self.system.sleep_uninterrupted(Duration::from_secs(2));
@@ -445,15 +434,15 @@ impl JobOnHost<'_> {
     /// A resync of one block can hang, because its target may end before its source begins. So the
     /// block is written through DRBD, at once. Later the guest may use it, so only a verify can
     /// make up for an interruption.
-    fn add_zeroed_block(&self, minor: &str, size: Size) -> Result<(), Message> {
+    fn add_zeroed_block(&self, size: Size) -> Result<(), Message> {
         let is_owed = verify::is_owed(self.system, self.job);
         verify::watch(self.system, self.job, true)?;
         let limit = size_option(size.0 + BLOCK);
         let timeout = self.system.clock() + TIME_LIMIT;
-        let resized = self.resize(minor, &[&limit, "--assume-clean"], true);
-        if device_size(self.system, minor) == Some(Size(size.0 + BLOCK)) {
-            self.filler(&format!("/dev/drbd{minor}"), size.0, BLOCK)
-                .write_zeros()?;
+        let resized = self.resize(&[&limit, "--assume-clean"], true);
+        if device_size(self.system, &self.minor) == Some(Size(size.0 + BLOCK)) {
+            let device = format!("/dev/drbd{}", self.minor);
+            self.filler(&device, size.0, BLOCK).write_zeros()?;
         } else if resized.is_ok() || self.system.clock() >= timeout {
             // DRBD has not refused, so the block may still come, unwritten.
             return resized;
@@ -463,12 +452,15 @@ impl JobOnHost<'_> {
     }
 
     /// `drbdadm resize` would give up after five seconds. DRBD 8.4 resizes only with a Primary.
-    fn resize(&self, minor: &str, options: &[&str], grows: bool) -> Result<(), Message> {
-        let before = device_size(self.system, minor);
+    fn resize(&self, options: &[&str], grows: bool) -> Result<(), Message> {
+        let before = device_size(self.system, &self.minor);
         let resize = || {
-            self.run("drbdsetup", &[&["resize", minor], options].concat())?;
+            self.run(
+                "drbdsetup",
+                &[&["resize", self.minor.as_str()], options].concat(),
+            )?;
             if grows {
-                self.await_other_size(minor, before);
+                self.await_other_size(before);
             }
             Ok(())
         };
@@ -479,7 +471,7 @@ impl JobOnHost<'_> {
         } else if has_primary || drbd::major_version(self.system)? == Some(DrbdVersion::V9) {
             resize()
         } else {
-            self.as_primary(&["primary", self.job.resource.as_str()], || {
+            self.as_primary(&["primary"], || {
                 resize()?;
                 // The roles choose the source of the resync only now. After an earlier demotion,
                 // each host could wait for the other's data.
@@ -490,9 +482,9 @@ impl JobOnHost<'_> {
     }
 
     /// The new size comes only when the peer has rewritten its bitmap, which is 32 MiB for each TiB.
-    fn await_other_size(&self, minor: &str, before: Option<Size>) {
+    fn await_other_size(&self, before: Option<Size>) {
         let poll = Poll::new(self.system, TIME_LIMIT / 2, Duration::from_secs(1));
-        poll.wait_while(|| device_size(self.system, minor) == before);
+        poll.wait_while(|| device_size(self.system, &self.minor) == before);
     }
 
     fn as_primary(
@@ -501,7 +493,7 @@ impl JobOnHost<'_> {
         work: impl Fn() -> Result<(), Message>,
     ) -> Result<(), Message> {
         write(self.system, &promotion_mark(&self.job.resource), b"")?;
-        let done = self.run("drbdadm", promotion).and_then(|()| work());
+        let done = self.drbdadm(promotion).and_then(|()| work());
         done.and(self.demote())
     }
 

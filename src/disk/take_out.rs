@@ -4,7 +4,8 @@ use super::hosts::DiskHosts;
 use super::serve::DiskOrder;
 use super::{dry_run, output, unchanged};
 use crate::cli::disk::DiskConsent;
-use crate::core::disk::job::{DiskJob, DiskStep, DiskTask};
+use crate::core::disk::domus::line_about_config;
+use crate::core::disk::job::{DiskJob, DiskTask};
 use crate::core::disk::left_volumes::LeftVolumes;
 use crate::core::disk::plan::refusal;
 use crate::core::disk::removal::{self, Removal};
@@ -151,22 +152,12 @@ fn tie_loose_ends(hosts: &DiskHosts<'_>, job: &DiskJob, tasks: &[DiskTask]) -> C
 
 pub(super) fn print_steps(hosts: &DiskHosts<'_>, removal: &Removal) {
     let context = hosts.context;
-    for line in removal
-        .loose_ends
-        .iter()
-        .filter_map(output::line_about_config)
-    {
+    for line in removal.loose_ends.iter().filter_map(line_about_config) {
         context.out(msg!("  {}", line));
     }
     for (host, steps) in &removal.steps {
         for step in steps {
-            context.out(match step {
-                DiskStep::LeaveBehind(name) => {
-                    msg!("  {}: keep the old {} under another name", host, name)
-                }
-                DiskStep::DeleteVolume(name) => msg!("  {}: delete the volume {}", host, name),
-                _ => continue,
-            });
+            output::print_volume_step(context, host, step, &hosts.survey);
         }
     }
 }

@@ -1,17 +1,16 @@
 //! Compares the replicas after a growing, if that is owed. [`growing_disks`] says when it is.
 
-use super::fill;
 use super::hosts::DiskHosts;
 use super::progress::DiskProgress;
 use super::work::{do_tasks, fail_if_interrupted, pause_since, raise_resync_rate};
+use super::{as_failure, fill};
 use crate::core::disk::checks::check_nothing_differs;
 use crate::core::disk::grow::are_peers_at_rest;
 use crate::core::disk::job::{DiskJob, DiskStep, DiskWork};
 use crate::core::disk::survey::HostDisks;
 use crate::core::drbd::layout::Site;
-use crate::core::report::advice::Note;
 use crate::core::report::command::OwnCommand;
-use crate::core::report::exit::{CommandResult, Exit, Failure, failed};
+use crate::core::report::exit::{CommandResult, Failure, failed};
 use crate::core::report::message::Message;
 use crate::core::report::names::ResourceName;
 use crate::host::act::services::read;
@@ -65,23 +64,12 @@ pub(super) fn await_routine_verify(
 ) -> CommandResult<()> {
     let context = hosts.context;
     let verifying = |hosts: &DiskHosts<'_>| {
-        Vec::from_iter(
-            hosts
-                .survey
-                .hosts
-                .iter()
-                .filter(|it| it.is_verifying(resource))
-                .map(|it| it.host.clone()),
-        )
+        let all = hosts.survey.hosts.iter();
+        let verifying = all.filter(|it| it.is_verifying(resource));
+        Vec::from_iter(verifying.map(|it| it.host.clone()))
     };
     let ends = verifying(hosts);
-    if ends.is_empty()
-        || hosts
-            .survey
-            .jobs()
-            .iter()
-            .any(|it| it.resource == *resource)
-    {
+    if ends.is_empty() || hosts.survey.jobs_on(resource).next().is_some() {
         return Ok(());
     }
     context.warn(msg!("Waiting for the verify of {} ...", resource));
@@ -170,20 +158,13 @@ fn await_end(hosts: &mut DiskHosts<'_>, job: &DiskJob, site: &Site) -> CommandRe
     }
 }
 
-fn as_failure(why: Note) -> Failure {
-    Failure::of_note(Exit::Failed, why)
-}
-
 /// The TCP connections of each growing disk, by the id of its job.
 pub(super) fn connections(
     system: &dyn System,
     host: &HostDisks,
 ) -> Result<BTreeMap<u32, BTreeSet<String>>, Message> {
-    let growing = Vec::from_iter(
-        host.jobs
-            .iter()
-            .filter(|it| matches!(it.work, DiskWork::Grow(_))),
-    );
+    let mut growing = Vec::from_iter(&host.jobs);
+    growing.retain(|it| matches!(it.work, DiskWork::Grow(_)));
     let mut found = BTreeMap::new();
     if growing.is_empty() {
         return Ok(found);

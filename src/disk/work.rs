@@ -4,7 +4,7 @@
 use super::hosts::DiskHosts;
 use super::progress::DiskProgress;
 use super::serve::DiskOrder;
-use super::{output, refused, unchanged, verify};
+use super::{as_failure, output, refused, unchanged, verify};
 use crate::core::disk::checks::{check_can_go_on, check_nothing_differs};
 use crate::core::disk::job::{DiskJob, DiskStep, DiskTask, DiskWork, NextStep};
 use crate::core::disk::plan::{DiskPlan, PlannedJob, check_hosts_answer, refusal};
@@ -13,7 +13,7 @@ use crate::core::disk::{cancel, next_step, next_step_to_fill};
 use crate::core::fleet::may_have_standstill;
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;
-use crate::core::report::exit::{CommandResult, Exit, Failure, failed};
+use crate::core::report::exit::{CommandResult, Exit, failed};
 use crate::core::report::message::Message;
 use crate::core::report::names::{HostName, unique};
 use crate::core::stored::history::Operation;
@@ -84,21 +84,12 @@ pub(super) fn carry_out(hosts: &mut DiskHosts<'_>, plan: &DiskPlan) -> CommandRe
     for (position, planned) in plan.jobs.iter().enumerate() {
         let job = &planned.job;
         let details = output::history_details(job);
-        let recorders = begin_history(
-            Context {
-                reason: Some(&details),
-                ..hosts.context
-            },
-            job,
-        );
+        let recorders = begin_history(hosts.context.with_reason(Some(&details)), job);
         let result = fill_first(hosts, job, &plan.jobs[position..])
             .and_then(|()| finish_job(hosts, job, planned.is_resumed));
+        let exit = result.as_ref().map_or(Exit::Failed, |()| Exit::Done);
         for recorder in recorders {
-            recorder.end(if result.is_ok() {
-                Exit::Done
-            } else {
-                Exit::Failed
-            });
+            recorder.end(exit);
         }
         if let Err(failure) = result {
             let again = Advice::If(msg!("it can go on"), job.command.clone());
@@ -112,7 +103,7 @@ pub(super) fn carry_out(hosts: &mut DiskHosts<'_>, plan: &DiskPlan) -> CommandRe
             if next_step(job, &hosts.survey).is_err() {
                 advice.extend(cancel::advice(job, &hosts.survey));
             }
-            return Err(Failure::of_note(Exit::Failed, Note::new(text, advice)));
+            return Err(as_failure(Note::new(text, advice)));
         }
         output::print_result(hosts.context, job, &hosts.survey);
     }
@@ -142,14 +133,11 @@ fn save_jobs(hosts: &DiskHosts<'_>, plan: &DiskPlan) -> CommandResult<()> {
     }
 
     // A job whose place was taken may have had further hosts.
+    let replaced = plan.jobs.iter().flat_map(|it| &it.replaced);
+    let ids = Vec::from_iter(replaced.map(|it| it.id));
     for host in &hosts.survey.hosts {
         let mut replaced = host.jobs.clone();
-        replaced.retain(|old| {
-            plan.jobs
-                .iter()
-                .flat_map(|it| &it.replaced)
-                .any(|it| it.id == old.id)
-        });
+        replaced.retain(|old| ids.contains(&old.id));
         if !replaced.is_empty() {
             let _ = hosts.order(&host.host, &DiskOrder::Forget(replaced));
         }
@@ -217,8 +205,7 @@ fn finish_job(hosts: &mut DiskHosts<'_>, job: &DiskJob, is_resumed: bool) -> Com
     }
     do_steps(hosts, job, next_step)?;
     if is_resumed {
-        check_nothing_differs(job, &hosts.survey)
-            .map_err(|it| Failure::of_note(Exit::Failed, it))?;
+        check_nothing_differs(job, &hosts.survey).map_err(as_failure)?;
     }
     end_job(hosts, job)
 }
@@ -231,12 +218,10 @@ pub(super) fn end_job(hosts: &mut DiskHosts<'_>, job: &DiskJob) -> CommandResult
         job: Box::new(job.clone()),
         has_old_host_left,
     };
-    for host in job
-        .hosts()
-        .iter()
-        .filter(|host| hosts.survey.find(host).is_some())
-    {
-        hosts.tell(host, &order)?;
+    for host in job.hosts() {
+        if hosts.survey.find(&host).is_some() {
+            hosts.tell(&host, &order)?;
+        }
     }
     for host in &mut hosts.survey.hosts {
         host.jobs.retain(|saved| saved.id != job.id);
@@ -290,8 +275,7 @@ fn await_tasks(
             }
             Ok(NextStep::SendLists(standby)) => {
                 for site in hosts.survey.needed_staying_sites(job) {
-                    let order = DiskOrder::SendLists;
-                    hosts.tell(&site.host, &order)?;
+                    hosts.tell(&site.host, &DiskOrder::SendLists)?;
                 }
                 hosts
                     .survey
@@ -321,7 +305,7 @@ fn await_tasks(
             Err(obstacle) => (obstacle, OBSTACLE_LIMIT),
         };
         if system.clock() > last_progress + limit {
-            return Err(Failure::of_note(Exit::Failed, obstacle));
+            return Err(as_failure(obstacle));
         }
         // Most obstacles pass within seconds, and are not worth a line.
         if system.clock() > last_progress + limit / 6 {
@@ -406,7 +390,7 @@ pub(super) fn do_tasks(
 
 fn bytes_of(step: &DiskStep) -> u64 {
     match step {
-        DiskStep::Fill { length, .. } => *length,
+        DiskStep::Fill(fill) => fill.length,
         _ => 0,
     }
 }
@@ -441,12 +425,15 @@ fn with_zeros_of(round: &TaskRound, next: &TaskRound) -> Option<TaskRound> {
     let mut longer = round.clone();
     for (host, next_steps) in next {
         let (_, steps) = longer.iter_mut().find(|(it, _)| it == host)?;
-        let [next_step] = &next_steps[..] else {
+        let ([.., DiskStep::Fill(last)], [DiskStep::Fill(more)]) =
+            (&mut steps[..], &next_steps[..])
+        else {
             return None;
         };
-        if !steps.last_mut()?.absorb_zeros(next_step) {
+        if last.image.is_some() || !last.is_like(more) || last.end() != more.offset {
             return None;
         }
+        last.length += more.length;
     }
     Some(longer)
 }

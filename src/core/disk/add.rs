@@ -2,7 +2,7 @@
 
 use super::choose::{Choices, free_minor, free_port};
 use super::edit::{FileChange, address_words, path_word};
-use super::job::{AddedDisk, DiskImage, DiskJob, DiskStep, DiskWork, NextStep};
+use super::job::{AddedDisk, DiskImage, DiskJob, DiskStep, NextStep};
 use super::new_replica::{
     FILL_BYTES, await_resync, conf_has_changed, connect_tasks, demotions, fills_after, fills_of,
     has_final_conf, volume_tasks,
@@ -63,9 +63,7 @@ pub(super) fn choose_sites(
 
 /// The image of an unfinished job, if that needs it no longer.
 pub(crate) fn copied_image<'a>(job: &'a DiskJob, survey: &Survey) -> Option<&'a DiskImage> {
-    let DiskWork::Add(disk) = &job.work else {
-        return None;
-    };
+    let disk = job.added_disk()?;
     let tasks = volume_tasks(job, survey).ok()?;
     let is_copied = tasks.iter().all(|(host, _)| *host != job.sites[0].host);
     disk.image.as_ref().filter(|_| is_copied)
@@ -157,10 +155,7 @@ fn authentication(job: &DiskJob, survey: &Survey) -> Vec<ConfOption> {
     let begun = hosts
         .iter()
         .find(|it| it.any_layout(&job.resource).is_some());
-    let new_secret = match &job.work {
-        DiskWork::Add(disk) => disk.secret.clone(),
-        _ => None,
-    };
+    let new_secret = job.added_disk().and_then(|disk| disk.secret.clone());
     let mut options = Vec::new();
     for (name, ours) in [
         (HMAC_OPTION, Some(HMAC_ALGORITHM.to_string())),
@@ -184,11 +179,8 @@ fn definition(job: &DiskJob, host: &HostDisks, authentication: Vec<ConfOption>) 
     let options = [options(host), authentication].concat();
     for section in ["startup", "disk", "net", "handlers"] {
         let own = options.iter().filter(|(place, ..)| *place == section);
-        text += &section_text(
-            section,
-            own.map(|(_, name, value)| format!("{name} {value}"))
-                .collect(),
-        );
+        let lines = own.map(|(_, name, value)| format!("{name} {value}"));
+        text += &section_text(section, lines.collect());
     }
     for (node_id, site) in job.sites.iter().enumerate() {
         let mut lines = vec![
@@ -227,18 +219,20 @@ fn options(host: &HostDisks) -> Vec<ConfOption> {
         Some(DrbdVersion::V9) => "net",
         _ => "disk",
     };
-    let mut options = vec![("net", "protocol", "C".to_string())];
+    let mut options = Vec::new();
+    let mut set = |section, name, value: &str| options.push((section, name, value.to_string()));
+    set("net", "protocol", "C");
     if common("wfc-timeout").is_none() {
-        options.push(("startup", "wfc-timeout", "60".to_string()));
+        set("startup", "wfc-timeout", "60");
     }
     if common("verify-alg").is_none() {
-        options.push(("net", "verify-alg", "crc32c".to_string()));
+        set("net", "verify-alg", "crc32c");
     }
     for option in undecided_options(host.version, |name| common(name).is_some()) {
-        options.push((option.section, option.name, option.ours.to_string()));
+        set(option.section, option.name, option.ours);
     }
     if common("allow-two-primaries").is_some() {
-        options.push(("net", "allow-two-primaries", "no".to_string()));
+        set("net", "allow-two-primaries", "no");
     }
     // With any other value, DRBD would discard the data of one side by itself.
     for policy in [
@@ -248,20 +242,20 @@ fn options(host: &HostDisks) -> Vec<ConfOption> {
         "rr-conflict",
     ] {
         if common(policy).is_some() {
-            options.push(("net", policy, "disconnect".to_string()));
+            set("net", policy, "disconnect");
         }
     }
     if let Some(program) = &host.handler_program {
-        options.push((fencing_section, "fencing", Fencing::Stonith.to_string()));
+        set(fencing_section, "fencing", &Fencing::Stonith.to_string());
         for handler in ["fence-peer", "after-resync-target"] {
-            options.push(("handlers", handler, format!("\"{program} {handler}\"")));
+            set("handlers", handler, &format!("\"{program} {handler}\""));
         }
     } else if !common("fencing").is_some_and(|it| Fencing::from(it).prevents_lone_promotion()) {
-        options.push((
+        set(
             fencing_section,
             "fencing",
-            Fencing::ResourceOnly.to_string(),
-        ));
+            &Fencing::ResourceOnly.to_string(),
+        );
     }
     options.retain(|(_, name, value)| common(name) != Some(value.trim_matches('"')));
     options

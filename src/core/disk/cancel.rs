@@ -7,6 +7,7 @@ use super::job::{DiskJob, DiskWork, Relocation};
 use super::new_replica::has_final_conf;
 use super::overlap::Overlap;
 use super::permit::has_given_up;
+use super::relocate::Move;
 use super::removal::{Removal, check_is_unused};
 use super::survey::{HostDisks, Survey, volume_names};
 use crate::core::drbd::Role;
@@ -15,7 +16,6 @@ use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;
 use crate::core::report::names::HostName;
 use crate::core::report::size::Size;
-use crate::core::storage::lvm::VolumeName;
 use crate::msg;
 
 /// One plan for each saved job on a disk that `is_meant`.
@@ -24,9 +24,8 @@ pub(crate) fn plan(
     survey: &Survey,
 ) -> Result<Vec<Removal>, Note> {
     let current = survey.jobs();
-    let saved = survey.hosts.iter().flat_map(|host| &host.jobs);
     let mut removals: Vec<Removal> = Vec::new();
-    for job in current.iter().copied().chain(saved) {
+    for job in current.iter().copied().chain(survey.saved_jobs()) {
         let is_planned = |it: &Removal| it.job.id == job.id && it.job.resource == job.resource;
         if !is_meant(job) || removals.iter().any(is_planned) || is_spared(job, survey) {
             continue;
@@ -38,11 +37,9 @@ pub(crate) fn plan(
             removal.cancelled = Some(job.clone());
         }
         for host in survey.hosts.iter().rev() {
-            let own = host.jobs.iter();
-            let own = own.filter(|it| it.id == job.id && it.resource == job.resource);
-            removal
-                .forgotten
-                .extend(own.map(|it| (host.host.clone(), it.clone())));
+            for own in host.jobs_on(&job.resource).filter(|it| it.id == job.id) {
+                removal.forgotten.push((host.host.clone(), own.clone()));
+            }
         }
         removals.push(removal);
     }
@@ -52,7 +49,7 @@ pub(crate) fn plan(
 /// A `cancel` that is repeated, for a host that was away or after an interruption, does not mean the
 /// work that has come since.
 fn is_spared(job: &DiskJob, survey: &Survey) -> bool {
-    let saved = survey.hosts.iter().flat_map(|host| &host.jobs);
+    let saved = survey.saved_jobs();
     let mut others = saved.filter(|it| it.resource == job.resource && it.id != job.id);
     !survey.is_cancelled(job)
         && others.any(|it| survey.is_cancelled(it) || job.follows == Some(it.id))
@@ -103,7 +100,7 @@ fn take_back(job: &DiskJob, removal: &mut Removal, survey: &Survey) -> Result<()
                 && !has_cancelled(job, from, survey)
                 && !has_given_up(job, from, survey)
             {
-                settle_old_host(job, relocation, removal, survey)?;
+                settle_old_host(Move::new(job, relocation, survey), removal)?;
             }
             for site in job.staying_sites() {
                 if was_restored_without(job, &site.host, survey) {
@@ -122,7 +119,7 @@ fn take_back(job: &DiskJob, removal: &mut Removal, survey: &Survey) -> Result<()
             leave_new_volumes(job, removal, survey)?
         }
         DiskWork::Move(relocation) if !relocation.is_cleanup => {
-            take_back_move(job, relocation, removal, survey)?;
+            take_back_move(Move::new(job, relocation, survey), removal)?;
             leave_new_volumes(job, removal, survey)?
         }
         // These only work on a copy that does not count.
@@ -133,8 +130,8 @@ fn take_back(job: &DiskJob, removal: &mut Removal, survey: &Survey) -> Result<()
     if let Some(overlap) = &overlap {
         overlap.part(&joined, removal)?;
     }
-    for host in job.hosts().iter().filter(|it| survey.find(it).is_none()) {
-        removal.repeat_when_up(host, OwnCommand::CancelDiskJob(&job.resource));
+    for host in survey.absent_hosts(job) {
+        removal.repeat_when_up(&host, OwnCommand::CancelDiskJob(&job.resource));
     }
     Ok(())
 }
@@ -148,14 +145,13 @@ fn has_joined(job: &DiskJob, host: &HostDisks) -> bool {
 fn has_only_old_volumes(job: &DiskJob, relocation: &Relocation, survey: &Survey) -> bool {
     let resource = &job.resource;
     let is_lost = |site: &Site| {
-        let replica = survey.find(&site.host).and_then(|it| it.replica(resource));
+        let replica = survey.replica_on(&site.host, resource);
         survey.counts_as_dead(&site.host)
             || replica.is_some_and(|it| it.has_lost_its_data() && it.role != Role::Primary)
     };
     let mut targets = survey.answering(job.new_sites());
-    let old = survey.find(&relocation.from.host);
     !relocation.is_cleanup
-        && old.is_some_and(|it| it.own_layout(resource).is_none())
+        && survey.has_left(&relocation.from.host, resource)
         && job.staying_sites().all(is_lost)
         && !targets.any(|it| may_be_filled(job, it))
 }
@@ -167,9 +163,7 @@ fn was_restored_without(job: &DiskJob, source: &HostName, survey: &Survey) -> bo
         layout.is_some_and(|it| !it.has_host(source))
             && host.former_replica(&job.resource, source).is_none()
     };
-    let hosts = job.hosts();
-    let mut hosts = hosts.iter().filter_map(|it| survey.find(it));
-    !has_cancelled(job, source, survey) && hosts.any(has_new_disk)
+    !has_cancelled(job, source, survey) && survey.hosts_of(job).any(has_new_disk)
 }
 
 /// Its volumes are kept, because they may have the last writes.
@@ -205,18 +199,13 @@ fn take_back_add(job: &DiskJob, removal: &mut Removal, survey: &Survey) -> Resul
 
 /// What such a host has under the disk's name belongs to later work.
 fn has_cancelled(job: &DiskJob, host: &HostName, survey: &Survey) -> bool {
-    let has_no_job = survey
-        .find(host)
-        .is_some_and(|it| it.jobs.iter().all(|it| it.id != job.id));
-    survey.is_cancelled(job) && has_no_job
+    survey.is_cancelled(job) && survey.find(host).is_some_and(|it| !it.has_job(job.id))
 }
 
 fn leave_new_volumes(job: &DiskJob, removal: &mut Removal, survey: &Survey) -> Result<(), Note> {
-    for site in job
-        .new_sites()
-        .filter(|it| !has_cancelled(job, &it.host, survey))
-    {
-        let Some(host) = survey.find(&site.host) else {
+    for site in job.new_sites() {
+        let host = survey.find(&site.host);
+        let Some(host) = host.filter(|_| !has_cancelled(job, &site.host, survey)) else {
             continue;
         };
         if job.leaving_site().is_some() {
@@ -235,8 +224,7 @@ fn leave_new_volumes(job: &DiskJob, removal: &mut Removal, survey: &Survey) -> R
 
 /// A new replica whose source has died after the resync is all that is left of the disk.
 fn may_be_filled(job: &DiskJob, host: &HostDisks) -> bool {
-    let replica = host.replica(&job.resource);
-    let mut volumes = replica.into_iter().flat_map(|it| &it.volumes);
+    let mut volumes = host.kernel_volumes(&job.resource).iter();
     has_final_conf(job, host)
         && (volumes.any(|it| !it.disk.is_unusable())
             || host.with_unused_metadata.contains(&job.resource))
@@ -245,9 +233,7 @@ fn may_be_filled(job: &DiskJob, host: &HostDisks) -> bool {
 /// The metadata of an extended volume is not at its end until DRBD has grown too.
 fn check_has_not_grown(job: &DiskJob, size: Size, survey: &Survey) -> Result<(), Note> {
     for site in job.sites_with_disks() {
-        let host = survey.host(&site.host)?;
-        let name = VolumeName::of_path(&site.volumes[0].disk);
-        let volume = name.and_then(|name| host.volume(&name));
+        let volume = survey.host(&site.host)?.volume_at(&site.volumes[0].disk);
         if volume.is_some_and(|it| it.size > size) || survey.owes_verify(job) {
             return Err(msg!("its volume on {} has been extended", site.host).into());
         }

@@ -2,11 +2,11 @@
 //! and a replica that has left DRBD.
 
 use super::domus::rest_of_home_tasks;
-use super::job::{DiskJob, Relocation};
+use super::job::DiskJob;
 use super::new_replica::{has_final_conf, volume_tasks};
 use super::permit::has_given_up;
 use super::rebuild::rebuild_after_cancel;
-use super::relocate::permit;
+use super::relocate::{Move, permit};
 use super::removal::Removal;
 use super::survey::{Survey, volume_names};
 use crate::core::drbd::layout::Site;
@@ -16,16 +16,11 @@ use crate::core::report::names::{DomuName, HostName};
 use crate::core::stored::domu_record;
 use crate::msg;
 
-pub(super) fn take_back_move(
-    job: &DiskJob,
-    relocation: &Relocation,
-    removal: &mut Removal,
-    survey: &Survey,
-) -> Result<(), Note> {
-    let (resource, from, to) = (&job.resource, &relocation.from.host, &relocation.to);
-    let old = survey.find(from);
+pub(super) fn take_back_move(work: Move<'_>, removal: &mut Removal) -> Result<(), Note> {
+    let (job, relocation, survey) = (work.job, work.relocation, work.survey);
+    let (resource, from, to) = (&job.resource, work.from, &relocation.to);
     // A staying host changes nothing before the old one has left.
-    let is_untouched = old.is_some_and(|it| it.own_layout(resource).is_some())
+    let is_untouched = survey.layout_on(from, resource).is_some()
         && survey.find(to).is_some_and(|it| !has_final_conf(job, it));
     let mut sources = job.source_sites();
     if !sources.all(|it| survey.counts_as_dead(&it.host)) {
@@ -48,8 +43,8 @@ pub(super) fn take_back_move(
             [onward.as_fix_if(msg!("the replica is to go back"))],
         ));
     }
-    settle_homes(job, relocation, removal, survey)?;
-    settle_old_host(job, relocation, removal, survey)
+    settle_homes(work, removal)?;
+    settle_old_host(work, removal)
 }
 
 /// The hosts of the disk stay as they were, so a dead third one has nothing to learn.
@@ -62,17 +57,13 @@ fn check_living_hosts_answer(job: &DiskJob, survey: &Survey) -> Result<(), Note>
 }
 
 /// Completes a change of home that has begun, and says where the homes are.
-fn settle_homes(
-    job: &DiskJob,
-    relocation: &Relocation,
-    removal: &mut Removal,
-    survey: &Survey,
-) -> Result<(), Note> {
+fn settle_homes(work: Move<'_>, removal: &mut Removal) -> Result<(), Note> {
+    let (job, survey) = (work.job, work.survey);
     // The homes change only after the new volumes are made.
     if volume_tasks(job, survey).is_ok_and(|tasks| !tasks.is_empty()) {
         return Ok(());
     }
-    match rest_of_home_tasks(job, relocation, survey) {
+    match rest_of_home_tasks(work) {
         Ok(tasks) => removal.loose_ends = tasks,
         Err(why) => {
             removal.headline += msg!("\n  {}", msg!("Warning: {}", why.to_message()));
@@ -85,33 +76,25 @@ fn settle_homes(
     }
     for host in survey.answering(job.staying_sites()) {
         // The move may have made it so.
-        for domu in job.domus.iter().filter(|it| {
-            host.domu(it)
-                .is_some_and(|it| it.is_home() || it.own_entry().is_some())
-        }) {
-            removal.headline = msg!(
-                "{}\n  {} remains the home of {}.",
-                removal.headline,
-                host.host,
-                domu
-            );
+        for domu in &job.domus {
+            let there = host.domu(domu);
+            if there.is_some_and(|it| it.is_home() || it.own_entry().is_some()) {
+                removal.headline = msg!(
+                    "{}\n  {} remains the home of {}.",
+                    removal.headline,
+                    host.host,
+                    domu
+                );
+            }
         }
     }
     Ok(())
 }
 
 /// If the old host has begun to leave, completes that, and saves the rebuild of its replica.
-pub(super) fn settle_old_host(
-    job: &DiskJob,
-    relocation: &Relocation,
-    removal: &mut Removal,
-    survey: &Survey,
-) -> Result<(), Note> {
-    let (resource, from) = (&job.resource, &relocation.from.host);
-    if survey
-        .find(from)
-        .is_none_or(|it| it.own_layout(resource).is_some())
-    {
+pub(super) fn settle_old_host(work: Move<'_>, removal: &mut Removal) -> Result<(), Note> {
+    let (job, resource, from, survey) = (work.job, &work.job.resource, work.from, work.survey);
+    if !survey.has_left(from, resource) {
         return Ok(());
     }
     check_living_hosts_answer(job, survey)?;
@@ -122,7 +105,7 @@ pub(super) fn settle_old_host(
         Err(_) if survey.is_cancelled(job) => {}
         Err(why) => return Err(Note::new(why.what, [OwnCommand::Disks.as_see()])),
     }
-    let rebuild = rebuild_after_cancel(job, relocation, survey)?;
+    let rebuild = rebuild_after_cancel(job, from, survey)?;
     removal.advice.push(Advice::Then(rebuild.command.clone()));
     removal.successor = Some(rebuild);
     removal.headline = msg!(
@@ -141,8 +124,7 @@ pub(super) fn give_up_owed_rebuild(
     removal: &mut Removal,
     survey: &Survey,
 ) -> Result<(), Note> {
-    let there = survey.find(host);
-    if there.is_some_and(|it| it.own_layout(&job.resource).is_some()) {
+    if survey.layout_on(host, &job.resource).is_some() {
         return Ok(());
     }
     let wanted = job.domus.iter().find(|domu| is_wanted(domu, survey));
@@ -181,10 +163,7 @@ pub(super) fn leave_volumes(
 
 /// It has been neither stopped nor forgotten.
 fn is_wanted(domu: &DomuName, survey: &Survey) -> bool {
-    let mut records = survey
-        .hosts
-        .iter()
-        .filter_map(|it| Some(it.domu(domu)?.records));
+    let mut records = survey.views_of(domu).map(|it| it.records);
     let mark = domu_record::newest(records.clone().filter_map(|it| it.mark.as_ref()));
     !mark.is_some_and(|it| it.off) && records.any(|it| it.config.is_some())
 }

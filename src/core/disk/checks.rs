@@ -67,10 +67,8 @@ pub(super) fn check_hosts(job: &DiskJob, survey: &Survey) -> Result<(), Note> {
     }
     for new in job.new_sites() {
         let host = survey.host(&new.host)?;
-        if host
-            .own_layout(&job.resource)
-            .is_some_and(|own| own.sites == job.sites)
-        {
+        let own = host.own_layout(&job.resource);
+        if own.is_some_and(|own| own.sites == job.sites) {
             continue;
         }
         check_is_free(job, new, host)?;
@@ -157,10 +155,8 @@ pub(crate) fn check_can_go_on(job: &DiskJob, survey: &Survey) -> Result<(), Note
 
 pub(crate) fn check_nothing_differs(job: &DiskJob, survey: &Survey) -> Result<(), Note> {
     let resource = &job.resource;
-    let hosts = survey.answering(&job.sites);
-    let mut peers = hosts
-        .filter_map(|it| it.replica(resource))
-        .flat_map(|it| &it.peers);
+    let replicas = survey.replicas(&job.sites, resource);
+    let mut peers = replicas.flat_map(|it| &it.peers);
     if matches!(job.work, DiskWork::Grow(_)) && peers.any(|peer| peer.differing_kib() > 0) {
         let text = msg!("The replicas of {} differ.", resource);
         let hint = msg!("That may be the new space, if DRBD has added it at a reconnect.");

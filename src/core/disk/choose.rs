@@ -79,10 +79,7 @@ impl Choices {
 
         let usable = host.groups.iter().filter(|group| !group.is_on_drbd);
         let mut groups = Vec::from_iter(usable.map(|group| group.name.as_str()));
-        let volumes = host
-            .configured
-            .iter()
-            .flat_map(|resource| &resource.volumes);
+        let volumes = host.configured_volumes();
         let used = Vec::from_iter(volumes.filter_map(|volume| VolumeName::of_path(&volume.disk)));
         prefer(&mut groups, |group| former == Some(*group));
         prefer(&mut groups, |group| {

@@ -1,35 +1,34 @@
 //! Turns what a move changes for each of its domUs into steps. [`ReplicaMove`] decides on that.
 
+use super::choose::prefer;
 use super::edit::FileChange;
-use super::job::{DiskJob, DiskStep, DiskTask, NextStep, Relocation};
+use super::job::{DiskJob, DiskStep, DiskTask, NextStep};
 use super::permit::has_given_up;
+use super::relocate::Move;
 use super::survey::{HostDisks, Survey, busy_domu};
 use crate::core::config::migrate_tab;
 use crate::core::lifecycle::events::replica_move::{DomuHost, MoveWrite, MoveWrites, ReplicaMove};
 use crate::core::report::advice::Note;
 use crate::core::report::command::OwnCommand;
-use crate::core::report::names::{DomuName, HostName, ResourceName};
+use crate::core::report::message::Message;
+use crate::core::report::names::{DomuName, HostName, ResourceName, join};
 use crate::msg;
 
 /// The move as one of its domUs sees it. Without the hosts that have another guest of that name,
 /// and `None` if a staying host has a release that cannot take part.
-fn move_of<'a>(
-    domu: &'a DomuName,
-    job: &'a DiskJob,
-    relocation: &'a Relocation,
-    survey: &'a Survey,
-) -> Option<ReplicaMove<'a>> {
+fn move_of<'a>(domu: &'a DomuName, work: Move<'a>) -> Option<ReplicaMove<'a>> {
+    let (job, relocation, survey) = (work.job, work.relocation, work.survey);
     let mut staying = Vec::new();
     let sites = survey.living_sites(job).into_iter();
     for site in sites.filter(|site| site.has_disks() && !job.is_new(site)) {
         staying.push(survey.find(&site.host)?.domu(domu)?);
     }
     let on = |host: &HostName| survey.find(host)?.domu(domu);
-    let former = on(&relocation.from.host);
+    let former = on(work.from);
     let mut configs = Vec::new();
     for host in staying.iter().chain(&former) {
         // A visitor may have been given other disks since the move began.
-        let is_visitor = host.has_visitor_from(&relocation.from.host);
+        let is_visitor = host.has_visitor_from(work.from);
         let config = host.records.config.as_ref();
         configs.extend(config.filter(|it| is_visitor || it.resources.contains(&job.resource)));
     }
@@ -40,12 +39,12 @@ fn move_of<'a>(
     staying.retain(has_same_guest);
     let mut event = ReplicaMove {
         domu,
-        from: &relocation.from.host,
+        from: work.from,
         former: former.filter(has_same_guest),
         staying,
         new: relocation.new_host().and_then(on).filter(has_same_guest),
         is_cleanup: relocation.is_cleanup,
-        is_given_up: has_given_up(job, &relocation.from.host, survey),
+        is_given_up: has_given_up(job, work.from, survey),
     };
     // The first becomes the home, unless something speaks for another.
     let disks = event.disks_on_former();
@@ -68,32 +67,20 @@ fn first_lacking<'a>(
     })
 }
 
-fn moves_of<'a>(
-    job: &'a DiskJob,
-    relocation: &'a Relocation,
-    survey: &'a Survey,
-) -> impl Iterator<Item = ReplicaMove<'a>> {
-    let domus = job.domus.iter();
-    domus.filter_map(|domu| move_of(domu, job, relocation, survey))
+fn moves_of(work: Move<'_>) -> impl Iterator<Item = ReplicaMove<'_>> {
+    let domus = work.job.domus.iter();
+    domus.filter_map(move |domu| move_of(domu, work))
 }
 
 /// Checks that the old host, if it is alive, keeps no domU that the move cannot give a new home.
-pub(super) fn check_can_part(
-    job: &DiskJob,
-    relocation: &Relocation,
-    survey: &Survey,
-) -> Result<(), Note> {
-    let from = &relocation.from.host;
+pub(super) fn check_can_part(work: Move<'_>) -> Result<(), Note> {
+    let (from, survey) = (work.from, work.survey);
     let Some(leaving) = survey.find(from) else {
         return Ok(());
     };
-    for domu in job
-        .domus
-        .iter()
-        .filter(|it| leaving.kept_domus.contains(it))
-    {
-        let event = move_of(domu, job, relocation, survey);
-        let former = event.as_ref().and_then(|it| it.former);
+    let domus = work.job.domus.iter();
+    for domu in domus.filter(|it| leaving.kept_domus.contains(it)) {
+        let former = move_of(domu, work).and_then(|it| it.former);
         let state_entry = former.and_then(|it| it.records.state_entry.as_ref());
         if state_entry.is_some_and(|it| it.is_unfinished()) {
             return Err(busy_domu(domu, from).into());
@@ -103,7 +90,7 @@ pub(super) fn check_can_part(
             return Err(msg!("{} belongs on {}. Give it another home first.", domu, from).into());
         }
     }
-    for event in moves_of(job, relocation, survey) {
+    for event in moves_of(work) {
         tasks_before(&event, survey)?;
     }
     Ok(())
@@ -117,10 +104,8 @@ pub(super) fn tasks_before(
     let writes = check_home_has_disks(event, survey)
         .and_then(|()| event.writes_before())
         .map_err(|why| {
-            Note::new(
-                msg!("{} cannot get another home: {}", event.domu, why.what),
-                why.advice,
-            )
+            let what = msg!("{} cannot get another home: {}", event.domu, why.what);
+            Note::new(what, why.advice)
         })?;
     let tasks = writes.into_iter();
     tasks.map(|it| task_for(event.domu, it, survey)).collect()
@@ -137,7 +122,7 @@ fn check_home_has_disks(event: &ReplicaMove<'_>, survey: &Survey) -> Result<(), 
     let Some(name) = first_lacking(home.name, &event.disks_on_former(), survey) else {
         return Ok(());
     };
-    let layout = survey.find(event.from).and_then(|it| it.own_layout(name));
+    let layout = survey.layout_on(event.from, name);
     let standby = layout.and_then(|it| it.sites_with_disks().find(|it| it.host != *event.from));
     // In the middle of a move, the old home may still name the new one.
     let together = standby.filter(|site| site.host != *home.name).map(|site| {
@@ -173,20 +158,15 @@ pub(super) fn task_for(
 
 /// Each change of a table starts from its present text, so these are the steps for one domU.
 /// What cannot be done does not keep a dead host from being replaced; [`preview`] tells of it.
-pub(super) fn home_tasks(job: &DiskJob, relocation: &Relocation, survey: &Survey) -> Vec<DiskTask> {
-    let moves = moves_of(job, relocation, survey);
-    let mut all = moves.filter_map(|event| tasks_before(&event, survey).ok());
+pub(super) fn home_tasks(work: Move<'_>) -> Vec<DiskTask> {
+    let mut all = moves_of(work).filter_map(|event| tasks_before(&event, work.survey).ok());
     all.find(|tasks| !tasks.is_empty()).unwrap_or_default()
 }
 
 /// The rest of a change of home that was interrupted. Only one domU has that at a time.
-pub(super) fn rest_of_home_tasks(
-    job: &DiskJob,
-    relocation: &Relocation,
-    survey: &Survey,
-) -> Result<Vec<DiskTask>, Note> {
-    match moves_of(job, relocation, survey).find(ReplicaMove::is_home_changing) {
-        Some(event) => tasks_before(&event, survey),
+pub(super) fn rest_of_home_tasks(work: Move<'_>) -> Result<Vec<DiskTask>, Note> {
+    match moves_of(work).find(ReplicaMove::is_home_changing) {
+        Some(event) => tasks_before(&event, work.survey),
         None => Ok(Vec::new()),
     }
 }
@@ -217,7 +197,7 @@ pub(super) fn briefing(job: &DiskJob, survey: &Survey) -> Option<NextStep> {
 pub(super) fn unbriefing(job: &DiskJob, target: &HostDisks) -> Vec<DiskTask> {
     let mut tasks = Vec::new();
     for domu in job.domus.iter().filter(|_| target.takes_lists) {
-        let config = target.domu(domu).and_then(|it| it.records.config.as_ref());
+        let config = target.recorded_config(domu);
         if config
             .is_some_and(|it| it.is_copy() && it.resources.iter().all(|it| *it == job.resource))
         {
@@ -229,14 +209,10 @@ pub(super) fn unbriefing(job: &DiskJob, target: &HostDisks) -> Vec<DiskTask> {
 }
 
 /// The steps for one domU of which the old host has no disk left.
-pub(super) fn release_tasks(
-    job: &DiskJob,
-    relocation: &Relocation,
-    survey: &Survey,
-) -> Vec<DiskTask> {
-    for event in moves_of(job, relocation, survey) {
-        if disks_left_on(event.domu, event.from, job, survey).is_empty() {
-            let tasks = release_of(&event, survey);
+pub(super) fn release_tasks(work: Move<'_>) -> Vec<DiskTask> {
+    for event in moves_of(work) {
+        if disks_left_on(event.domu, work).is_empty() {
+            let tasks = release_of(&event, work.survey);
             if !tasks.is_empty() {
                 return tasks;
             }
@@ -260,58 +236,61 @@ fn possible_tasks(domu: &DomuName, writes: MoveWrites, survey: &Survey) -> Vec<D
     tasks.flatten().collect()
 }
 
-/// What the plan says of one domU.
-pub(crate) struct DomuPreview<'a> {
-    pub domu: &'a DomuName,
-    pub new_home: Option<&'a HostName>,
-    /// The steps that change the operator's files, or why the home cannot follow.
-    pub tasks: Result<Vec<DiskTask>, Note>,
-    /// The staying hosts have a guest of its name on other disks, perhaps a restored one.
-    pub is_superseded: bool,
-    /// Its other disks that stay on the old host.
-    pub disks_left: Vec<&'a ResourceName>,
-}
-
-/// `moved` are the disks of the whole plan.
-pub(crate) fn preview<'a>(
-    job: &'a DiskJob,
-    relocation: &'a Relocation,
-    moved: &[&ResourceName],
-    survey: &'a Survey,
-) -> Vec<DomuPreview<'a>> {
-    let mut previews = Vec::new();
-    for domu in &job.domus {
-        let mut preview = DomuPreview {
-            domu,
-            new_home: None,
-            is_superseded: false,
-            tasks: Ok(Vec::new()),
-            disks_left: disks_left_on(domu, &relocation.from.host, job, survey),
-        };
-        preview.disks_left.retain(|name| !moved.contains(name));
-        if let Some(event) = move_of(domu, job, relocation, survey) {
-            let new_home = event.new_home().filter(|it| !it.is_home());
-            preview.new_home = new_home.map(|it| it.name);
-            preview.is_superseded = event.staying.is_empty() && event.former.is_some();
-            preview.tasks = tasks_before(&event, survey);
-            if let Ok(tasks) = &mut preview.tasks
-                && preview.disks_left.is_empty()
-            {
-                tasks.extend(release_of(&event, survey));
+/// What the plan says of one domU. `moved` are the disks of the whole plan.
+pub(crate) fn preview(domu: &DomuName, work: Move<'_>, moved: &[&ResourceName]) -> Vec<Message> {
+    let (from, mut lines) = (work.from, Vec::new());
+    let mut disks_left = disks_left_on(domu, work);
+    disks_left.retain(|name| !moved.contains(name));
+    if let Some(event) = move_of(domu, work) {
+        let mut tasks = tasks_before(&event, work.survey);
+        match (&tasks, event.new_home().filter(|it| !it.is_home())) {
+            (Err(why), _) => lines.push(msg!("Warning: {}", why)),
+            (Ok(_), Some(home)) => lines.push(msg!("{} becomes the home of {}.", home.name, domu)),
+            (Ok(_), None) => {}
+        }
+        // The guest of that name on the staying hosts may be a restored one.
+        if event.staying.is_empty() && event.former.is_some() {
+            lines.push(msg!("Warning: the other hosts have {} on other disks, so no host takes over the config on {}.", domu, from));
+        }
+        if let Ok(tasks) = &mut tasks
+            && disks_left.is_empty()
+        {
+            tasks.extend(release_of(&event, work.survey));
+        }
+        for task @ (host, step) in tasks.iter().flatten() {
+            match step {
+                DiskStep::WriteTable(_) if host == from => {
+                    lines.push(msg!("{}: remove the entry of {}", host, domu))
+                }
+                DiskStep::WriteTable(_) => lines.push(msg!("{}: add the entry of {}", host, domu)),
+                _ => lines.extend(line_about_config(task)),
             }
         }
-        previews.push(preview);
     }
-    previews
+    if !disks_left.is_empty() {
+        let left = join(disks_left, ", ");
+        lines.push(msg!("These disks of {} stay on {}: {}", domu, from, left));
+    }
+    lines
 }
 
-/// The disks of a domU that `host` has by its own drbd.conf, or by that of a staying host.
-fn disks_left_on<'a>(
-    domu: &DomuName,
-    host: &HostName,
-    job: &DiskJob,
-    survey: &'a Survey,
-) -> Vec<&'a ResourceName> {
+pub(crate) fn line_about_config((host, step): &DiskTask) -> Option<Message> {
+    let DiskStep::WriteRecord(_, write) = step else {
+        return None;
+    };
+    match write {
+        MoveWrite::SetAside(path) => Some(msg!("{}: remove {}", host, path)),
+        MoveWrite::Config { path, replaces, .. } => Some(match replaces {
+            Some(old) => msg!("{}: move {} to {}", host, old, path),
+            None => msg!("{}: create {}", host, path),
+        }),
+        _ => None,
+    }
+}
+
+/// The disks of a domU that the old host has by its own drbd.conf, or by that of a staying host.
+fn disks_left_on<'a>(domu: &DomuName, work: Move<'a>) -> Vec<&'a ResourceName> {
+    let (job, host, survey) = (work.job, work.from, work.survey);
     let mut names = Vec::new();
     for staying in survey.answering(job.staying_sites()) {
         for name in staying.resources_of(domu) {
@@ -327,22 +306,18 @@ fn disks_left_on<'a>(
 
 /// The entries of the domUs that have no disk left to move, if `moved_too` move as well.
 pub(super) fn table_changes(
-    job: &DiskJob,
-    relocation: &Relocation,
+    work: Move<'_>,
     moved_too: &[&ResourceName],
-    survey: &Survey,
 ) -> Result<Vec<(HostName, FileChange)>, Note> {
+    let (job, survey) = (work.job, work.survey);
     let mut changes = Vec::new();
     for site in survey.needed_staying_sites(job) {
         let host = survey.host(&site.host)?;
         // After a move without the old host, the new one may be the home by now.
-        let others = job.sites.iter().map(|it| &it.host);
-        let mut others = others.filter(|it| **it != site.host);
-        let Some(to) = others
-            .clone()
-            .find(|it| **it == relocation.to)
-            .or(others.next())
-        else {
+        let mut others = Vec::from_iter(job.sites.iter().map(|it| &it.host));
+        others.retain(|it| **it != site.host);
+        prefer(&mut others, |it| **it == work.relocation.to);
+        let Some(&to) = others.first() else {
             continue;
         };
         for domu in &job.domus {
@@ -351,9 +326,8 @@ pub(super) fn table_changes(
             let table = host.file(migrate_tab::PATH);
             // While its disks were on different hosts, the entry has kept an earlier standby.
             let earlier = job.former_replicas.iter().map(|it| &it.host);
-            let mut gone = [&relocation.from.host]
-                .into_iter()
-                .chain(earlier.filter(|it| job.site(it).is_none()));
+            let earlier = earlier.filter(|it| job.site(it).is_none());
+            let mut gone = [work.from].into_iter().chain(earlier);
             let table = gone.find_map(|old| table.with_standby(domu, old, to));
             if let Some(table) = table.filter(|_| left.is_empty()) {
                 changes.push((site.host.clone(), host.change(migrate_tab::PATH, table)?));

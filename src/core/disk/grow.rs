@@ -12,10 +12,9 @@ use super::job::{DiskJob, DiskStep, DiskTask, NextStep};
 use super::new_replica::{await_resync, check_adjust, demotions, fills_after, fills_of};
 use super::snapshots::with_resource;
 use super::space::check_pool;
-use super::survey::{HostDisks, Survey, not_on_lvm, volume_below};
+use super::survey::{HostDisks, Survey, not_on_lvm};
 use crate::core::drbd::layout::{ResourceLayout, Site};
-use crate::core::drbd::{DrbdVersion, Replica};
-use crate::core::drbd::{Peer, Replication};
+use crate::core::drbd::{DrbdVersion, Peer, Replica, Replication};
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;
 use crate::core::report::size::{MIB, Size};
@@ -144,7 +143,7 @@ pub(super) fn next_step(job: &DiskJob, size: Size, survey: &Survey) -> Result<Ne
     }
     let is_growth = |(_, step): &DiskTask| {
         use DiskStep::{Fill, HoldSize, Resize, ResizeZeroed};
-        matches!(step, HoldSize | Fill { .. } | ResizeZeroed | Resize)
+        matches!(step, HoldSize | Fill(_) | ResizeZeroed | Resize)
     };
     Ok(match next_step_to_grow(job, size, survey)? {
         // The smaller disk is compared sooner.
@@ -286,7 +285,7 @@ struct GrowingVolume<'a> {
 impl<'a> GrowingVolume<'a> {
     fn find(site: &Site, survey: &'a Survey) -> Result<GrowingVolume<'a>, Note> {
         let (host, configured) = (survey.host(&site.host)?, &site.volumes[0]);
-        let volume = host.volume(&volume_below(configured, &site.host)?);
+        let volume = host.volume_at(&configured.disk);
         Ok(GrowingVolume {
             host,
             volume: volume.ok_or_else(|| not_on_lvm(configured, &site.host))?,

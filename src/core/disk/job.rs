@@ -192,12 +192,7 @@ pub(crate) enum DiskStep {
     /// Copy these bytes of the image to the same place, or write zeros there. In a growing, it
     /// acts on the added space of the volume itself, and for a [`GuestDisk`] the image goes to the
     /// DRBD device.
-    Fill {
-        volume: VolumeName,
-        image: Option<String>,
-        offset: u64,
-        length: u64,
-    },
+    Fill(Fill),
     /// Create the metadata, and give the volume its name.
     CompleteVolume {
         volume: VolumeName,
@@ -242,6 +237,14 @@ pub(crate) enum DiskStep {
     Demote,
 }
 
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Fill {
+    pub volume: VolumeName,
+    pub image: Option<String>,
+    pub offset: u64,
+    pub length: u64,
+}
+
 impl DiskWork {
     pub(crate) fn verb(&self) -> &'static str {
         match self {
@@ -254,46 +257,20 @@ impl DiskWork {
     }
 }
 
-impl DiskStep {
-    /// Takes in the zeros of `next`, if they follow those of this step.
-    pub(crate) fn absorb_zeros(&mut self, next: &DiskStep) -> bool {
-        if let DiskStep::Fill {
-            volume,
-            image: None,
-            offset,
-            length,
-        } = self
-            && let DiskStep::Fill {
-                volume: next_volume,
-                image: None,
-                offset: next_offset,
-                length: next_length,
-            } = next
-            && volume == next_volume
-            && *offset + *length == *next_offset
-        {
-            *length += next_length;
-            return true;
-        }
-        false
+impl Fill {
+    /// The first byte after it.
+    pub(crate) fn end(&self) -> u64 {
+        self.offset + self.length
     }
 
-    /// For a fill: its volume, its image, and the first byte after it.
-    pub(crate) fn end_of_fill(&self) -> Option<(&VolumeName, &Option<String>, u64)> {
-        match self {
-            DiskStep::Fill {
-                volume,
-                image,
-                offset,
-                length,
-            } => Some((volume, image, offset + length)),
-            _ => None,
-        }
+    /// Whether both write the same to the same volume, at whatever place.
+    pub(crate) fn is_like(&self, other: &Fill) -> bool {
+        self.volume == other.volume && self.image == other.image
     }
 }
 
 impl DiskJob {
-    /// A job without sites, for the steps of a command that saves none.
+    /// A job without sites, for the steps of a command that saves none, or to make another from.
     pub(crate) fn unsaved(resource: &ResourceName, id: u32, command: String) -> DiskJob {
         let nothing = AddedDisk {
             size: Size(0),
@@ -317,11 +294,15 @@ impl DiskJob {
         }
     }
 
-    pub(crate) fn guest_disk(&self) -> Option<&GuestDisk> {
+    pub(crate) fn added_disk(&self) -> Option<&AddedDisk> {
         match &self.work {
-            DiskWork::Add(disk) => disk.guest.as_deref(),
+            DiskWork::Add(disk) => Some(disk),
             _ => None,
         }
+    }
+
+    pub(crate) fn guest_disk(&self) -> Option<&GuestDisk> {
+        self.added_disk()?.guest.as_deref()
     }
 
     pub(crate) fn set_guest_image(&mut self, image: Option<DiskImage>) {
@@ -335,12 +316,9 @@ impl DiskJob {
 
     /// The image that it copies, below DRBD or through it.
     pub(crate) fn image(&self) -> Option<&DiskImage> {
-        match &self.work {
-            DiskWork::Add(AddedDisk {
-                guest: Some(guest), ..
-            }) => guest.image.as_ref(),
-            DiskWork::Add(disk) => disk.image.as_ref(),
-            _ => None,
+        match self.guest_disk() {
+            Some(guest) => guest.image.as_ref(),
+            None => self.added_disk()?.image.as_ref(),
         }
     }
 

@@ -180,9 +180,8 @@ impl<'a> Origin<'a> {
             is_written_off: true,
             is_given_up: true,
         };
-        let mut jobs = survey.jobs().into_iter();
-        may_give_up(&copy, survey).is_ok()
-            && !jobs.any(|job| job.resource == *self.resource && job.new_sites().count() > 0)
+        let mut jobs = survey.jobs_on(self.resource);
+        may_give_up(&copy, survey).is_ok() && !jobs.any(|job| job.new_sites().count() > 0)
     }
 
     fn may_be_older(&self, host: &HostDisks, survey: &Survey) -> bool {

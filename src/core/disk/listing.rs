@@ -60,15 +60,11 @@ pub(crate) struct ListedGroup {
 
 impl DiskListing {
     pub(crate) fn of(survey: &Survey) -> DiskListing {
+        let jobs = survey.jobs().into_iter();
         let mut listing = DiskListing {
             version: 1,
             left: LeftVolumes::of(survey),
-            unfinished: unique(
-                survey
-                    .jobs()
-                    .iter()
-                    .map(|job| command_that_ends(job, survey)),
-            ),
+            unfinished: unique(jobs.map(|job| command_that_ends(job, survey))),
             ..DiskListing::default()
         };
         for layout in survey.disks() {
@@ -114,9 +110,7 @@ fn listed_disk(layout: &ResourceLayout, survey: &Survey) -> ListedDisk {
         resync_pace: None,
     };
     for site in layout.sites_with_disks() {
-        let replica = survey
-            .find(&site.host)
-            .and_then(|host| host.replica(&layout.name));
+        let replica = survey.replica_on(&site.host, &layout.name);
         if let Some(NextStep::Resync { percent, kib_left }) = replica.and_then(resync_of) {
             listed.resync_kib_left = Some(kib_left);
             listed.resync_percent = Some(percent);

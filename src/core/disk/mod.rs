@@ -27,7 +27,7 @@ pub(crate) mod overlap;
 mod permit;
 pub(crate) mod plan;
 mod rebuild;
-mod relocate;
+pub(crate) mod relocate;
 pub(crate) mod removal;
 pub(crate) mod request;
 pub(crate) mod resync;
@@ -42,6 +42,7 @@ use crate::core::report::advice::Note;
 use crate::core::report::names::HostName;
 use edit::FileChange;
 use job::{DiskJob, DiskWork, NextStep};
+use relocate::Move;
 use survey::Survey;
 
 /// What has to be done next. The error says why nothing can be done now.
@@ -49,7 +50,7 @@ pub(crate) fn next_step(job: &DiskJob, survey: &Survey) -> Result<NextStep, Note
     match &job.work {
         DiskWork::Add(new_disk) => add::next_step(job, new_disk, survey),
         DiskWork::Grow(size) => grow::next_step(job, *size, survey),
-        DiskWork::Move(relocation) => relocate::next_step(job, relocation, survey),
+        DiskWork::Move(relocation) => relocate::next_step(Move::new(job, relocation, survey)),
         DiskWork::Rebuild(host) => rebuild::next_step(job, host, survey),
         DiskWork::Remove(_) => Ok(NextStep::Done),
     }
@@ -58,7 +59,9 @@ pub(crate) fn next_step(job: &DiskJob, survey: &Survey) -> Result<NextStep, Note
 /// The same, but done when the old host of a move is to leave.
 pub(crate) fn next_step_to_fill(job: &DiskJob, survey: &Survey) -> Result<NextStep, Note> {
     match &job.work {
-        DiskWork::Move(relocation) => relocate::next_step_to_fill(job, relocation, survey),
+        DiskWork::Move(relocation) => {
+            relocate::next_step_to_fill(Move::new(job, relocation, survey))
+        }
         _ => Ok(NextStep::Done),
     }
 }
@@ -71,7 +74,7 @@ pub(crate) fn conf_changes(
     match &job.work {
         DiskWork::Add(_) => add::conf_changes(job, survey),
         DiskWork::Grow(_) | DiskWork::Remove(_) => Ok(Vec::new()),
-        DiskWork::Move(relocation) => relocate::conf_changes(job, relocation, survey),
+        DiskWork::Move(relocation) => relocate::conf_changes(Move::new(job, relocation, survey)),
         DiskWork::Rebuild(host) => rebuild::conf_changes(job, host, survey),
     }
 }

@@ -19,17 +19,14 @@ impl Survey {
     pub(crate) fn disks_to_move(&self, name: &ResourceName, host: &HostName) -> Vec<ResourceName> {
         let of_domu = self.disks_of_namesake(name);
         let mut former = self.hosts.iter().flat_map(|it| &it.former_replicas);
-        let has_old_copy = former.any(|it| it.is_old_copy(name, host))
-            && self
-                .find(host)
-                .is_some_and(|it| it.own_layout(name).is_some());
+        let has_old_copy =
+            former.any(|it| it.is_old_copy(name, host)) && self.layout_on(host, name).is_some();
         let means_disk = if of_domu.contains(&name) {
             let is_there = self
                 .disks()
                 .iter()
                 .any(|it| it.name == *name && it.has_host(host));
-            let mut jobs = self.hosts.iter().flat_map(|it| &it.jobs);
-            let is_under_way = jobs.any(|job| {
+            let is_under_way = self.saved_jobs().any(|job| {
                 job.resource != *name
                     && of_domu.contains(&&job.resource)
                     && job.leaving_site().is_some_and(|it| it.host == *host)
@@ -61,8 +58,7 @@ impl Survey {
     }
 
     fn has_job_on(&self, name: &ResourceName) -> bool {
-        let mut jobs = self.hosts.iter().flat_map(|host| &host.jobs);
-        jobs.any(|it| it.resource == *name)
+        self.saved_jobs().any(|it| it.resource == *name)
     }
 
     /// The disks of the domU that is called like this resource.

@@ -2,7 +2,7 @@
 //! it, and waiting until it has the data.
 
 use super::edit::FileChange;
-use super::job::{AddedDisk, DiskJob, DiskStep, DiskTask, DiskWork, NextStep};
+use super::job::{AddedDisk, DiskJob, DiskStep, DiskTask, DiskWork, Fill, NextStep};
 use super::survey::{HostDisks, Survey, volume_below};
 use crate::core::config::plain_text::FileText;
 use crate::core::drbd::layout::Site;
@@ -33,10 +33,7 @@ fn volume_steps(job: &DiskJob, site: &Site, survey: &Survey) -> Result<Vec<DiskS
     let host = survey.host(&site.host)?;
     let mut steps = Vec::new();
     for configured in &site.volumes {
-        let mut in_kernel = host
-            .replica(&job.resource)
-            .into_iter()
-            .flat_map(|it| &it.volumes);
+        let mut in_kernel = host.kernel_volumes(&job.resource).iter();
         if in_kernel.any(|it| it.number == configured.number && !it.disk.is_lost()) {
             continue;
         }
@@ -92,8 +89,7 @@ fn volume_steps(job: &DiskJob, site: &Site, survey: &Survey) -> Result<Vec<DiskS
             let fills = fill_steps(disk, &volume, size, *site == job.sites[0]);
             // Nothing tells whether a volume was written since an earlier run has copied from it.
             let is_unchanged = disk.image.as_ref().is_none_or(|image| {
-                let source = VolumeName::of_path(&image.path);
-                image.version.is_some() && source.is_none_or(|it| host.volume(&it).is_none())
+                image.version.is_some() && host.volume_at(&image.path).is_none()
             });
             let last = host.last_fills.get(&job.id);
             let last = last.filter(|_| is_created && is_unchanged);
@@ -125,26 +121,17 @@ fn data_size(job: &DiskJob, volume: u32, survey: &Survey) -> Result<Size, Note> 
 }
 
 /// Overwrites what an earlier guest has left. With an image, DRBD does that on the further hosts.
-fn fill_steps(
-    disk: &AddedDisk,
-    volume: &VolumeName,
-    size: Size,
-    is_first_host: bool,
-) -> Vec<DiskStep> {
-    let parts = match &disk.image {
-        None => vec![(None, 0..size.0)],
+fn fill_steps(disk: &AddedDisk, volume: &VolumeName, size: Size, is_first_host: bool) -> Vec<Fill> {
+    let fills = |image, bytes| fills_of(volume, image, bytes, FILL_BYTES);
+    match &disk.image {
+        None => fills(None, 0..size.0),
         // Direct writes must begin at a whole block, so the image overwrites the first zeros.
-        Some(image) if is_first_host => vec![
-            (None, image.size.0 / MIB * MIB..size.0),
-            (Some(&image.path), 0..image.size.0),
-        ],
+        Some(image) if is_first_host => {
+            let zeros = fills(None, image.size.0 / MIB * MIB..size.0);
+            [zeros, fills(Some(&image.path), 0..image.size.0)].concat()
+        }
         Some(_) => Vec::new(),
-    };
-    let mut steps = Vec::new();
-    for (image, bytes) in parts {
-        steps.extend(fills_of(volume, image, bytes, FILL_BYTES));
     }
-    steps
 }
 
 pub(super) fn fills_of(
@@ -152,8 +139,8 @@ pub(super) fn fills_of(
     image: Option<&String>,
     bytes: Range<u64>,
     longest: u64,
-) -> Vec<DiskStep> {
-    let fill = |offset| DiskStep::Fill {
+) -> Vec<Fill> {
+    let fill = |offset| Fill {
         volume: volume.clone(),
         image: image.cloned(),
         offset,
@@ -162,11 +149,16 @@ pub(super) fn fills_of(
     bytes.clone().step_by(longest as usize).map(fill).collect()
 }
 
-/// Those that follow the last one that has ended.
-pub(super) fn fills_after(last: Option<&DiskStep>, mut fills: Vec<DiskStep>) -> Vec<DiskStep> {
-    let end = last.and_then(DiskStep::end_of_fill);
-    let last = fills.iter().position(|step| step.end_of_fill() == end);
-    fills.split_off(last.map_or(0, |last| last + 1))
+/// The steps for those that follow the last one that has ended.
+pub(super) fn fills_after(last: Option<&DiskStep>, mut fills: Vec<Fill>) -> Vec<DiskStep> {
+    if let Some(DiskStep::Fill(last)) = last
+        && let Some(done) = fills
+            .iter()
+            .position(|it| it.is_like(last) && it.end() == last.end())
+    {
+        fills.drain(..=done);
+    }
+    fills.into_iter().map(DiskStep::Fill).collect()
 }
 
 /// Checks that a staying host has the data, and that no other one is cut off from it.
@@ -218,10 +210,7 @@ pub(super) fn connect_tasks(job: &DiskJob, survey: &Survey) -> Result<Vec<DiskTa
         if !host.has_brought_up(resource, site) {
             tasks.push((site.host.clone(), DiskStep::Adjust));
         }
-        let mut volumes = host
-            .replica(resource)
-            .into_iter()
-            .flat_map(|it| &it.volumes);
+        let mut volumes = host.kernel_volumes(resource).iter();
         may_have_changes |= volumes.any(|volume| !volume.disk.is_unusable());
     }
     if !tasks.is_empty() {

@@ -84,9 +84,8 @@ impl<'a> Overlap<'a> {
 
     /// False once the old host has left or died. The move then goes on without it.
     pub(crate) fn has_old_host(&self, survey: &Survey) -> bool {
-        let old = survey.find(&self.old.host);
-        old.is_some_and(|it| it.own_layout(&self.job.resource).is_some())
-            && !has_given_up(self.job, &self.old.host, survey)
+        let (job, old) = (self.job, &self.old.host);
+        survey.layout_on(old, &job.resource).is_some() && !has_given_up(job, old, survey)
     }
 
     /// Whether the host's drbd.conf has both replicas.
@@ -126,8 +125,7 @@ impl<'a> Overlap<'a> {
                 && link.peer.is_some_and(|it| it.out_of_sync_kib() == 0)
         };
         let mut staying = survey.answering(self.job.staying_sites());
-        new.replica(resource).is_some_and(Replica::is_up_to_date)
-            && staying.all(|host| host.links(resource).iter().any(has_all))
+        new.is_up_to_date(resource) && staying.all(|host| host.links(resource).iter().any(has_all))
     }
 
     fn join_tasks(&self, survey: &Survey) -> Result<Vec<DiskTask>, Note> {

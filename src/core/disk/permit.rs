@@ -62,9 +62,7 @@ impl<'a> DiskCopy<'a> {
     pub(super) fn refusal(&self, doubt: Doubt, command: &str) -> Note {
         let (resource, host) = (self.resource, self.host);
         let what = match doubt {
-            Doubt::NoOtherCopy => {
-                return no_source(resource);
-            }
+            Doubt::NoOtherCopy => return no_source(resource),
             Doubt::MayBeNewer => msg!(
                 "{} is not connected to {}, which may have newer data.",
                 resource,
@@ -83,9 +81,7 @@ impl<'a> DiskCopy<'a> {
 /// Whether a staying host has turned away from `host` for good.
 pub(super) fn has_given_up(job: &DiskJob, host: &HostName, survey: &Survey) -> bool {
     let earlier = last_move_number(&job.former_replicas, &job.resource);
-    let is_back = survey
-        .find(host)
-        .is_some_and(|it| it.own_layout(&job.resource).is_some());
+    let is_back = survey.layout_on(host, &job.resource).is_some();
     let mut staying = survey.answering(job.staying_sites());
     staying.any(|it| {
         let layout = it.own_layout(&job.resource);
@@ -143,9 +139,7 @@ fn check_has_nothing_of_its_own(
         let has_own_writes = if copy.is_given_up {
             let mut abandoned = leaving.data_of_disks.iter().flat_map(|it| &it.abandoned);
             // A crash leaves marks too, but only a promotion makes it better than the keeper.
-            let was_promoted = has_marks
-                && !replica.is_up_to_date()
-                && leaving.replica(name).is_some_and(Replica::is_up_to_date);
+            let was_promoted = has_marks && !replica.is_up_to_date() && leaving.is_up_to_date(name);
             was_promoted || abandoned.any(|it| it.resource == *name && it.host == keeper.host)
         } else {
             let is_split = link.is_some_and(DrbdLink::is_standalone) || replica.is_standalone();

@@ -7,6 +7,7 @@ use super::edit::FileChange;
 use super::job::{DiskJob, DiskTask, DiskWork, Relocation};
 use super::new_replica::volume_tasks;
 use super::overlap::Overlap;
+use super::relocate::Move;
 use super::request::{DiskRequest, DiskWish};
 use super::space::check_space;
 use super::survey::Survey;
@@ -254,9 +255,7 @@ impl<'a> DiskPlanner<'a> {
         };
         let is_on_host = |disk: &&ResourceLayout| {
             disk.has_host(host)
-                || survey
-                    .find(host)
-                    .is_some_and(|it| it.own_layout(&disk.name) == Some(disk))
+                || survey.layout_on(host, &disk.name) == Some(disk)
                 || self.old_copy(disk, host).is_some()
         };
         let Some(name) = &self.request.resource else {
@@ -288,8 +287,8 @@ impl<'a> DiskPlanner<'a> {
         // It has left DRBD, by that move or by hand, and may still have the files of the domUs.
         let mut keepers = survey.answering(&disk.sites);
         let record = keepers.find_map(|it| it.former_replica(&disk.name, host))?;
-        let mut stale = former.jobs.iter();
-        let stale = stale.find(|job| job.resource == disk.name && survey.is_stale(job, former));
+        let mut jobs = former.jobs_on(&disk.name);
+        let stale = jobs.find(|job| survey.is_stale(job, former));
         let site = stale.and_then(DiskJob::leaving_site);
         let without_volumes = Site {
             host: former.host.clone(),
@@ -392,11 +391,7 @@ impl<'a> DiskPlanner<'a> {
         to: Option<&HostName>,
     ) -> Result<bool, Note> {
         let survey = self.survey;
-        for job in survey
-            .jobs()
-            .into_iter()
-            .filter(|it| it.resource == disk.name)
-        {
+        for job in survey.jobs_on(&disk.name) {
             let Some(overlap) = Overlap::of(job).filter(|it| it.joining.has_sites_of(disk)) else {
                 continue;
             };
@@ -429,7 +424,7 @@ impl<'a> DiskPlanner<'a> {
             }
             return Ok(None);
         };
-        let earlier = survey.find(from).and_then(|it| it.own_layout(&disk.name));
+        let earlier = survey.layout_on(from, &disk.name);
         let mut sites = Vec::from_iter(disk.sites_with_disks());
         prefer(&mut sites, |site| Some(*site) == typed);
         prefer(&mut sites, |site| {
@@ -465,19 +460,13 @@ impl<'a> DiskPlanner<'a> {
             .survey
             .answering(&sites)
             .any(|it| it.version == Some(DrbdVersion::V9));
+        let id = self.run.wrapping_add(self.plan.jobs.len() as u32);
         DiskJob {
             has_spare_slot: is_drbd9 && !matches!(work, DiskWork::Grow(_)),
-            id: self.run.wrapping_add(self.plan.jobs.len() as u32),
             run: self.run,
-            command: self.request.command.clone(),
-            resource: resource.clone(),
             sites,
-            domus: Vec::new(),
-            former_replicas: Vec::new(),
             work,
-            is_watched: true,
-            grows_by: None,
-            follows: None,
+            ..DiskJob::unsaved(resource, id, self.request.command.clone())
         }
     }
 
@@ -492,10 +481,8 @@ impl<'a> DiskPlanner<'a> {
     fn other_jobs_on(&self, job: &DiskJob) -> impl Iterator<Item = &'a DiskJob> {
         let shares_a_host =
             |other: &DiskJob| other.hosts().iter().any(|it| job.hosts().contains(it));
-        self.survey
-            .jobs()
-            .into_iter()
-            .filter(move |other| other.resource == job.resource && shares_a_host(other))
+        let jobs = self.survey.jobs_on(&job.resource);
+        jobs.filter(move |other| shares_a_host(other))
     }
 
     fn push(&mut self, job: DiskJob) -> CommandResult<()> {
@@ -517,14 +504,14 @@ impl<'a> DiskPlanner<'a> {
             DiskWork::Add(_) | DiskWork::Remove(_) => {}
             DiskWork::Grow(size) => grow::check_new_job(&job, *size, survey)?,
             DiskWork::Move(relocation) => {
-                relocate::check_can_leave(&job, relocation, survey)?;
+                relocate::check_can_leave(Move::new(&job, relocation, survey))?;
             }
             DiskWork::Rebuild(host) => rebuild::check_can_begin(&job, host, survey)?,
         }
         let superseded = self.other_jobs_on(&job).filter(|it| job.supersedes(it));
         let mut replaced = Vec::from_iter(superseded.cloned());
-        for host in job.hosts().iter().filter_map(|host| survey.find(host)) {
-            let own = host.jobs.iter().filter(|it| it.resource == job.resource);
+        for host in survey.hosts_of(&job) {
+            let own = host.jobs_on(&job.resource);
             replaced.extend(own.filter(|it| survey.is_stale(it, host)).cloned());
         }
         Ok(PlannedJob {
@@ -616,12 +603,11 @@ fn no_replica(disk: &ResourceLayout, host: &HostName) -> Note {
 
 fn add_table_changes(plan: &mut DiskPlan, survey: &Survey) -> Result<(), Note> {
     let mut moved = Vec::new();
-    for PlannedJob {
-        job, file_changes, ..
-    } in &mut plan.jobs
-    {
+    for planned in &mut plan.jobs {
+        let job = &planned.job;
         if let DiskWork::Move(relocation) = &job.work {
-            file_changes.extend(domus::table_changes(job, relocation, &moved, survey)?);
+            let changes = domus::table_changes(Move::new(job, relocation, survey), &moved)?;
+            planned.file_changes.extend(changes);
             moved.push(&job.resource);
         }
     }

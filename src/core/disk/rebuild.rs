@@ -3,11 +3,11 @@
 
 use super::domus;
 use super::edit::FileChange;
-use super::job::{DiskJob, DiskStep, DiskWork, NextStep, Relocation};
+use super::job::{DiskJob, DiskStep, DiskWork, NextStep};
 use super::new_replica::{
     await_resync, check_source, conf_has_changed, connect_tasks, has_final_conf, volume_tasks,
 };
-use super::survey::{HostDisks, Survey, volume_below};
+use super::survey::{HostDisks, Survey};
 use crate::core::drbd::Replica;
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;
@@ -28,7 +28,7 @@ fn check_is_lost(job: &DiskJob, host: &HostDisks) -> Result<(), Note> {
         .into());
     }
     let mut kept = Vec::from_iter(job.site(&host.host).into_iter().flat_map(|it| &it.volumes));
-    kept.retain(|it| volume_below(it, &host.host).is_ok_and(|name| host.volume(&name).is_some()));
+    kept.retain(|it| host.volume_at(&it.disk).is_some());
     // A peer turns UpToDate beside a disk that was never attached, whatever that one has.
     let is_late = host.replica(resource).is_some_and(|it| it.has_late_disk)
         || kept
@@ -38,19 +38,16 @@ fn check_is_lost(job: &DiskJob, host: &HostDisks) -> Result<(), Note> {
     // A host that a move has left is known to be behind.
     let has_left = job.follows.is_some()
         || host.former_replica(resource, &host.host).is_some()
-        || host
-            .jobs
-            .iter()
-            .any(|it| it.resource == *resource && it.id != job.id);
+        || host.jobs_on(resource).any(|it| it.id != job.id);
+    let adjust = format!("drbdadm adjust {resource}");
     let advice = if host.with_unused_metadata.contains(resource) && (is_late || !has_good_peer) {
         // After a boot or a `drbdadm down`, its data may be the newest.
-        let adjust = format!("drbdadm adjust {resource}");
         Advice::If(msg!("the disk is good"), adjust).on(&host.host)
     } else if host.config_of(resource).is_none() && !kept.is_empty() && !has_left {
         Advice::Do(msg!(
             "Copy the resource from a peer's drbd.conf to {}, and run there: {}",
             host.host,
-            format!("drbdadm adjust {resource}")
+            adjust
         ))
     } else {
         return Ok(());
@@ -71,10 +68,9 @@ pub(super) fn check_can_begin(job: &DiskJob, host: &HostName, survey: &Survey) -
         check_source(job, survey, Replica::may_be_newest)?;
     } else if let Err(mut why) = check_source(job, survey, Replica::is_up_to_date) {
         // If the disk has moved on from the target, the others may have only old copies.
-        if target.former_replica(&job.resource, host).is_some() {
-            return Err(why);
+        if target.former_replica(&job.resource, host).is_none() {
+            advise_to_accept_a_source(&mut why, job, survey);
         }
-        advise_to_accept_a_source(&mut why, job, survey);
         return Err(why);
     }
     survey.check_domus_are_at_rest(job)
@@ -118,12 +114,12 @@ fn has_left_in_cancelled_move(job: &DiskJob, host: &HostDisks) -> bool {
 /// is done, only a job tells that host of the disk, its port and its guests.
 pub(super) fn rebuild_after_cancel(
     job: &DiskJob,
-    relocation: &Relocation,
+    host: &HostName,
     survey: &Survey,
 ) -> Result<DiskJob, Note> {
-    let (resource, host) = (&job.resource, &relocation.from.host);
+    let resource = &job.resource;
     let mut staying = job.staying_sites();
-    let Some(layout) = staying.find_map(|it| survey.find(&it.host)?.own_layout(resource)) else {
+    let Some(layout) = staying.find_map(|it| survey.layout_on(&it.host, resource)) else {
         return Err(conf_has_changed(job, survey.host(host)?));
     };
     Ok(DiskJob {
@@ -160,8 +156,7 @@ pub(super) fn next_step(job: &DiskJob, host: &HostName, survey: &Survey) -> Resu
         return Ok(NextStep::Do(tasks));
     }
     let mut next = await_resync(job, job.new_sites(), survey);
-    let hosts = survey.answering(job.new_sites());
-    let mut replicas = hosts.filter_map(|it| it.replica(&job.resource));
+    let mut replicas = survey.replicas(job.new_sites(), &job.resource);
     if let Err(why) = &mut next
         && replicas.any(Replica::is_left_consistent)
     {

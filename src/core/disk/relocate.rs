@@ -22,18 +22,29 @@ use crate::core::report::command::OwnCommand;
 use crate::core::report::names::{HostName, ResourceName};
 use crate::msg;
 
-/// A job, and how far the hosts show it to be.
-struct Move<'a> {
-    job: &'a DiskJob,
-    relocation: &'a Relocation,
-    from: &'a HostName,
-    survey: &'a Survey,
-    /// What is left to change in drbd.conf.
-    conf_changes: Vec<(HostName, FileChange)>,
+/// A job that moves a replica, and the hosts that show how far it is.
+#[derive(Clone, Copy)]
+pub(crate) struct Move<'a> {
+    pub job: &'a DiskJob,
+    pub relocation: &'a Relocation,
+    pub from: &'a HostName,
+    pub survey: &'a Survey,
+}
+
+impl<'a> Move<'a> {
+    pub(crate) fn new(job: &'a DiskJob, relocation: &'a Relocation, survey: &'a Survey) -> Self {
+        let from = &relocation.from.host;
+        Move {
+            job,
+            relocation,
+            from,
+            survey,
+        }
+    }
 }
 
 /// [`NextStep::Done`] means that the phase is over.
-type Phase = fn(&Move<'_>) -> Result<NextStep, Note>;
+type Phase = fn(Move<'_>) -> Result<NextStep, Note>;
 
 const PHASES_WITH_OLD_HOST: [Phase; 5] = [
     make_volumes,
@@ -53,38 +64,19 @@ const LATER_PHASES: [Phase; 7] = [
     release_old_host,
 ];
 
-pub(super) fn next_step(
-    job: &DiskJob,
-    relocation: &Relocation,
-    survey: &Survey,
-) -> Result<NextStep, Note> {
-    let phases = [&PHASES_WITH_OLD_HOST[..], &LATER_PHASES].concat();
-    next_step_of(&phases, job, relocation, survey)
+pub(super) fn next_step(work: Move<'_>) -> Result<NextStep, Note> {
+    next_step_of(&[&PHASES_WITH_OLD_HOST[..], &LATER_PHASES].concat(), work)
 }
 
-pub(super) fn next_step_to_fill(
-    job: &DiskJob,
-    relocation: &Relocation,
-    survey: &Survey,
-) -> Result<NextStep, Note> {
-    next_step_of(&PHASES_WITH_OLD_HOST, job, relocation, survey)
+pub(super) fn next_step_to_fill(work: Move<'_>) -> Result<NextStep, Note> {
+    next_step_of(&PHASES_WITH_OLD_HOST, work)
 }
 
-fn next_step_of(
-    phases: &[Phase],
-    job: &DiskJob,
-    relocation: &Relocation,
-    survey: &Survey,
-) -> Result<NextStep, Note> {
-    let work = Move {
-        job,
-        relocation,
-        from: &relocation.from.host,
-        survey,
-        conf_changes: conf_changes(job, relocation, survey)?,
-    };
+fn next_step_of(phases: &[Phase], work: Move<'_>) -> Result<NextStep, Note> {
+    // No phase begins while a later one could not change drbd.conf.
+    conf_changes(work)?;
     for phase in phases {
-        match phase(&work)? {
+        match phase(work)? {
             NextStep::Done => {}
             next => return Ok(next),
         }
@@ -100,16 +92,16 @@ fn do_all(tasks: Vec<DiskTask>) -> Result<NextStep, Note> {
     })
 }
 
-fn make_volumes(work: &Move<'_>) -> Result<NextStep, Note> {
+fn make_volumes(work: Move<'_>) -> Result<NextStep, Note> {
     do_all(volume_tasks(work.job, work.survey)?)
 }
 
 /// If the old host is the home of a domU, a staying one becomes that. So all that follows is the
 /// move of a standby, and a job that is given up here leaves a domU in order.
-fn follow_with_home(work: &Move<'_>) -> Result<NextStep, Note> {
-    let tasks = domus::home_tasks(work.job, work.relocation, work.survey);
+fn follow_with_home(work: Move<'_>) -> Result<NextStep, Note> {
+    let tasks = domus::home_tasks(work);
     if !tasks.is_empty() {
-        check_can_leave(work.job, work.relocation, work.survey)?;
+        check_can_leave(work)?;
     }
     // No `recover` can end an interrupted migration on an old copy.
     if tasks.iter().any(|(host, _)| host != work.from) {
@@ -119,61 +111,50 @@ fn follow_with_home(work: &Move<'_>) -> Result<NextStep, Note> {
 }
 
 /// A former home has given up its configs, and is the only standby until it leaves.
-fn brief_old_host(work: &Move<'_>) -> Result<NextStep, Note> {
-    let (job, survey) = (work.job, work.survey);
-    let is_standby =
-        !work.relocation.is_cleanup && work.conf_changes.iter().any(|(host, _)| host == work.from);
+fn brief_old_host(work: Move<'_>) -> Result<NextStep, Note> {
+    let is_standby = !work.relocation.is_cleanup && change_on_old_host(work)?.is_some();
     if is_standby
         && !has_sent_lists(work, work.from)
-        && !domus::without_config_on(work.from, job, survey).is_empty()
+        && !domus::without_config_on(work.from, work.job, work.survey).is_empty()
     {
         return Ok(NextStep::SendLists(work.from.clone()));
     }
     Ok(NextStep::Done)
 }
 
-fn brief_new_host(work: &Move<'_>) -> Result<NextStep, Note> {
+fn brief_new_host(work: Move<'_>) -> Result<NextStep, Note> {
     Ok(domus::briefing(work.job, work.survey).unwrap_or(NextStep::Done))
 }
 
-fn fill_beside_old_host(work: &Move<'_>) -> Result<NextStep, Note> {
+fn fill_beside_old_host(work: Move<'_>) -> Result<NextStep, Note> {
     Overlap::of(work.job).map_or(Ok(NextStep::Done), |it| it.next_step(work.survey))
 }
 
-fn has_sent_lists(work: &Move<'_>, to: &HostName) -> bool {
-    work.survey
-        .run_notes
-        .sent_lists
-        .contains(&(work.job.id, to.clone()))
+fn has_sent_lists(work: Move<'_>, to: &HostName) -> bool {
+    let sent = &work.survey.run_notes.sent_lists;
+    sent.contains(&(work.job.id, to.clone()))
 }
 
 /// It leaves in good order, so DRBD marks it as Outdated and no write waits for a fence.
-fn leave_old_host(work: &Move<'_>) -> Result<NextStep, Note> {
-    let mut changes = work.conf_changes.iter();
-    let removal = changes.find(|(host, _)| host == work.from);
-    let removal = removal.map(|(_, change)| change.clone());
+fn leave_old_host(work: Move<'_>) -> Result<NextStep, Note> {
+    let removal = change_on_old_host(work)?;
     let old = work.survey.find(work.from);
     let is_in_kernel = old.is_some_and(|it| it.has_in_kernel(&work.job.resource));
     if removal.is_none() && !is_in_kernel {
         return Ok(NextStep::Done);
     }
-    let permit = check_can_leave(work.job, work.relocation, work.survey)?;
+    let permit = check_can_leave(work)?;
     do_all(vec![(work.from.clone(), permit.leave(removal))])
 }
 
 /// Only now does drbd.conf of the others change, because their handler takes its peer from there.
-fn switch_files(work: &Move<'_>) -> Result<NextStep, Note> {
-    let Move {
-        job,
-        relocation,
-        survey,
-        ..
-    } = *work;
+fn switch_files(work: Move<'_>) -> Result<NextStep, Note> {
+    let (job, relocation, survey) = (work.job, work.relocation, work.survey);
     // A source that has booted meanwhile is only Consistent.
     check_source(job, survey, Replica::may_be_newest)?;
     let permit = permit(job, work.from, survey)?;
     let mut tasks = Vec::new();
-    for (name, change) in work.conf_changes.clone() {
+    for (name, change) in conf_changes(work)? {
         let host = survey.host(&name)?;
         if name != relocation.to || host.replica(&job.resource).is_some() {
             tasks.extend(drop_old_peer(&job.resource, work.from, host)?);
@@ -181,7 +162,7 @@ fn switch_files(work: &Move<'_>) -> Result<NextStep, Note> {
         tasks.push((name, permit.switch(change)));
     }
     // Each change of a table starts from its present text.
-    let table = domus::table_changes(job, relocation, &[], survey)?.pop();
+    let table = domus::table_changes(work, &[])?.pop();
     tasks.extend(table.map(|(host, change)| (host, DiskStep::WriteTable(change))));
     // If the new host dies, the table must still agree with drbd.conf.
     tasks.sort_by_key(|(host, _)| *host == relocation.to);
@@ -207,14 +188,14 @@ pub(super) fn drop_old_peer(
     Ok(waiting.map(|_| (host.host.clone(), DiskStep::DropPeer(from.clone()))))
 }
 
-fn connect(work: &Move<'_>) -> Result<NextStep, Note> {
+fn connect(work: Move<'_>) -> Result<NextStep, Note> {
     if work.relocation.is_cleanup {
         return Ok(NextStep::Done);
     }
     do_all(connect_tasks(work.job, work.survey)?)
 }
 
-fn rename_old_volumes(work: &Move<'_>) -> Result<NextStep, Note> {
+fn rename_old_volumes(work: Move<'_>) -> Result<NextStep, Note> {
     let mut tasks = Vec::new();
     if let Some(host) = work.survey.find(work.from) {
         for configured in &work.relocation.from.volumes {
@@ -228,7 +209,7 @@ fn rename_old_volumes(work: &Move<'_>) -> Result<NextStep, Note> {
 }
 
 /// The command may be interrupted before the resync ends, so this does not wait for that.
-fn send_lists(work: &Move<'_>) -> Result<NextStep, Note> {
+fn send_lists(work: Move<'_>) -> Result<NextStep, Note> {
     if has_sent_lists(work, &work.relocation.to) {
         return Ok(NextStep::Done);
     }
@@ -237,13 +218,13 @@ fn send_lists(work: &Move<'_>) -> Result<NextStep, Note> {
     Ok(NextStep::SendLists(work.relocation.to.clone()))
 }
 
-fn resync(work: &Move<'_>) -> Result<NextStep, Note> {
+fn resync(work: Move<'_>) -> Result<NextStep, Note> {
     await_resync(work.job, work.job.new_sites(), work.survey)
 }
 
 /// Up to here its volumes may be the last whole copy, which is of use only with a config.
-fn release_old_host(work: &Move<'_>) -> Result<NextStep, Note> {
-    do_all(domus::release_tasks(work.job, work.relocation, work.survey))
+fn release_old_host(work: Move<'_>) -> Result<NextStep, Note> {
+    do_all(domus::release_tasks(work))
 }
 
 pub(super) fn permit(
@@ -260,8 +241,8 @@ pub(super) fn permit(
 pub(super) fn with_valid_consent(job: &DiskJob, survey: &Survey) -> DiskJob {
     let mut job = job.clone();
     if let DiskWork::Move(relocation) = &mut job.work {
-        let old = survey.find(&relocation.from.host);
-        relocation.accepts_old_data &= old.is_none_or(|it| it.own_layout(&job.resource).is_none());
+        let old = survey.layout_on(&relocation.from.host, &job.resource);
+        relocation.accepts_old_data &= old.is_none();
     }
     job
 }
@@ -273,19 +254,15 @@ pub(super) fn needs_consent(job: &DiskJob, from: &HostName, survey: &Survey) -> 
 }
 
 /// Checks that the old host does not use the disk, and that the others have all of its data.
-pub(super) fn check_can_leave(
-    job: &DiskJob,
-    relocation: &Relocation,
-    survey: &Survey,
-) -> Result<GiveUpPermit, Note> {
-    let (resource, from) = (&job.resource, &relocation.from.host);
+pub(super) fn check_can_leave(work: Move<'_>) -> Result<GiveUpPermit, Note> {
+    let (job, resource, from, survey) = (work.job, &work.job.resource, work.from, work.survey);
     let in_use = || {
         let what = msg!(
             "{} is in use on {}. Only the replica of a standby can move.",
             resource,
             from
         );
-        Note::new(what, advice_to_free(job, from, survey))
+        Note::new(what, advice_to_free(work))
     };
     if survey.find(from).is_some_and(|it| it.is_primary(resource)) {
         return Err(in_use());
@@ -299,10 +276,10 @@ pub(super) fn check_can_leave(
     }
     if !is_given_up {
         survey.check_domus_are_at_rest(job)?;
-        domus::check_can_part(job, relocation, survey)?;
+        domus::check_can_part(work)?;
     }
     let staying = survey.needed_staying_sites(job).into_iter();
-    for site in staying.filter(|_| !relocation.is_cleanup) {
+    for site in staying.filter(|_| !work.relocation.is_cleanup) {
         let host = survey.host(&site.host)?;
         let replica = host.running_replica(resource)?;
         if replica.role == Role::Primary && !replica.suspended.is_empty() {
@@ -316,8 +293,9 @@ pub(super) fn check_can_leave(
     permit(job, from, survey)
 }
 
-/// How the domU that runs on `from` gets off the replica there.
-fn advice_to_free(job: &DiskJob, from: &HostName, survey: &Survey) -> Option<Advice> {
+/// How the domU that runs on the old host gets off the replica there.
+fn advice_to_free(work: Move<'_>) -> Option<Advice> {
+    let (job, from, survey) = (work.job, work.from, work.survey);
     let host = survey.find(from)?;
     let to = &job.source_sites().next()?.host;
     for domu in &job.domus {
@@ -356,13 +334,8 @@ pub(super) fn check_has_moved(
         .find(from)
         .is_some_and(|it| it.has_in_kernel(resource))
     {
-        advice.push(
-            Advice::If(
-                msg!("{} is only a standby", from),
-                format!("drbdsetup down {resource}"),
-            )
-            .on(from),
-        );
+        let down = format!("drbdsetup down {resource}");
+        advice.push(Advice::If(msg!("{} is only a standby", from), down).on(from));
     }
     advice.push(Advice::Do(msg!(
         "Correct the table, and run drbdadm adjust on the hosts that keep their replicas."
@@ -372,26 +345,22 @@ pub(super) fn check_has_moved(
     Err(Note::new(what, advice))
 }
 
-fn has_a_host_switched(job: &DiskJob, survey: &Survey) -> bool {
-    let mut staying = survey.answering(job.staying_sites());
-    staying.any(|host| has_final_conf(job, host))
-}
-
 /// Checks that the old host answers, or that the job can do without it.
 pub(super) fn check_old_host(job: &DiskJob, from: &HostName, survey: &Survey) -> Result<(), Note> {
-    match survey.host(from) {
-        Err(_) if survey.counts_as_dead(from) || has_a_host_switched(job, survey) => Ok(()),
-        Err(why) => {
-            // The host of this command may know nothing of the dead one.
-            let mut failover = Advice::failover_all_if_dead(from);
-            let is_its_peer = |host: &&HostDisks| host.own_layouts().any(|it| it.has_host(from));
-            if let Some(peer) = survey.hosts.iter().find(is_its_peer) {
-                failover = failover.on(&peer.host).as_seen_from(&survey.hosts[0].host);
-            }
-            Err(Note::new(why.what, [failover]))
-        }
-        Ok(_) => Ok(()),
+    let Err(why) = survey.host(from) else {
+        return Ok(());
+    };
+    let mut staying = survey.answering(job.staying_sites());
+    if survey.counts_as_dead(from) || staying.any(|host| has_final_conf(job, host)) {
+        return Ok(());
     }
+    // The host of this command may know nothing of the dead one.
+    let mut failover = Advice::failover_all_if_dead(from);
+    let is_its_peer = |host: &&HostDisks| host.own_layouts().any(|it| it.has_host(from));
+    if let Some(peer) = survey.hosts.iter().find(is_its_peer) {
+        failover = failover.on(&peer.host).as_seen_from(&survey.hosts[0].host);
+    }
+    Err(Note::new(why.what, [failover]))
 }
 
 /// Adds to `why` how a move that has not begun gets past a third host that counts as dead.
@@ -421,23 +390,18 @@ pub(super) fn with_ways_past(why: Note, third: &Site, job: &DiskJob, survey: &Su
     Note::new(what, advice)
 }
 
-pub(super) fn conf_changes(
-    job: &DiskJob,
-    relocation: &Relocation,
-    survey: &Survey,
-) -> Result<Vec<(HostName, FileChange)>, Note> {
-    let resource = &job.resource;
-    check_old_host(job, &relocation.from.host, survey)?;
+pub(super) fn conf_changes(work: Move<'_>) -> Result<Vec<(HostName, FileChange)>, Note> {
+    let (job, relocation, survey) = (work.job, work.relocation, work.survey);
+    check_old_host(job, work.from, survey)?;
     let mut changes = Vec::new();
     let mut new_text = FileText::default();
     for site in survey.needed_staying_sites(job) {
         let host = survey.host(&site.host)?;
-        let layout = host
-            .own_layout(resource)
-            .ok_or_else(|| conf_has_changed(job, host))?;
+        let layout = host.own_layout(&job.resource);
+        let layout = layout.ok_or_else(|| conf_has_changed(job, host))?;
         new_text = host.file(&layout.file);
         if !has_final_conf(job, host) {
-            let change = change_on_staying_host(job, relocation, layout, host)?;
+            let change = change_on_staying_host(work, layout, host)?;
             new_text = change.after.clone();
             changes.push((site.host.clone(), change));
         }
@@ -446,62 +410,58 @@ pub(super) fn conf_changes(
     let to = relocation.new_host().map(|it| survey.host(it));
     if let Some(to) = to.transpose()?.filter(|it| !has_final_conf(job, it)) {
         let change = match Overlap::of(job).filter(|it| it.is_joined_on(to)) {
-            Some(overlap) => overlap.change_without(&relocation.from.host, to)?,
+            Some(overlap) => overlap.change_without(work.from, to)?,
             None => change_to_copy(job, &new_text, to)?,
         };
         changes.push((relocation.to.clone(), change));
     }
 
-    if let Some(host) = survey.find(&relocation.from.host)
-        && let Some(layout) = host.own_layout(resource)
-    {
-        if layout.site(&host.host) != Some(&relocation.from) {
-            return Err(conf_has_changed(job, host));
-        }
-        // The file stays, because drbd.conf may include it by its name.
-        let remark = if relocation.is_reduction() {
-            format!("# The replica of {resource} has been given up.\n")
-        } else {
-            format!(
-                "# The replica of {resource} has moved to {}.\n",
-                relocation.to
-            )
-        };
-        let text = host.file(&layout.file).with_definition(resource, &remark);
-        changes.push((
-            relocation.from.host.clone(),
-            host.change(&layout.file, text)?,
-        ));
-    }
+    changes.extend(change_on_old_host(work)?.map(|change| (work.from.clone(), change)));
     Ok(changes)
 }
 
+/// `None` if it is dead, or has left.
+fn change_on_old_host(work: Move<'_>) -> Result<Option<FileChange>, Note> {
+    let (resource, to) = (&work.job.resource, &work.relocation.to);
+    let Some(layout) = work.survey.layout_on(work.from, resource) else {
+        return Ok(None);
+    };
+    let host = work.survey.host(work.from)?;
+    if layout.site(&host.host) != Some(&work.relocation.from) {
+        return Err(conf_has_changed(work.job, host));
+    }
+    let remark = if work.relocation.is_reduction() {
+        format!("# The replica of {resource} has been given up.\n")
+    } else {
+        format!("# The replica of {resource} has moved to {to}.\n")
+    };
+    host.change_to_undefine(layout, &remark).map(Some)
+}
+
 fn change_on_staying_host(
-    job: &DiskJob,
-    relocation: &Relocation,
+    work: Move<'_>,
     layout: &ResourceLayout,
     host: &HostDisks,
 ) -> Result<FileChange, Note> {
+    let (job, relocation) = (work.job, work.relocation);
     if let Some(overlap) = Overlap::of(job) {
-        return overlap.change_without(&relocation.from.host, host);
+        return overlap.change_without(work.from, host);
     }
     let unexpected = || conf_has_changed(job, host);
     let mut sites = Vec::new();
     for new in &job.sites {
-        let old = layout.site(if job.is_new(new) {
-            &relocation.from.host
+        let old = if job.is_new(new) {
+            layout.site(work.from)
         } else {
-            &new.host
-        });
-        sites.push((
-            old.filter(|old| job.is_new(new) || old.volumes == new.volumes)
-                .ok_or_else(unexpected)?,
-            new,
-        ));
+            layout
+                .site(&new.host)
+                .filter(|old| old.volumes == new.volumes)
+        };
+        sites.push((old.ok_or_else(unexpected)?, new));
     }
     let text = host.file(&layout.file);
     let after = if relocation.is_reduction() {
-        text.without_host(&job.resource, &relocation.from.host)
+        text.without_host(&job.resource, work.from)
     } else {
         text.with_sites(&job.resource, &sites)
     };

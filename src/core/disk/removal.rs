@@ -68,10 +68,9 @@ impl Removal {
         }
         steps.extend(volumes.into_iter().map(DiskStep::LeaveBehind));
         if let Some(layout) = layout {
-            // The file stays, because drbd.conf may include it by its name.
             let remark = format!("# {resource} has been removed.");
-            let text = host.file(&layout.file).with_definition(resource, &remark);
-            steps.push(DiskStep::WriteConf(host.change(&layout.file, text)?));
+            let change = host.change_to_undefine(layout, &remark)?;
+            steps.push(DiskStep::WriteConf(change));
         }
         if !steps.is_empty() {
             self.steps.push((host.host.clone(), steps));
@@ -114,8 +113,7 @@ fn checked_plan(disk: &ResourceLayout, survey: &Survey, run: u32) -> Result<Remo
     let name = &disk.name;
     check_layout(disk, survey)?;
     let is_on_disk = |job: &&DiskJob| job.hosts().iter().any(|it| disk.has_host(it));
-    let mut jobs = survey.jobs().into_iter().filter(is_on_disk);
-    if let Some(job) = jobs.find(|job| job.resource == *name) {
+    if let Some(job) = survey.jobs_on(name).find(is_on_disk) {
         return Err(unfinished(job, survey));
     }
     check_is_unused(name, &disk.sites, survey)?;
@@ -146,12 +144,10 @@ fn checked_plan(disk: &ResourceLayout, survey: &Survey, run: u32) -> Result<Remo
         volumes.retain(|it| is_defined && host.volume(it).is_some());
         removal.take_from(host, volumes, is_defined)?;
     }
-    for site in disk
-        .sites
-        .iter()
-        .filter(|it| survey.find(&it.host).is_none())
-    {
-        removal.repeat_when_up(&site.host, OwnCommand::RemoveDisk(name));
+    for site in &disk.sites {
+        if survey.find(&site.host).is_none() {
+            removal.repeat_when_up(&site.host, OwnCommand::RemoveDisk(name));
+        }
     }
     Ok(removal)
 }

@@ -8,10 +8,10 @@ use crate::core::drbd::conf_text::statements;
 use crate::core::drbd::layout::{ConfLayout, ResourceLayout, Site};
 use crate::core::drbd::links::{DrbdLink, links, resource_connected_to};
 use crate::core::drbd::{
-    ConfiguredVolume, DrbdVersion, Replica, Replication, ResourceConfig, Role,
+    ConfiguredVolume, DrbdVersion, Replica, Replication, ResourceConfig, Role, Volume,
 };
 use crate::core::inventory::ConfigSummary;
-use crate::core::lifecycle::events::replica_move::{DomuHost, DomuRecords};
+use crate::core::lifecycle::events::replica_move::{DomuHost, DomuRecords, RecordedConfig};
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, HostName, ResourceName, unique};
@@ -256,16 +256,23 @@ impl HostDisks {
             .is_some_and(|it| it.role == Role::Primary)
     }
 
+    pub(crate) fn is_up_to_date(&self, resource: &ResourceName) -> bool {
+        self.replica(resource).is_some_and(Replica::is_up_to_date)
+    }
+
+    /// There are none if it is down.
+    pub(crate) fn kernel_volumes(&self, resource: &ResourceName) -> &[Volume] {
+        self.replica(resource).map_or(&[], |it| &it.volumes)
+    }
+
     /// Whether `drbdsetup show` names the resource.
     pub(crate) fn has_in_kernel(&self, resource: &ResourceName) -> bool {
         self.in_kernel.names.contains(resource.as_str())
     }
 
     pub(crate) fn has_all_disks_attached(&self, resource: &ResourceName) -> bool {
-        self.replica(resource).is_some_and(|replica| {
-            !replica.volumes.is_empty()
-                && replica.volumes.iter().all(|volume| !volume.disk.is_lost())
-        })
+        let volumes = self.kernel_volumes(resource);
+        !volumes.is_empty() && volumes.iter().all(|volume| !volume.disk.is_lost())
     }
 
     /// Whether it has the resource up, with the disks that the site gives it. A tiebreaker has none.
@@ -321,6 +328,32 @@ impl HostDisks {
         self.volumes.iter().find(|volume| volume.name == *name)
     }
 
+    /// `None` also for a path that is not of a logical volume.
+    pub(crate) fn volume_at(&self, path: &str) -> Option<&LvmVolume> {
+        self.volume(&VolumeName::of_path(path)?)
+    }
+
+    /// Those of all resources in its drbd.conf.
+    pub(crate) fn configured_volumes(&self) -> impl Iterator<Item = &ConfiguredVolume> {
+        self.configured.iter().flat_map(|it| &it.volumes)
+    }
+
+    pub(crate) fn has_job(&self, id: u32) -> bool {
+        self.jobs.iter().any(|job| job.id == id)
+    }
+
+    pub(crate) fn jobs_on(&self, resource: &ResourceName) -> impl Iterator<Item = &DiskJob> {
+        self.jobs.iter().filter(|job| job.resource == *resource)
+    }
+
+    pub(crate) fn configs_of(&self, domu: &DomuName) -> impl Iterator<Item = &ConfigSummary> {
+        self.configs.iter().filter(|config| config.domu == *domu)
+    }
+
+    pub(crate) fn recorded_config(&self, domu: &DomuName) -> Option<&RecordedConfig> {
+        self.domu(domu)?.records.config.as_ref()
+    }
+
     /// `None` if the host has not told of its domUs.
     pub(crate) fn domu(&self, domu: &DomuName) -> Option<DomuHost<'_>> {
         static NOTHING: LazyLock<DomuRecords> = LazyLock::new(DomuRecords::default);
@@ -332,7 +365,7 @@ impl HostDisks {
 
     /// By its config here.
     pub(crate) fn resources_of(&self, domu: &DomuName) -> Vec<&ResourceName> {
-        let configs = self.configs.iter().filter(|config| config.domu == *domu);
+        let configs = self.configs_of(domu);
         configs.flat_map(|config| config.all_resources()).collect()
     }
 
@@ -354,10 +387,7 @@ impl HostDisks {
 
     /// Whether drbd.conf puts a resource on the volume.
     pub(crate) fn is_below_drbd(&self, name: &VolumeName) -> bool {
-        let mut volumes = self
-            .configured
-            .iter()
-            .flat_map(|resource| &resource.volumes);
+        let mut volumes = self.configured_volumes();
         volumes.any(|volume| VolumeName::of_path(&volume.disk).as_ref() == Some(name))
     }
 
@@ -443,6 +473,17 @@ impl HostDisks {
         Ok(change)
     }
 
+    /// The change that puts a remark in place of a resource. The file stays, because drbd.conf may
+    /// include it by its name.
+    pub(super) fn change_to_undefine(
+        &self,
+        layout: &ResourceLayout,
+        remark: &str,
+    ) -> Result<FileChange, Note> {
+        let text = self.file(&layout.file);
+        self.change(&layout.file, text.with_definition(&layout.name, remark))
+    }
+
     fn includes_resource_folder(&self) -> bool {
         let text = self.file(DRBD_CONF);
         let mut all = statements(&text.0).into_iter().flatten();
@@ -465,6 +506,54 @@ impl Survey {
         sites
             .into_iter()
             .filter_map(move |site| self.find(&site.host))
+    }
+
+    /// The hosts on which the job is saved, without those that have not answered.
+    pub(crate) fn hosts_of(&self, job: &DiskJob) -> impl Iterator<Item = &HostDisks> {
+        self.answering(job.leaving_site().into_iter().chain(&job.sites))
+    }
+
+    /// The other hosts of the job.
+    pub(crate) fn absent_hosts(&self, job: &DiskJob) -> Vec<HostName> {
+        let mut hosts = job.hosts();
+        hosts.retain(|host| self.find(host).is_none());
+        hosts
+    }
+
+    pub(crate) fn layout_on(
+        &self,
+        host: &HostName,
+        name: &ResourceName,
+    ) -> Option<&ResourceLayout> {
+        self.find(host)?.own_layout(name)
+    }
+
+    /// Whether the host is seen to be without the resource in its drbd.conf.
+    pub(super) fn has_left(&self, host: &HostName, name: &ResourceName) -> bool {
+        self.find(host).is_some() && self.layout_on(host, name).is_none()
+    }
+
+    pub(crate) fn replica_on(&self, host: &HostName, name: &ResourceName) -> Option<&Replica> {
+        self.find(host)?.replica(name)
+    }
+
+    /// Those that are seen to be up.
+    pub(crate) fn replicas<'s>(
+        &self,
+        sites: impl IntoIterator<Item = &'s Site>,
+        name: &ResourceName,
+    ) -> impl Iterator<Item = &Replica> {
+        self.answering(sites).filter_map(|host| host.replica(name))
+    }
+
+    /// The domU as each host has it that has told of its domUs.
+    pub(crate) fn views_of(&self, domu: &DomuName) -> impl Iterator<Item = DomuHost<'_>> + Clone {
+        self.hosts.iter().filter_map(|host| host.domu(domu))
+    }
+
+    /// The jobs of each host, stale ones too.
+    pub(crate) fn saved_jobs(&self) -> impl Iterator<Item = &DiskJob> {
+        self.hosts.iter().flat_map(|host| &host.jobs)
     }
 
     /// A host that is needed.
@@ -558,14 +647,12 @@ impl Survey {
         host: &HostName,
         keeper: &HostName,
     ) -> bool {
-        let layout_on = |host| self.find(host)?.own_layout(name).filter(|it| it.is_plain);
+        let layout_on = |host| self.layout_on(host, name).filter(|it| it.is_plain);
         let Some(own) = layout_on(host) else {
             return false;
         };
-        let has_moved = self
-            .hosts
-            .iter()
-            .any(|it| it.former_replica(name, host).is_some());
+        let mut hosts = self.hosts.iter();
+        let has_moved = hosts.any(|it| it.former_replica(name, host).is_some());
         !own.has_host(keeper)
             || (layout_on(keeper).is_some_and(|it| !it.has_host(host)) && !has_moved)
     }
@@ -608,7 +695,7 @@ impl Survey {
     /// one that knows a domU, or that still has it on this disk.
     pub(crate) fn add_present_domus(&self, job: &mut DiskJob) {
         let sites = job.staying_sites().chain(job.leaving_site());
-        let layouts = sites.filter_map(|it| self.find(&it.host)?.own_layout(&job.resource));
+        let layouts = sites.filter_map(|it| self.layout_on(&it.host, &job.resource));
         let present = layouts.flat_map(|it| self.domus_on(it));
         job.domus = unique(job.domus.iter().cloned().chain(present));
     }
@@ -617,10 +704,10 @@ impl Survey {
     pub(crate) fn is_in_use(&self, job: &DiskJob) -> bool {
         job.domus.iter().any(|domu| {
             let mut hosts = Vec::from_iter(self.answering(&job.sites));
-            hosts.retain(|host| host.configs.iter().any(|it| it.domu == *domu));
+            hosts.retain(|host| host.configs_of(domu).next().is_some());
             prefer(&mut hosts, |host| host.kept_domus.contains(domu));
-            let mut configs = hosts.iter().flat_map(|host| &host.configs);
-            configs.any(|it| it.domu == *domu && it.all_resources().any(|it| *it == job.resource))
+            let mut resources = hosts.iter().flat_map(|host| host.resources_of(domu));
+            resources.any(|it| *it == job.resource)
         })
     }
 
@@ -656,6 +743,11 @@ impl Survey {
         jobs
     }
 
+    pub(crate) fn jobs_on(&self, resource: &ResourceName) -> impl Iterator<Item = &DiskJob> {
+        let jobs = self.jobs().into_iter();
+        jobs.filter(|job| job.resource == *resource)
+    }
+
     /// Whether the job is left only on hosts that have missed its `disk cancel`.
     pub(crate) fn is_cancelled(&self, job: &DiskJob) -> bool {
         self.hosts
@@ -675,8 +767,7 @@ impl Survey {
                 return record.has_old_copy;
             }
             let layout = witness.own_layout(&job.resource);
-            layout.is_some_and(|it| !it.has_host(&holder.host))
-                && witness.jobs.iter().all(|it| it.id != job.id)
+            layout.is_some_and(|it| !it.has_host(&holder.host)) && !witness.has_job(job.id)
         })
     }
 
@@ -753,7 +844,7 @@ impl Survey {
     }
 
     pub(crate) fn check_domus_are_at_rest(&self, job: &DiskJob) -> Result<(), Note> {
-        for host in job.hosts().iter().filter_map(|host| self.find(host)) {
+        for host in self.hosts_of(job) {
             if let Some(domu) = job.domus.iter().find(|domu| host.busy_domus.contains(domu)) {
                 return Err(busy_domu(domu, &host.host).into());
             }

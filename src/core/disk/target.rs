@@ -187,9 +187,7 @@ pub(super) fn avoid_port_of_dead_host(
     let (Some(from), [staying, _]) = (job.leaving_site(), &job.sites[..]) else {
         return Ok(());
     };
-    let present = survey
-        .find(&staying.host)
-        .and_then(|host| host.own_layout(&job.resource));
+    let present = survey.layout_on(&staying.host, &job.resource);
     let keeps_port = present.is_some_and(|it| {
         it.sites.len() == 2 && it.has_host(&from.host) && it.ports.contains(&staying.address.port())
     });

@@ -7,7 +7,7 @@ use super::job::{DiskJob, NextStep, Relocation};
 use super::new_replica::{await_resync, connect_tasks};
 use super::permit::{DiskCopy, Doubt, may_give_up};
 use super::plan::only_disk_called;
-use super::relocate::drop_old_peer;
+use super::relocate::{Move, drop_old_peer};
 use super::space::check_pool;
 use super::survey::{HostDisks, Survey, busy_domu};
 use crate::core::config::plain_text::FileText;
@@ -250,7 +250,7 @@ fn a_home_does_not_leave_during_a_migration() {
         let records = home.domus.insert(Default::default()).entry(web.clone());
         records.or_default().state_entry = Some(StateEntry::new(web, state, &beta, Moment(0)));
         let relocation = Relocation::new(layout().sites.remove(0), &beta);
-        check_can_part(&job, &relocation, &survey)
+        check_can_part(Move::new(&job, &relocation, &survey))
             == Err(busy_domu(web, &relocation.from.host).into())
     };
     assert!(is_refused_as_busy(MigrationState::Leaving));

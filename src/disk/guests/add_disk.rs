@@ -62,23 +62,15 @@ fn checked_plan(
             domu
         )));
     }
-    let source = if on.contains(hosts.us()) {
-        hosts.us()
-    } else {
-        &on[0]
-    }
-    .clone();
+    let source = on.contains(hosts.us()).then_some(hosts.us());
+    let source = source.unwrap_or(&on[0]).clone();
     let path = args.image.as_deref();
-    let image = path
-        .map(|it| examine_image(it, &source, hosts))
-        .transpose()?;
+    let image = path.map(|it| examine_image(it, &source, hosts));
+    let image = image.transpose()?;
+    let data = image.as_ref().map_or(Size(0), |it| it.size);
     let disk = WantedDisk {
         resource: args.name.clone(),
-        size: size_to_hold(
-            path.unwrap_or_default(),
-            image.as_ref().map_or(Size(0), |it| it.size),
-            args.size,
-        )?,
+        size: size_to_hold(path.unwrap_or_default(), data, args.size)?,
         secret: drbd::new_secret(hosts.context.system),
     };
     let guest = GuestDisk {

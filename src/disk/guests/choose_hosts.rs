@@ -24,13 +24,6 @@ use std::collections::BTreeMap;
 /// A refusal names the reasons of so many pairs.
 const MOST_REASONS: usize = 4;
 
-pub(super) struct Placed {
-    /// It has one job for each disk of the template, in that order.
-    pub plan: DiskPlan,
-    /// Only hosts that the operator has named can have any.
-    pub risks: Vec<Message>,
-}
-
 struct Chooser<'a> {
     hosts: &'a DiskHosts<'a>,
     args: &'a CreateArgs,
@@ -40,11 +33,13 @@ struct Chooser<'a> {
     obstacles: BTreeMap<HostName, Option<Failure>>,
 }
 
+/// The plan has one job for each disk of the template, in that order. It comes with its risks, which
+/// only hosts that the operator has named can have.
 pub(super) fn place(
     hosts: &DiskHosts<'_>,
     args: &CreateArgs,
     template: &Template,
-) -> CommandResult<Placed> {
+) -> CommandResult<(DiskPlan, Vec<Message>)> {
     let (domu, survey) = (&args.domu, &hosts.survey);
     let mut named = Vec::new();
     for host in &args.on {
@@ -73,7 +68,8 @@ pub(super) fn place(
     };
     if named.is_empty() {
         let all = Vec::from_iter(survey.hosts.iter().map(|it| it.host.clone()));
-        return chooser.first_that_works(rooms.pairs(domu, memory, &all, &template.sources));
+        let pairs = rooms.pairs(domu, memory, &all, &template.sources);
+        return Ok((chooser.first_that_works(pairs)?, Vec::new()));
     }
     if !named.iter().any(|it| template.sources.contains(it)) {
         let sources = join(&template.sources, ", ");
@@ -83,11 +79,7 @@ pub(super) fn place(
         )));
     }
     let fit = rooms.fit(domu, memory, &named);
-    let plan = chooser.plan_on(&named, &fit)?;
-    Ok(Placed {
-        plan,
-        risks: fit.risks,
-    })
+    Ok((chooser.plan_on(&named, &fit)?, fit.risks))
 }
 
 /// The config was edited as a text. If that has missed a line, a clone would use the original's disk.
@@ -97,13 +89,8 @@ fn check_is_as_meant(
     args: &CreateArgs,
     template: &Template,
 ) -> CommandResult<()> {
-    let mut written = Vec::from_iter(
-        config
-            .disks
-            .iter()
-            .filter(|it| it.writable)
-            .map(|it| it.target.as_str()),
-    );
+    let writable = config.disks.iter().filter(|it| it.writable);
+    let mut written = Vec::from_iter(writable.map(|it| it.target.as_str()));
     let mut new = Vec::from_iter(template.disks.iter().map(|(it, _)| it.resource.as_str()));
     written.sort();
     new.sort();
@@ -126,7 +113,7 @@ fn check_is_as_meant(
 }
 
 impl Chooser<'_> {
-    fn first_that_works(&mut self, pairs: Vec<(Vec<HostName>, Fit)>) -> CommandResult<Placed> {
+    fn first_that_works(&mut self, pairs: Vec<(Vec<HostName>, Fit)>) -> CommandResult<DiskPlan> {
         let mut failures = Vec::new();
         for (pair, fit) in pairs {
             let silent = pair
@@ -138,12 +125,7 @@ impl Chooser<'_> {
                 self.plan_on(&pair, &fit),
                 risk.or(fit.risks.into_iter().next()),
             ) {
-                (Ok(plan), None) => {
-                    return Ok(Placed {
-                        plan,
-                        risks: Vec::new(),
-                    });
-                }
+                (Ok(plan), None) => return Ok(plan),
                 (Ok(_), Some(risk)) => {
                     let accept =
                         Advice::If(msg!("you accept that"), command_line(self.args, &pair));
@@ -152,13 +134,9 @@ impl Chooser<'_> {
                 (Err(failure), _) => failures.push(failure.to_note()),
             }
         }
-        let mut advice = failures
-            .iter()
-            .flat_map(|it| it.advice.clone())
-            .take(1)
-            .collect::<Vec<_>>();
+        let mut advice = failures.iter().find_map(|it| it.advice.first().cloned());
         if failures.is_empty() {
-            advice.push(OwnCommand::Hosts.as_see());
+            advice = Some(OwnCommand::Hosts.as_see());
         }
         let mut what = msg!(
             "No pair of hosts can take {}. One of them has to be {}, to read the data.",

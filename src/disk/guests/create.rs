@@ -1,10 +1,9 @@
 //! `xen-migrate create`. All that the command has decided is in its disk jobs, so a second run needs
 //! neither the same host nor the same free memory.
 
-use super::choose_hosts::{self, Placed};
 use super::serve::{GuestOrder, seed_path};
 use super::template::{self, DiskSource, Template};
-use super::{do_tasks, new_disks, print_tasks, unfinished};
+use super::{choose_hosts, do_tasks, new_disks, print_tasks, unfinished};
 use crate::cli::guests::CreateArgs;
 use crate::core::config::plain_text::FileText;
 use crate::core::disk::checks;
@@ -68,10 +67,8 @@ fn create(hosts: &mut DiskHosts<'_>, args: &CreateArgs) -> CommandResult {
     hosts.share_connections();
     let (mut plan, template) = checked_plan(hosts, args).map_err(unchanged)?;
     let first = plan.jobs.first().map(|it| it.job.clone());
-    let Some((job, guest)) = first
-        .as_ref()
-        .and_then(|job| Some((job, job.guest_disk()?)))
-    else {
+    let guest = first.as_ref().and_then(DiskJob::guest_disk);
+    let Some((job, guest)) = first.as_ref().zip(guest) else {
         return Err(refused(msg!("{} has no disk on DRBD.", domu)));
     };
     let config = guest.config.clone().unwrap_or_default();
@@ -126,7 +123,7 @@ fn checked_plan(
 
     check_name_is_free(&args.domu, survey).map_err(refusal)?;
     let template = template::read(hosts, args)?;
-    let Placed { plan, risks } = choose_hosts::place(hosts, args, &template)?;
+    let (plan, risks) = choose_hosts::place(hosts, args, &template)?;
 
     dry_run::rehearse_plan(hosts, &plan)?;
     for (planned, (_, source)) in plan.jobs.iter().zip(&template.disks) {
@@ -219,9 +216,8 @@ fn snapshot_image(
     let label = args.snapshot.clone().unwrap_or(label_for(&args.domu));
     let original = args.from.as_ref().unwrap_or(&args.domu);
     let found = usable(&hosts.survey, original, Some(&label)).map_err(refusal)?;
-    let mut copies = found.copies.iter();
-    let Some(copy) = copies.find(|it| it.disk.resource == *resource && it.host.host == *host)
-    else {
+    let mut copies = found.copies_on(host);
+    let Some(copy) = copies.find(|it| it.disk.resource == *resource) else {
         return Err(refused(msg!("{} has no snapshot of {}.", host, resource)));
     };
     Ok(DiskImage {
@@ -294,11 +290,8 @@ fn check_has_its_disks(
     home: &HostName,
 ) -> CommandResult<()> {
     let survey = &hosts.survey;
-    if survey
-        .find(home)
-        .and_then(|it| it.domu(domu))
-        .is_some_and(|it| it.records.config.is_some())
-    {
+    let present = survey.find(home).and_then(|it| it.recorded_config(domu));
+    if present.is_some() {
         return Ok(());
     }
     let jobs = jobs_for(domu, survey);

@@ -16,9 +16,10 @@ mod template;
 
 use super::hosts::DiskHosts;
 use super::serve::{DiskAnswer, DiskOrder};
-use super::{output, refused};
+use super::{as_failure, output, refused};
 use crate::cli::guests::GuestResources;
 use crate::core::config::plain_text::FileText;
+use crate::core::disk::domus::line_about_config;
 use crate::core::disk::edit::FileChange;
 use crate::core::disk::guests::{SurveyedGuest, is_marked_off};
 use crate::core::disk::job::{DiskJob, DiskStep, DiskTask};
@@ -82,15 +83,10 @@ fn with_room_for(config: FileText, ceiling: &str, value: u64) -> FileText {
 /// The lines of a plan for the steps that change the operator's files.
 fn print_tasks(hosts: &DiskHosts<'_>, tasks: &[DiskTask]) {
     for task @ (host, step) in tasks {
-        match step {
-            DiskStep::WriteTable(change) => {
-                output::print_files(hosts.context, &[(host.clone(), change.clone())])
-            }
-            _ => {
-                if let Some(line) = output::line_about_config(task) {
-                    hosts.context.out(msg!("  {}", line));
-                }
-            }
+        if let DiskStep::WriteTable(change) = step {
+            output::print_files(hosts.context, &[(host.clone(), change.clone())]);
+        } else if let Some(line) = line_about_config(task) {
+            hosts.context.out(msg!("  {}", line));
         }
     }
 }
@@ -150,5 +146,5 @@ pub(super) fn keep_off(hosts: &DiskHosts<'_>, domu: &DomuName) -> CommandResult<
 fn unfinished(failure: &Failure, domu: &DomuName, command: &str) -> Failure {
     let what = msg!("{}\nThe work on {} is not finished.", failure.text(), domu);
     let again = Advice::If(msg!("it can go on"), command.to_string());
-    Failure::of_note(Exit::Failed, Note::new(what, [again]))
+    as_failure(Note::new(what, [again]))
 }

@@ -39,11 +39,8 @@ pub(crate) fn run(context: Context<'_>, args: &RemoveArgs) -> CommandResult {
             carry_out(hosts, args, &plan).map_err(|failure| unfinished(&failure, domu, &command));
         history.end_with(removed)?;
         for host in &plan.dead_hosts {
-            context.out(
-                Advice::If(msg!("{} is up again", host), command.clone())
-                    .on(host)
-                    .to_message(),
-            );
+            let again = Advice::Fix(command.clone()).once_host_is_up(host);
+            context.out(again.on(host).to_message());
         }
         Ok(Exit::Done)
     })
@@ -118,11 +115,8 @@ fn carry_out(hosts: &mut DiskHosts<'_>, args: &RemoveArgs, agreed: &GuestRemoval
     let guest = SurveyedGuest::of(domu, &hosts.survey);
     let mut savers = Vec::from_iter(guest.hosts.iter().map(|it| it.name));
     // A job that the keeper lacks counts as that of an earlier domU.
-    savers.sort_by_key(|host| {
-        guest
-            .keeper()
-            .is_none_or(|(keeper, _)| keeper.name != *host)
-    });
+    let keeper = guest.keeper().map(|(keeper, _)| keeper.name);
+    savers.sort_by_key(|host| Some(*host) != keeper);
     for host in savers.into_iter().filter(|_| !jobs.is_empty()) {
         hosts.tell(host, &DiskOrder::Save(jobs.clone()))?;
     }

@@ -60,10 +60,8 @@ pub(super) fn read(hosts: &DiskHosts<'_>, args: &CreateArgs) -> CommandResult<Te
     if bridge.is_some() && template.config.items("vif").is_empty() {
         template.config = template.config.with_items("vif", &[String::new()]);
     }
-    let macs = free_macs(
-        &hosts.survey,
-        hosts.context.system.random_below(1 << 24) as u32,
-    );
+    let random = hosts.context.system.random_below(1 << 24) as u32;
+    let macs = free_macs(&hosts.survey, random);
     if !template.config.items("vif").is_empty() {
         template.config = with_own_cards(&template.config, bridge.as_deref(), macs);
     }
@@ -115,14 +113,7 @@ fn snapshot_of(
     }
     let found = usable(survey, original, args.snapshot.as_ref()).map_err(refusal)?;
     let mut sources = Vec::from_iter(survey.hosts.iter().map(|it| it.host.clone()));
-    sources.retain(|host| {
-        found
-            .copies
-            .iter()
-            .filter(|it| it.host.host == *host)
-            .count()
-            == found.saved.disks.len()
-    });
+    sources.retain(|host| found.copies_on(host).count() == found.saved.disks.len());
     Ok((found.saved.clone(), sources))
 }
 
@@ -150,25 +141,15 @@ fn of_guest(
             .drbd_use()
             .and_then(|it| resolve_resource(&it, &source.configured));
         let resource = resource.map_err(|why| cannot_clone(Message::plain(why)))?;
-        let saved = Vec::from_iter(
-            snapshot
-                .disks
-                .iter()
-                .filter(|it| Some(&it.resource) == resource.as_ref()),
-        );
+        let mut saved = Vec::from_iter(&snapshot.disks);
+        saved.retain(|it| Some(&it.resource) == resource.as_ref());
         match saved[..] {
             [] if resource.is_none() && !disk.writable => {}
             [saved] => {
-                let size = size_to_hold(
-                    original.as_str(),
-                    saved.size,
-                    args.size.filter(|_| disks.is_empty()),
-                )?;
-                let new = new_disk(
-                    hosts,
-                    &name_in_clone(&saved.resource, original, &args.domu),
-                    size,
-                )?;
+                let wanted = args.size.filter(|_| disks.is_empty());
+                let size = size_to_hold(original.as_str(), saved.size, wanted)?;
+                let name = name_in_clone(&saved.resource, original, &args.domu);
+                let new = new_disk(hosts, &name, size)?;
                 *item = format!("drbd:{},{},w", new.resource, disk.vdev);
                 disks.push((new, DiskSource::Snapshot(saved.resource.clone())));
             }

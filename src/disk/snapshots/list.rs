@@ -12,7 +12,7 @@ use crate::msg;
 use crate::system::To;
 
 pub(super) fn run(context: Context<'_>, args: &SnapshotArgs) -> CommandResult {
-    let hosts = DiskHosts::find(context, &[], args.program.as_ref(), false)?;
+    let hosts = DiskHosts::find(context, &[], args.how.program.as_ref(), false)?;
     let survey = &hosts.survey;
     let found = match &args.domu {
         Some(domu) => labeled(survey, domu, args.label.as_ref()),

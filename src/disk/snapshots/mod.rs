@@ -41,13 +41,13 @@ pub(crate) fn run(context: Context<'_>, args: &SnapshotArgs) -> CommandResult {
         return Err(Failure::new(Exit::Usage, msg!("ALL is a reserved word")));
     }
     let command = format!("xen-migrate snapshot {domu}");
-    HostSearch::for_domus(args.program.as_ref()).run(context, &command, |hosts| {
+    HostSearch::for_domus(args.how.program.as_ref()).run(context, &command, |hosts| {
         if args.delete {
-            return ask_and_delete(hosts, domu, label, args.consent);
+            return ask_and_delete(hosts, domu, label, args.how.consent);
         }
         let plan = plan(hosts, domu, label, args.size).map_err(unchanged)?;
         print_plan(hosts, &plan);
-        if is_agreed(context, args.consent, true)? {
+        if is_agreed(context, args.how.consent, true)? {
             carry_out(hosts, &plan)?;
             context.out(msg!("Done."));
         }
@@ -101,13 +101,12 @@ pub(super) fn plan(
     label: Option<&Label>,
     room: Option<Size>,
 ) -> CommandResult<SnapshotPlan> {
-    let system = hosts.context.system;
     let wish = SnapshotWish {
         domu,
         label,
         room,
-        id: system.random_below(1 << 32) as u32,
-        time: Moment::from(system.now()),
+        id: hosts.random_id(),
+        time: Moment::from(hosts.context.system.now()),
     };
     take::plan(&wish, &hosts.survey)
 }

@@ -9,18 +9,17 @@ use crate::core::disk::snapshots::rollback::{self, DiskToWrite, RollbackPlan};
 use crate::core::disk::snapshots::usable;
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;
-use crate::core::report::exit::{CommandResult, Exit, Failure};
+use crate::core::report::exit::{CommandResult, Exit};
 use crate::core::report::message::Message;
 use crate::core::report::names::HostName;
 use crate::core::report::size::describe_kib;
 use crate::core::stored::guest_snapshot::{FIRST_BLOCK, half_written};
 use crate::core::stored::history::Operation;
-use crate::disk::guests;
 use crate::disk::hosts::DiskHosts;
 use crate::disk::progress::DiskProgress;
 use crate::disk::serve::{DiskAnswer, DiskOrder};
 use crate::disk::steps::COPIES_FOLDER;
-use crate::disk::{HostSearch, is_agreed, unchanged};
+use crate::disk::{HostSearch, as_failure, guests, is_agreed, unchanged};
 use crate::host::context::Context;
 use crate::host::store::history::HistoryRecorder;
 use crate::msg;
@@ -28,7 +27,7 @@ use crate::msg;
 pub(crate) fn rollback(context: Context<'_>, args: &RollbackArgs) -> CommandResult {
     let domu = &args.domu;
     let command = OwnCommand::Rollback(domu).to_string();
-    HostSearch::for_domus(args.program.as_ref()).run(context, &command, |hosts| {
+    HostSearch::for_domus(args.how.program.as_ref()).run(context, &command, |hosts| {
         let plan = usable(&hosts.survey, domu, args.label.as_ref())
             .and_then(|found| rollback::plan(&found, &hosts.survey))
             .map_err(|why| unchanged(refusal(why)))?;
@@ -37,14 +36,14 @@ pub(crate) fn rollback(context: Context<'_>, args: &RollbackArgs) -> CommandResu
             guests::check_takes_part(hosts, &host).map_err(unchanged)?;
         }
         print_plan(context, &plan);
-        if !is_agreed(context, args.consent, true)? {
+        if !is_agreed(context, args.how.consent, true)? {
             return Ok(Exit::Done);
         }
         let history = HistoryRecorder::begin(context, Operation::Rollback, domu);
         let done = carry_out(hosts, &plan).map_err(|why| {
             let again = format!("{command} {}", plan.snapshot.label);
             let advice = Advice::If(msg!("it was interrupted"), again);
-            Failure::of_note(Exit::Failed, Note::new(why, [advice]))
+            as_failure(Note::new(why, [advice]))
         });
         history.end_with(done.map(|()| Exit::Done))?;
         context.out(msg!("Done."));

@@ -29,16 +29,11 @@ pub(crate) fn check_edit(
     if !present.targets.is_empty() {
         check_disk_list(&edited.disks)?;
     }
-    let earlier_cards = present
-        .settings
-        .as_ref()
-        .map_or(Vec::new(), |it| it.cards_with_mac());
-    for card in edited
-        .settings
-        .cards_with_mac()
-        .iter()
-        .filter(|it| !earlier_cards.contains(it))
-    {
+    let mut cards = edited.settings.cards_with_mac();
+    if let Some(earlier) = &present.settings {
+        cards.retain(|it| !earlier.cards_with_mac().contains(it));
+    }
+    for card in cards {
         for (other, bridge, mac) in known_cards(survey) {
             if other != domu && (&bridge, &mac) == (&card.0, &card.1) {
                 return Err(msg!("{} has the MAC address {} on {}.", other, mac, bridge).into());
@@ -47,7 +42,7 @@ pub(crate) fn check_edit(
     }
 
     let (mut warnings, at_keeper) = (Vec::new(), survey.host(keeper.name)?);
-    let mut summaries = at_keeper.configs.iter().filter(|it| it.domu == *domu);
+    let mut summaries = at_keeper.configs_of(domu);
     let read_only = summaries.next().map_or(&[][..], |it| &it.read_only);
     let is_new = |disk: &&DomainDisk| {
         !present.targets.contains(&disk.target) || (disk.writable && !read_only.is_empty())
@@ -80,21 +75,18 @@ pub(crate) fn check_edit(
         let is_not_ready = |job: &&DiskJob| {
             job.image().is_some() || job.guest_disk().is_some_and(|it| it.domu != *domu)
         };
-        let mut jobs = survey.jobs().into_iter().filter(is_not_ready);
-        if let Some(job) = jobs.find(|it| it.resource == layout.name) {
+        if let Some(job) = survey.jobs_on(&layout.name).find(is_not_ready) {
             return Err(unfinished(job, survey));
         }
-        for host in guest
-            .replica_hosts()
-            .iter()
-            .filter(|it| !layout.has_host(it))
-        {
-            warnings.push(msg!("DRBD {} has no disk on {}", layout.name, host));
+        for host in guest.replica_hosts() {
+            if !layout.has_host(&host) {
+                warnings.push(msg!("DRBD {} has no disk on {}", layout.name, host));
+            }
         }
     }
     let is_kept = |target: &&String| edited.disks.iter().any(|it| it.target == **target);
-    for target in present.targets.iter().filter(|it| !is_kept(it)) {
-        if guest.runner().is_some() {
+    if guest.runner().is_some() {
+        for target in present.targets.iter().filter(|it| !is_kept(it)) {
             warnings.push(msg!(
                 "until it is restarted without {}, it may not fail over",
                 target

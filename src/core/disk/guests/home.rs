@@ -24,16 +24,9 @@ fn former_home<'a>(guest: &SurveyedGuest<'a>, new: &HostName) -> Option<&'a Host
         return Some(home.name);
     }
     for host in &guest.hosts {
-        let of_visit = host
-            .records
-            .state_entry
-            .as_ref()
-            .map(|it| it.home_for(host.name));
-        let of_takeover = host
-            .records
-            .takeover
-            .as_ref()
-            .and_then(|it| it.home.as_ref());
+        let (entry, takeover) = (&host.records.state_entry, &host.records.takeover);
+        let of_visit = entry.as_ref().map(|it| it.home_for(host.name));
+        let of_takeover = takeover.as_ref().and_then(|it| it.home.as_ref());
         if let Some(home) = of_visit.or(of_takeover).filter(|it| *it != new) {
             return Some(home);
         }

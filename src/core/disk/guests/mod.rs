@@ -35,7 +35,7 @@ pub(crate) struct SurveyedGuest<'a> {
 impl<'a> SurveyedGuest<'a> {
     /// It has no hosts if there is no such domU.
     pub(crate) fn of(name: &'a DomuName, survey: &'a Survey) -> SurveyedGuest<'a> {
-        let all = survey.hosts.iter().filter_map(|host| host.domu(name));
+        let all = survey.views_of(name);
         SurveyedGuest {
             name,
             hosts: all.filter(|it| is_known_by(it.records)).collect(),
@@ -71,8 +71,9 @@ impl<'a> SurveyedGuest<'a> {
         for host in &self.hosts {
             gone_to.extend(host.records.state_entry.iter().map(|it| &it.host));
             if let Some(there) = self.survey.find(host.name) {
-                let configs = there.configs.iter().filter(|it| it.domu == *self.name);
-                let shared = configs.flat_map(|it| &it.shared_resources);
+                let shared = there
+                    .configs_of(self.name)
+                    .flat_map(|it| &it.shared_resources);
                 disks.extend(shared.filter_map(|name| there.own_layout(name)));
             }
         }
@@ -129,11 +130,7 @@ impl<'a> SurveyedGuest<'a> {
     pub(crate) fn editable_config(&self) -> CommandResult<(&'a HostName, &'a RecordedConfig)> {
         let own = self.keeper().filter(|(_, it)| !it.is_copy());
         if !own.is_some_and(|(host, _)| host.is_home() && host.records.takeover.is_none()) {
-            for site in self
-                .disks()
-                .into_iter()
-                .flat_map(|it| it.sites_with_disks())
-            {
+            for site in self.disks().iter().flat_map(|it| it.sites_with_disks()) {
                 self.survey.host(&site.host).map_err(unreachable)?;
             }
         }
@@ -178,7 +175,8 @@ impl<'a> SurveyedGuest<'a> {
         unique(hosts)
     }
 
-    /// The changes that give it this config, unless a tool would undo them.
+    /// The changes that give it this config, unless a tool would undo them. There is one for each
+    /// host on which the operator has a file with the keeper's text.
     pub(crate) fn config_changes(
         &self,
         after: &FileText,
@@ -189,54 +187,45 @@ impl<'a> SurveyedGuest<'a> {
             let what = msg!("{} on {} is not edited: {}.", kept.path, keeper, why);
             return Err(refusal(what.into()));
         }
-        Ok(self.changes_from(kept, keeper, after))
+        let mut changes = Vec::new();
+        for (host, config) in self.own_configs().filter(|(_, it)| it.text == kept.text) {
+            let change = FileChange {
+                path: config.path.clone(),
+                before: text_of(config),
+                after: after.clone(),
+            };
+            changes.push((host.clone(), change));
+        }
+        // The keeper comes last, so that a second run still finds the others by its text.
+        changes.sort_by_key(|(host, _)| host == keeper);
+        Ok(changes)
     }
 
     /// The operator's files that have a text of their own, and so do not follow an edit.
     pub(crate) fn differing_configs(&self) -> Vec<Note> {
         let mut notes = Vec::new();
-        for host in &self.hosts {
-            if let (Some((keeper, kept)), Some(own)) = (self.keeper(), &host.records.config)
-                && !own.is_copy()
+        for (host, own) in self.own_configs() {
+            if let Some((keeper, kept)) = self.keeper()
                 && own.text != kept.text
             {
                 let what = msg!(
                     "{} differs from the config on {}",
-                    format!("{}:{}", host.name, own.path),
+                    format!("{host}:{}", own.path),
                     keeper.name
                 );
                 let replace =
                     OwnCommand::ReplaceConfig(self.name).as_fix_if(msg!("that one is right"));
-                notes.push(Note::new(what, [replace.on(host.name)]));
+                notes.push(Note::new(what, [replace.on(host)]));
             }
         }
         notes
     }
 
-    /// One change for each host on which the operator has a file with the text of `kept`. The keeper
-    /// comes last, so that a second run still finds the others by that text.
-    fn changes_from(
-        &self,
-        kept: &RecordedConfig,
-        keeper: &HostName,
-        after: &FileText,
-    ) -> Vec<(HostName, FileChange)> {
-        let mut changes = Vec::new();
-        for host in &self.hosts {
-            if let Some(config) = &host.records.config
-                && !config.is_copy()
-                && config.text == kept.text
-            {
-                let change = FileChange {
-                    path: config.path.clone(),
-                    before: text_of(config),
-                    after: after.clone(),
-                };
-                changes.push((host.name.clone(), change));
-            }
-        }
-        changes.sort_by_key(|(host, _)| host == keeper);
-        changes
+    /// The configs that are no copies, each with its host.
+    fn own_configs(&self) -> impl Iterator<Item = (&'a HostName, &'a RecordedConfig)> {
+        let hosts = self.hosts.iter();
+        let configs = hosts.filter_map(|host| Some((host.name, host.records.config.as_ref()?)));
+        configs.filter(|(_, config)| !config.is_copy())
     }
 }
 

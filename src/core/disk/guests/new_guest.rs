@@ -6,7 +6,7 @@ use crate::core::config::plain_text::FileText;
 use crate::core::disk::checks::unfinished;
 use crate::core::disk::choose::Choices;
 use crate::core::disk::domus::task_for;
-use crate::core::disk::job::{AddedDisk, DiskJob, DiskTask, DiskWork, GuestDisk};
+use crate::core::disk::job::{AddedDisk, DiskJob, DiskTask, GuestDisk};
 use crate::core::disk::request::{DiskRequest, DiskWish};
 use crate::core::disk::survey::Survey;
 use crate::core::domu_config::BOOT_FOLDER;
@@ -66,15 +66,12 @@ pub(crate) fn jobs_for<'a>(domu: &DomuName, survey: &'a Survey) -> Vec<&'a DiskJ
 
 /// The request that goes on with one of those.
 pub(crate) fn request_to_resume(job: &DiskJob) -> Option<DiskRequest> {
-    let DiskWork::Add(disk) = &job.work else {
-        return None;
-    };
     Some(DiskRequest {
         resource: Some(job.resource.clone()),
         disks_of_domu: None,
         wish: DiskWish::Add {
             hosts: job.hosts(),
-            disk: disk.clone(),
+            disk: job.added_disk()?.clone(),
         },
         choices: Choices::default(),
         command: job.command.clone(),
@@ -87,16 +84,13 @@ pub(crate) fn check_name_is_free(name: &DomuName, survey: &Survey) -> Result<(),
         return Err(unfinished(job, survey));
     }
     let guest = SurveyedGuest::of(name, survey);
-    if let Some(host) = guest
-        .keeper()
-        .map(|(host, _)| host)
-        .or(guest.hosts.first().copied())
-    {
+    let keeper = guest.keeper().map(|(host, _)| host);
+    if let Some(host) = keeper.or(guest.hosts.first().copied()) {
         let what = msg!("{} has a domU {} already.", host.name, name);
         return Err(Note::new(what, [OwnCommand::Where(name).as_see()]));
     }
     // `remove` leaves the mark of its stop as long as a dead host has the domU.
-    let mut hosts = survey.hosts.iter().filter_map(|host| host.domu(name));
+    let mut hosts = survey.views_of(name);
     if let Some(host) = hosts.find(|it| super::is_marked_off(it.records)) {
         let what = msg!(
             "An earlier domU {} may come back with a dead host. Choose another name.",

@@ -83,7 +83,7 @@ fn check_work_is_its_own(guest: &SurveyedGuest<'_>) -> Result<(), Note> {
 
 /// Those of a `remove` that has not ended.
 pub(crate) fn saved_jobs(domu: &DomuName, survey: &Survey) -> Vec<DiskJob> {
-    let jobs = survey.hosts.iter().flat_map(|host| &host.jobs);
+    let jobs = survey.saved_jobs();
     let own = jobs.filter(|it| matches!(&it.work, DiskWork::Remove(of) if of == domu));
     own.cloned().collect()
 }

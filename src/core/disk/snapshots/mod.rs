@@ -54,6 +54,10 @@ impl<'a> FoundSnapshot<'a> {
         self.copies.iter().filter(move |copy| copy.disk == disk)
     }
 
+    pub(crate) fn copies_on(&self, host: &HostName) -> impl Iterator<Item = &SnapshotCopy<'a>> {
+        self.copies.iter().filter(|copy| copy.host.host == *host)
+    }
+
     pub(crate) fn is_usable(&self) -> bool {
         let has_copy = |disk| self.copies_of(disk).next().is_some();
         self.saved.is_complete && self.saved.disks.iter().all(has_copy)
@@ -169,7 +173,7 @@ pub(crate) fn present_config<'a>(
 /// The DRBD resources to which the domU writes, by its config on this host.
 fn written_resources(host: &HostDisks, domu: &DomuName) -> Vec<ResourceName> {
     let mut names = Vec::new();
-    for summary in host.configs.iter().filter(|it| it.domu == *domu) {
+    for summary in host.configs_of(domu) {
         let own = summary.resources.iter();
         names.extend(own.filter(|it| !summary.read_only.contains(it)).cloned());
     }

@@ -9,7 +9,7 @@ use crate::core::disk::guests::{SurveyedGuest, text_of};
 use crate::core::disk::survey::{HostDisks, Survey};
 use crate::core::drbd::ConfiguredVolume;
 use crate::core::report::advice::{Advice, Note};
-use crate::core::report::names::{DomuName, HostName, ResourceName, add_missing, unique};
+use crate::core::report::names::{HostName, ResourceName, add_missing, unique};
 use crate::core::storage::lvm::{Fullness, VolumeName};
 use crate::core::stored::guest_snapshot::{GuestSnapshot, SnapshotDisk};
 use crate::msg;
@@ -65,7 +65,11 @@ pub(crate) fn plan(found: &FoundSnapshot<'_>, survey: &Survey) -> Result<Rollbac
     check_is_at_rest(survey, domu, &resources)?;
     for name in resources {
         let writer = choose_writer(found, &name)?;
-        check_has_no_other_writer(survey, writer, domu, &name)?;
+        let layout = writer.own_layout(&name);
+        let users = layout.map_or(Vec::new(), |it| survey.domus_on(it));
+        if let Some(other) = users.iter().find(|it| *it != domu) {
+            return Err(msg!("{} uses the disk {} too.", other, name).into());
+        }
         let dead_hosts = dead_hosts(survey, writer, &name)?;
         for link in writer.links(&name).iter().filter(|it| it.is_primary()) {
             if let Some(host) = link.host() {
@@ -73,7 +77,7 @@ pub(crate) fn plan(found: &FoundSnapshot<'_>, survey: &Survey) -> Result<Rollbac
                 plan.other_primaries.push((primary, name.clone()));
             }
         }
-        let copies = found.copies.iter().filter(|it| it.host.host == writer.host);
+        let copies = found.copies_on(&writer.host);
         for copy in copies.filter(|it| it.disk.resource == name) {
             let disk = disk_to_write(copy, dead_hosts.clone())?;
             let disks = plan.writers.entry(writer.host.clone()).or_default();
@@ -114,22 +118,20 @@ fn choose_writer<'a>(
     }
     hosts.retain(|host| {
         let is_origin = |volume: &ConfiguredVolume| {
-            let below =
-                VolumeName::of_path(&volume.disk).and_then(|it| host.volume(&it)?.uuid.as_ref());
+            let below = host.volume_at(&volume.disk).and_then(|it| it.uuid.as_ref());
             below.is_some_and(|uuid| found.saved.origins.contains(uuid))
         };
         host.config_of(name)
             .is_some_and(|it| it.volumes.iter().any(is_origin))
     });
-    let is_current = |host: &&HostDisks| host.replica(name).is_some_and(|it| it.is_up_to_date());
-    prefer(&mut hosts, is_current);
+    prefer(&mut hosts, |host| host.is_up_to_date(name));
     prefer(&mut hosts, |host| {
-        let mut copies = found.copies.iter().filter(|it| it.host.host == host.host);
+        let mut copies = found.copies_on(&host.host);
         copies.all(|copy| too_full(copy).is_none())
     });
     prefer(&mut hosts, |host| host.is_primary(name));
     match hosts.first() {
-        Some(host) if is_current(host) => Ok(host),
+        Some(host) if host.is_up_to_date(name) => Ok(host),
         Some(host) => Err(host.state_as_obstacle(name)),
         None => Err(msg!(
             "No host has both a replica of {} and the snapshot {}.",
@@ -143,20 +145,6 @@ fn choose_writer<'a>(
 fn too_full(copy: &SnapshotCopy<'_>) -> Option<Fullness> {
     let fullness = copy.volume.fullness(&copy.host.volumes);
     fullness.filter(|it| it.percent >= TOO_FULL_PERCENT)
-}
-
-fn check_has_no_other_writer(
-    survey: &Survey,
-    writer: &HostDisks,
-    domu: &DomuName,
-    name: &ResourceName,
-) -> Result<(), Note> {
-    let layout = writer.own_layout(name);
-    let users = layout.map_or(Vec::new(), |it| survey.domus_on(it));
-    match users.iter().find(|it| *it != domu) {
-        Some(other) => Err(msg!("{} uses the disk {} too.", other, name).into()),
-        None => Ok(()),
-    }
 }
 
 /// A host that DRBD does not reach may run the domU, unless it counts as dead.

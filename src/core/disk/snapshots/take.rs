@@ -5,7 +5,7 @@ use crate::core::disk::guests::text_of;
 use crate::core::disk::job::DiskStep;
 use crate::core::disk::plan::{refusal, unreachable};
 use crate::core::disk::space::check_space;
-use crate::core::disk::survey::{HostDisks, Survey, not_on_lvm, volume_below};
+use crate::core::disk::survey::{HostDisks, Survey, not_on_lvm};
 use crate::core::drbd::ResourceConfig;
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;
@@ -56,8 +56,26 @@ impl SnapshotPlan {
 }
 
 pub(crate) fn plan(wish: &SnapshotWish<'_>, survey: &Survey) -> CommandResult<SnapshotPlan> {
-    let (mut plan, resources) = empty_plan(wish, survey).map_err(refusal)?;
-    for (keeper, configured) in resources {
+    let (keeper, config) = present_config(survey, wish.domu).map_err(refusal)?;
+    let resources = checked_resources(wish.domu, keeper, survey).map_err(refusal)?;
+    let snapshot = GuestSnapshot {
+        id: wish.id,
+        domu: wish.domu.clone(),
+        label: free_label(wish, survey).map_err(refusal)?,
+        time: wish.time,
+        config: text_of(config),
+        disks: Vec::new(),
+        origins: Vec::new(),
+        is_complete: false,
+    };
+    let mut plan = SnapshotPlan {
+        snapshot,
+        volumes: BTreeMap::new(),
+        holds: BTreeMap::new(),
+        left_out: Vec::new(),
+        local_disk: config.local_disk.clone(),
+    };
+    for configured in resources {
         let hosts = hosts_with_disks(survey, keeper, configured).map_err(unreachable)?;
         let name = &configured.resource;
         add_resource(&mut plan, wish, name, &hosts).map_err(refusal)?;
@@ -78,15 +96,12 @@ pub(crate) fn plan(wish: &SnapshotWish<'_>, survey: &Survey) -> CommandResult<Sn
 }
 
 /// The resources to which a domU writes, as the host of its config has them.
-type Resources<'a> = Vec<(&'a HostDisks, &'a ResourceConfig)>;
-
-fn empty_plan<'a>(
-    wish: &SnapshotWish<'a>,
-    survey: &'a Survey,
-) -> Result<(SnapshotPlan, Resources<'a>), Note> {
-    let domu = wish.domu;
-    let (keeper, config) = present_config(survey, domu)?;
-    for summary in keeper.configs.iter().filter(|it| it.domu == *domu) {
+fn checked_resources<'a>(
+    domu: &DomuName,
+    keeper: &'a HostDisks,
+    survey: &Survey,
+) -> Result<Vec<&'a ResourceConfig>, Note> {
+    for summary in keeper.configs_of(domu) {
         if let Some(shared) = summary.shared_resources.first() {
             let what = msg!(
                 "{} is on the shared resource {}. A snapshot needs resources of its own.",
@@ -105,26 +120,9 @@ fn empty_plan<'a>(
     for name in names {
         let configured = keeper.config_of(&name);
         let configured = configured.ok_or_else(|| msg!("DRBD {} is not in drbd.conf", name))?;
-        resources.push((keeper, configured));
+        resources.push(configured);
     }
-    let snapshot = GuestSnapshot {
-        id: wish.id,
-        domu: domu.clone(),
-        label: free_label(wish, survey)?,
-        time: wish.time,
-        config: text_of(config),
-        disks: Vec::new(),
-        origins: Vec::new(),
-        is_complete: false,
-    };
-    let plan = SnapshotPlan {
-        snapshot,
-        volumes: BTreeMap::new(),
-        holds: BTreeMap::new(),
-        left_out: Vec::new(),
-        local_disk: config.local_disk.clone(),
-    };
-    Ok((plan, resources))
+    Ok(resources)
 }
 
 /// An incomplete snapshot is deleted first, so its label is free.
@@ -188,7 +186,7 @@ fn current_replicas<'a>(
     hosts: &[&'a HostDisks],
 ) -> Result<Vec<&'a HostDisks>, Note> {
     let mut current = hosts.to_vec();
-    current.retain(|host| host.replica(name).is_some_and(|it| it.is_up_to_date()));
+    current.retain(|host| host.is_up_to_date(name));
     let is_verify_owed = hosts.iter().any(|it| it.owed_verifies.contains(name));
     let is_like = |leader: &HostDisks, other: &HostDisks| {
         leader.host == other.host || (has_in_sync(leader, name, &other.host) && !is_verify_owed)
@@ -260,7 +258,7 @@ fn add_volumes(
         return Err(Note::new(half_written(name), [advice]));
     }
     for volume in &configured.volumes {
-        let origin = host.volume(&volume_below(volume, &host.host)?);
+        let origin = host.volume_at(&volume.disk);
         let origin = origin.ok_or_else(|| not_on_lvm(volume, &host.host))?;
         let size = host.device_sizes.get(&volume.minor);
         let disk = SnapshotDisk {
