@@ -22,10 +22,7 @@ use crate::system::Console;
 impl RemoteHost<'_> {
     /// Does these actions on the peer, in this order, up to the first that fails.
     pub fn act(&self, domu: &DomuName, actions: &[Action]) -> Result<(), PeerError> {
-        let kind = RequestKind::RunActions {
-            domu: domu.clone(),
-            actions: actions.to_vec(),
-        };
+        let kind = RequestKind::RunActions(domu.clone(), actions.to_vec());
         self.read_done_answer(self.ask(kind, 600)?)
     }
 
@@ -35,10 +32,7 @@ impl RemoteHost<'_> {
         domu: &DomuName,
         request: &LifecycleRequest,
     ) -> Result<(), PeerError> {
-        let kind = RequestKind::Lifecycle {
-            domu: domu.clone(),
-            request: request.clone(),
-        };
+        let kind = RequestKind::Lifecycle(domu.clone(), request.clone());
         self.read_done_answer(self.ask(kind, request.timeout_seconds())?)
     }
 
@@ -79,19 +73,13 @@ impl RemoteHost<'_> {
         resources: &[ResourceName],
         work: &mut dyn FnMut(),
     ) -> Result<DomuSnapshot, PeerError> {
-        let kind = RequestKind::FinishMigration {
-            domu: domu.clone(),
-            resources: resources.to_vec(),
-        };
+        let kind = RequestKind::FinishMigration(domu.clone(), resources.to_vec());
         self.snapshot(domu, kind, work)
     }
 
     /// Marks the peer's data of a resource as outdated, and returns its state afterwards.
     pub fn outdate(&self, resource: &ResourceName) -> Result<DataState, PeerError> {
-        let kind = RequestKind::Outdate {
-            resource: resource.clone(),
-        };
-        match self.ask(kind, 30)? {
+        match self.ask(RequestKind::Outdate(resource.clone()), 30)? {
             Answer::Data(state) => Ok(state),
             other => Err(self.unexpected(&other)),
         }
@@ -122,7 +110,7 @@ impl RemoteHost<'_> {
 
     /// Ends the peer's declaration that a host is dead.
     pub(crate) fn end_dead_declaration(&self, host: &HostName) -> Result<(), PeerError> {
-        self.expect_success(self.ask(RequestKind::NotDead { host: host.clone() }, 30)?)
+        self.expect_success(self.ask(RequestKind::NotDead(host.clone()), 30)?)
     }
 
     /// Tells the peer since when other hosts have been absent here, and returns its own view.
@@ -152,17 +140,13 @@ impl RemoteHost<'_> {
         options: &[String],
         meanwhile: &mut dyn FnMut(),
     ) -> Result<i32, PeerError> {
-        let kind = RequestKind::Send {
-            domu: domu.clone(),
-            options: options.to_vec(),
-        };
+        let kind = RequestKind::Send(domu.clone(), options.to_vec());
         self.run_long_command(console, kind, meanwhile)
     }
 
     /// Has the peer run `reverse`, which brings the domU back to the peer from wherever it is.
     pub fn reverse(&self, console: &dyn Console, domu: &DomuName) -> Result<i32, PeerError> {
-        let kind = RequestKind::Reverse { domu: domu.clone() };
-        self.run_long_command(console, kind, &mut || ())
+        self.run_long_command(console, RequestKind::Reverse(domu.clone()), &mut || ())
     }
 
     /// Has the peer recover an interrupted migration between it and this host, which the peer has
@@ -172,14 +156,16 @@ impl RemoteHost<'_> {
         console: &dyn Console,
         domu: &DomuName,
     ) -> Result<i32, PeerError> {
-        let kind = RequestKind::RecoverMigration { domu: domu.clone() };
-        self.run_long_command(console, kind, &mut || ())
+        self.run_long_command(
+            console,
+            RequestKind::RecoverMigration(domu.clone()),
+            &mut || (),
+        )
     }
 
     /// Has the peer run `recover` for the domU. Unlike with `recover_migration`, this host need not
     /// have taken part in the migration.
     pub(crate) fn recover(&self, console: &dyn Console, domu: &DomuName) -> Result<i32, PeerError> {
-        let kind = RequestKind::Recover { domu: domu.clone() };
-        self.run_long_command(console, kind, &mut || ())
+        self.run_long_command(console, RequestKind::Recover(domu.clone()), &mut || ())
     }
 }

@@ -42,8 +42,8 @@ impl RemoteHost<'_> {
 
     /// Stores a copy of a domU's config on the peer.
     pub(crate) fn store_config(&self, domu: &DomuName, text: Vec<u8>) -> Result<(), PeerError> {
-        let (domu, length) = (domu.clone(), text.len());
-        let call = self.build_call(RequestKind::TakeConfig { domu, length }, REQUEST_SECONDS);
+        let kind = RequestKind::TakeConfig(domu.clone(), text.len());
+        let call = self.build_call(kind, REQUEST_SECONDS);
         self.expect_success(self.ask_with_call(&call.with_input(text), &mut || ())?)
     }
 }

@@ -3,7 +3,6 @@
 //! The peer sends each [`OutputLine`] as JSON on standard error, and the exit code as its answer.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use indicatif::{MultiProgress, ProgressBar};
 use serde::{Deserialize, Serialize};
@@ -14,7 +13,7 @@ use crate::core::report::names::{DomuName, join};
 use crate::system::{Call, CallResult, Console, Flow, Input, ProgramEvent, To, progress_bar};
 
 /// How long a peer may take for a command that only reads. It may have to wait for silent hosts.
-const READING_TIME_LIMIT: Duration = Duration::from_mins(10);
+const READING_SECONDS: u64 = 600;
 
 /// What a passed command shows. It is translated, and filtered by `-v` and `-q`, where it runs.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -73,11 +72,11 @@ impl RemoteHost<'_> {
             has_survey: survey.is_some(),
             ..self.passed_command(console, words, user)
         };
-        let mut call = self.ssh_call(&self.request(RequestKind::Run(command)));
+        let mut call = self.build_call(RequestKind::Run(command), READING_SECONDS);
         if let Some(survey) = survey {
             call.stdin = Input::Bytes(survey.to_vec());
         }
-        call.with_time_limit(READING_TIME_LIMIT)
+        call
     }
 
     /// Shows what a command has printed on the peer, and returns its exit code.
@@ -125,7 +124,7 @@ impl RemoteHost<'_> {
 
     /// Returns whether the command was told to stop. It is not, if it has not begun yet.
     fn cancel_command(&self, id: u64) -> bool {
-        let answer = self.ask(RequestKind::Cancel { id }, 30);
+        let answer = self.ask(RequestKind::Cancel(id), 30);
         matches!(answer, Ok(Answer::Ended(0)))
     }
 }

@@ -30,8 +30,7 @@ impl RemoteHost<'_> {
 
     /// The call that asks which of these hosts the peer can reach.
     pub(crate) fn probe_call(&self, hosts: &[HostName]) -> Call {
-        let hosts = hosts.to_vec();
-        self.build_call(RequestKind::Probe { hosts }, 60)
+        self.build_call(RequestKind::Probe(hosts.to_vec()), 60)
     }
 
     /// Reads the output of [`RemoteHost::probe_call`].
@@ -47,7 +46,7 @@ impl RemoteHost<'_> {
 
     /// Asks which domUs run on a host that only the peer can reach.
     pub(crate) fn running_on(&self, host: &HostName) -> Result<WitnessedGuests, PeerError> {
-        match self.ask_once(RequestKind::RunningOn { host: host.clone() }, 60)? {
+        match self.ask_once(RequestKind::RunningOn(host.clone()), 60)? {
             Answer::Running(domus) => Ok(domus),
             other => Err(self.unexpected(&other)),
         }
@@ -69,10 +68,7 @@ impl RemoteHost<'_> {
         resources: &[ResourceName],
         work: &mut dyn FnMut(),
     ) -> Result<DomuSnapshot, PeerError> {
-        let kind = RequestKind::Snapshot {
-            domu: domu.clone(),
-            resources: resources.to_vec(),
-        };
+        let kind = RequestKind::Snapshot(domu.clone(), resources.to_vec());
         self.snapshot(domu, kind, work)
     }
 
@@ -82,8 +78,7 @@ impl RemoteHost<'_> {
         domu: &DomuName,
         work: &mut dyn FnMut(),
     ) -> Result<DomuSnapshot, PeerError> {
-        let kind = RequestKind::ShortSnapshot { domu: domu.clone() };
-        self.snapshot(domu, kind, work)
+        self.snapshot(domu, RequestKind::ShortSnapshot(domu.clone()), work)
     }
 
     /// Sends a request whose answer is a snapshot of `domu`, and calls `work` meanwhile.
@@ -109,7 +104,7 @@ impl RemoteHost<'_> {
         &self,
         domus: &'d [DomuAndResources],
     ) -> Vec<(Call, &'d [DomuAndResources])> {
-        self.calls_for(domus, |domus| RequestKind::Snapshots { domus })
+        self.calls_for(domus, RequestKind::Snapshots)
     }
 
     /// Reads the output of one of [`RemoteHost::snapshot_calls`], which has asked for `domus`.

@@ -147,11 +147,11 @@ fn log_request(context: Context<'_>, who: &str, request: &protocol::Request) {
     match request.kind {
         // These only read, and a host that waits for something repeats them.
         RequestKind::Ping
-        | RequestKind::Snapshot { .. }
-        | RequestKind::ShortSnapshot { .. }
-        | RequestKind::Snapshots { .. }
+        | RequestKind::Snapshot(..)
+        | RequestKind::ShortSnapshot(..)
+        | RequestKind::Snapshots(..)
         | RequestKind::Details(_)
-        | RequestKind::RunningOn { .. }
+        | RequestKind::RunningOn(..)
         | RequestKind::Inventory(_) => {}
         // These are logged later: a list only if it has changed, and a command in its own words.
         RequestKind::TakeList | RequestKind::Run(_) => {}
@@ -189,16 +189,16 @@ fn answer(
         )),
         (_, None) => return Err(msg!("the request does not say who asks")),
         (RequestKind::Ping, Some(peer)) => pong(context, peer.clone())?,
-        (RequestKind::Snapshot { domu, resources }, Some(_)) => {
+        (RequestKind::Snapshot(domu, resources), Some(_)) => {
             Answer::Snapshot(Box::new(full_snapshot(context, &domu, &resources)?))
         }
-        (RequestKind::ShortSnapshot { domu }, Some(peer)) => {
+        (RequestKind::ShortSnapshot(domu), Some(peer)) => {
             Answer::Snapshot(Box::new(snapshot_before_reverse(context, peer, &domu)?))
         }
-        (RequestKind::FinishMigration { domu, resources }, Some(peer)) => {
+        (RequestKind::FinishMigration(domu, resources), Some(peer)) => {
             Answer::Snapshot(Box::new(finish_arrival(context, peer, &domu, &resources)?))
         }
-        (RequestKind::Snapshots { domus }, Some(_)) => {
+        (RequestKind::Snapshots(domus), Some(_)) => {
             Answer::Snapshots(inspect_several(context, &domus)?)
         }
         (RequestKind::Details(inquiry), Some(peer)) => {
@@ -208,25 +208,25 @@ fn answer(
             accepts_commands: key.fleet,
             ..fleet::full_inventory(context, &scope, Some(peer))?
         })),
-        (RequestKind::Run(_) | RequestKind::Cancel { .. }, Some(peer)) if !key.fleet => {
+        (RequestKind::Run(_) | RequestKind::Cancel(..), Some(peer)) if !key.fleet => {
             return Err(msg!("the key of {} may not run commands here", peer));
         }
         (RequestKind::Run(command), Some(peer)) => {
             Answer::Ended(passed_command::run(context, own_console, peer, &command)?)
         }
-        (RequestKind::Cancel { id }, Some(peer)) => {
+        (RequestKind::Cancel(id), Some(peer)) => {
             Answer::Ended(passed_command::cancel(system, peer, id).code())
         }
-        (RequestKind::Probe { hosts }, Some(_)) => Answer::Probed(peers::reachability(
+        (RequestKind::Probe(hosts), Some(_)) => Answer::Probed(peers::reachability(
             system,
             &hostname::host(system)?,
             &hosts,
         )),
-        (RequestKind::RunningOn { host }, Some(_)) => {
+        (RequestKind::RunningOn(host), Some(_)) => {
             Answer::Running(fleet::witness::guests_running_on(system, &host)?)
         }
         // Any known peer may say this. Starts then wait for that host again.
-        (RequestKind::NotDead { host }, Some(peer)) => {
+        (RequestKind::NotDead(host), Some(peer)) => {
             dead_hosts::remove(system, &host, &format!("{peer} says so"))?;
             Answer::Ended(0)
         }
@@ -236,7 +236,7 @@ fn answer(
                 system, &drbd, peer, &told,
             ))
         }
-        (RequestKind::Outdate { resource }, Some(peer)) => {
+        (RequestKind::Outdate(resource), Some(peer)) => {
             let state_afterwards = outdate::outdate(system, &resource, peer)?;
             Answer::Data(state_afterwards)
         }
@@ -256,16 +256,16 @@ fn answer(
         (RequestKind::Moved(news), Some(peer)) => {
             Answer::OldCopy(old_copies::take_news(system, peer, key.fleet, &news)?)
         }
-        (RequestKind::RunActions { domu, actions }, Some(peer)) => {
+        (RequestKind::RunActions(domu, actions), Some(peer)) => {
             run_actions(context, peer, &domu, &actions)?
         }
-        (RequestKind::Send { domu, options }, Some(peer)) => {
+        (RequestKind::Send(domu, options), Some(peer)) => {
             send_to_peer(context, peer, &domu, &options)?
         }
-        (RequestKind::Lifecycle { domu, request }, Some(peer)) => {
+        (RequestKind::Lifecycle(domu, request), Some(peer)) => {
             lifecycle::serve::answer(context, peer, &domu, &request)?
         }
-        (RequestKind::TakeConfig { domu, length }, Some(peer)) => {
+        (RequestKind::TakeConfig(domu, length), Some(peer)) => {
             standby::configs::store_from_stdin(context, peer, &domu, length)?;
             Answer::Ended(0)
         }
@@ -277,14 +277,14 @@ fn answer(
         }
         // Both of these run `recover`. The first is refused unless the domU's state entry names
         // this peer. The second, which `rebalance` sends, is accepted for any domU known here.
-        (RequestKind::RecoverMigration { domu }, Some(peer)) => {
+        (RequestKind::RecoverMigration(domu), Some(peer)) => {
             recover_with_peer(context, peer, &domu)?
         }
-        (RequestKind::Recover { domu }, Some(_)) => {
+        (RequestKind::Recover(domu), Some(_)) => {
             exit_code_answer(context, recover::recover_if_known(context, &domu))
         }
         // Any known peer may have this host run `reverse`, which makes its usual checks.
-        (RequestKind::Reverse { domu }, Some(_)) => {
+        (RequestKind::Reverse(domu), Some(_)) => {
             exit_code_answer(context, reverse::without_options(context, &domu))
         }
     })

@@ -26,6 +26,7 @@ pub(super) fn inquiry_words(inquiry: &Inquiry) -> Vec<String> {
 
 /// Parses the arguments of `details`.
 pub(super) fn parse_inquiry(words: &[&str]) -> Option<Inquiry> {
+    let path = |digits| String::from_utf8(decode_hex(digits)?).ok();
     let mut inquiry = Inquiry::default();
     for word in words {
         match word.split_once('=').unwrap_or((word, "")) {
@@ -36,12 +37,10 @@ pub(super) fn parse_inquiry(words: &[&str]) -> Option<Inquiry> {
                 inquiry.guest_cpuids.insert(name.parse().ok()?);
             }
             ("file", digits) => {
-                let path = String::from_utf8(decode_hex(digits)?).ok()?;
-                inquiry.files.insert(path);
+                inquiry.files.insert(path(digits)?);
             }
             ("disk", digits) => {
-                let path = String::from_utf8(decode_hex(digits)?).ok()?;
-                inquiry.disks.insert(path);
+                inquiry.disks.insert(path(digits)?);
             }
             _ => return None,
         }

@@ -58,11 +58,8 @@ impl LifecycleRequest {
                 format!("halt {}", seconds(time))
             }
             LifecycleRequest::HaltForColdMove(time, to_disconnect) => {
-                format!(
-                    "halt-holding-off {} {}",
-                    seconds(time),
-                    join(to_disconnect, " ")
-                )
+                let names = join(to_disconnect, " ");
+                format!("halt-holding-off {} {names}", seconds(time))
             }
             LifecycleRequest::BootForColdMove(used) if used.is_empty() => "boot".to_string(),
             LifecycleRequest::BootForColdMove(used) => format!("boot-with {}", join(used, " ")),

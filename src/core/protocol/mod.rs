@@ -79,36 +79,29 @@ pub struct Request {
 pub enum RequestKind {
     /// Reply with the name and the version of this host.
     Ping,
-    /// Reply with the snapshot of a domU.
-    Snapshot {
-        domu: DomuName,
-        /// The domU's resources, as the peer knows them.
-        resources: Vec<ResourceName>,
-    },
+    /// Reply with the snapshot of a domU. The resources are its own, as the peer knows them.
+    Snapshot(DomuName, Vec<ResourceName>),
     /// Like `Snapshot`, but before a `Send`, which inspects everything again. For a domU that runs
     /// here and came from the peer, the reply leaves out DRBD, config and memory.
-    ShortSnapshot { domu: DomuName },
+    ShortSnapshot(DomuName),
     /// `Snapshot` for several domUs, so that a plan for all of them costs one request for each
-    /// peer.
-    Snapshots {
-        /// The domUs, at least one, each with its resources as the peer knows them.
-        domus: Vec<(DomuName, Vec<ResourceName>)>,
-    },
+    /// peer. There is at least one.
+    Snapshots(Vec<(DomuName, Vec<ResourceName>)>),
     /// Reply with what a snapshot leaves out because it is seldom needed.
     Details(Inquiry),
     /// Reply with the inventory of this host.
     Inventory(InventoryScope),
     /// Reply whether this host can reach these hosts, which do not answer the peer.
-    Probe { hosts: Vec<HostName> },
+    Probe(Vec<HostName>),
     /// Reply which domUs run on this host, which does not answer the peer.
-    RunningOn { host: HostName },
-    /// Stop counting `host` as dead: it has responded to the peer, or an operator there says so.
-    NotDead { host: HostName },
+    RunningOn(HostName),
+    /// Stop counting a host as dead: it has responded to the peer, or an operator there says so.
+    NotDead(HostName),
     /// The peer tells since which data generation some hosts have been absent from a resource. This
     /// host compares that with its own metadata, in which a resync may have overwritten it.
     Absences(Vec<SurvivorView>),
     /// Mark the data of a resource as outdated: the peer goes on without this host.
-    Outdate { resource: ResourceName },
+    Outdate(ResourceName),
     /// Likewise, but only if the data here has nothing newer.
     OutdateByGeneration(OutdateRequest),
     /// The peer is about to demote these resources. Disconnect those that would then lose writes
@@ -116,46 +109,32 @@ pub enum RequestKind {
     ProtectLoneWrites(Vec<ResourceName>),
     /// `disk move` has replaced the replica of this host.
     Moved(MoveNews),
-    /// Do these steps of a migration that the peer controls.
-    RunActions {
-        domu: DomuName,
-        /// The actions, which are done in this order, up to the first that fails.
-        actions: Vec<Action>,
-    },
+    /// Do these steps of a migration that the peer controls, in order, up to the first that fails.
+    RunActions(DomuName, Vec<Action>),
     /// The toolstack of the peer says that it has migrated the domU here. Clean up if that is so,
     /// and reply with a snapshot.
-    FinishMigration {
-        domu: DomuName,
-        resources: Vec<ResourceName>,
-    },
-    /// Migrate a domU to the peer.
-    Send {
-        domu: DomuName,
-        /// Options for the toolstack. Only harmless ones are accepted.
-        options: Vec<String>,
-    },
+    FinishMigration(DomuName, Vec<ResourceName>),
+    /// Migrate a domU to the peer, with these options for the toolstack if they are harmless.
+    Send(DomuName, Vec<String>),
     /// Recover an interrupted migration between this host and the peer, which was begun here.
-    RecoverMigration { domu: DomuName },
-    /// Keep a copy of the config on standard input, which has `length` bytes.
-    TakeConfig { domu: DomuName, length: usize },
+    RecoverMigration(DomuName),
+    /// Keep a copy of the config on standard input, which has so many bytes.
+    TakeConfig(DomuName, usize),
     /// Take the peer's list of domUs from standard input.
     TakeList,
     /// Reply with the list of domUs that the peer has sent.
     ReturnList,
     /// Migrate a domU back here, to its home.
-    Reverse { domu: DomuName },
+    Reverse(DomuName),
     /// Run `recover` for a domU, for `rebalance`. Unlike with `RecoverMigration`, the peer need not
     /// have taken part in a migration.
-    Recover { domu: DomuName },
+    Recover(DomuName),
     /// A part of `stop`, `start`, `forget` or a cold move.
-    Lifecycle {
-        domu: DomuName,
-        request: LifecycleRequest,
-    },
+    Lifecycle(DomuName, LifecycleRequest),
     /// Run a command as if it were typed here. Only a key with `--fleet` may ask for that.
     Run(PassedCommand),
     /// Stop the command of a `Run` with this id, as Ctrl-C does.
-    Cancel { id: u64 },
+    Cancel(u64),
     /// Run the receiving side of `xl migrate`.
     Receive {
         /// The domU that is sent. `None`: a plain `xl migrate`, which does not say.

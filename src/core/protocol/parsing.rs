@@ -96,91 +96,64 @@ pub fn parse(text: Option<&str>) -> Result<Request, BadRequest> {
 
 /// Parses the verb of a request and its arguments.
 fn parse_kind(verb: &str, words: &[&str]) -> Option<RequestKind> {
-    let scope = |words, health| {
-        let domus = domus_with_resources(words)?;
-        Some(RequestKind::Inventory(InventoryScope {
-            domus,
-            includes_health: health,
-        }))
-    };
-    match (verb, words) {
-        ("ping", []) => Some(RequestKind::Ping),
-        ("take-list", []) => Some(RequestKind::TakeList),
-        ("return-list", []) => Some(RequestKind::ReturnList),
-        ("looks", [_, ..]) => {
-            domus_with_resources(words).map(|domus| RequestKind::Snapshots { domus })
+    Some(match (verb, words) {
+        ("ping", []) => RequestKind::Ping,
+        ("take-list", []) => RequestKind::TakeList,
+        ("return-list", []) => RequestKind::ReturnList,
+        ("looks", [_, ..]) => RequestKind::Snapshots(domus_with_resources(words)?),
+        ("survey", _) => {
+            // No domU can be called `@health`, so the word is not mistaken for one.
+            let after_health = words.strip_prefix(&["@health"]);
+            RequestKind::Inventory(InventoryScope {
+                domus: domus_with_resources(after_health.unwrap_or(words))?,
+                includes_health: after_health.is_some(),
+            })
         }
-        // No domU can be called `@health`, so the word is not mistaken for one.
-        ("survey", ["@health", words @ ..]) => scope(words, true),
-        ("survey", _) => scope(words, false),
-        ("details", [_, ..]) => parse_inquiry(words).map(RequestKind::Details),
+        ("details", [_, ..]) => RequestKind::Details(parse_inquiry(words)?),
         ("hear", [_, ..]) if words.len() <= MAX_PROBED_HOSTS => {
-            parse_each(words).map(|hosts| RequestKind::Probe { hosts })
+            RequestKind::Probe(parse_each(words)?)
         }
-        ("running-on", [host]) => host
-            .parse()
-            .ok()
-            .map(|host| RequestKind::RunningOn { host }),
-        ("run", [command]) => PassedCommand::from_request_word(command).map(RequestKind::Run),
-        ("cancel", [id]) => id.parse().ok().map(|id| RequestKind::Cancel { id }),
-        ("not-dead", [host]) => host.parse().ok().map(|host| RequestKind::NotDead { host }),
+        ("running-on", [host]) => RequestKind::RunningOn(host.parse().ok()?),
+        ("run", [command]) => RequestKind::Run(PassedCommand::from_request_word(command)?),
+        ("cancel", [id]) => RequestKind::Cancel(id.parse().ok()?),
+        ("not-dead", [host]) => RequestKind::NotDead(host.parse().ok()?),
         ("absences", [_, ..]) => {
-            let absences = words
-                .iter()
-                .map(|word| SurvivorView::from_request_word(word));
-            absences.collect::<Option<_>>().map(RequestKind::Absences)
+            let absences = words.iter().map(|it| SurvivorView::from_request_word(it));
+            RequestKind::Absences(absences.collect::<Option<_>>()?)
         }
-        ("outdate", [resource]) => {
-            let resource = resource.parse().ok()?;
-            Some(RequestKind::Outdate { resource })
-        }
+        ("outdate", [resource]) => RequestKind::Outdate(resource.parse().ok()?),
         ("outdate-if", [kind, words @ ..]) if !words.is_empty() => {
-            OutdateRequest::from_words(kind, words).map(RequestKind::OutdateByGeneration)
+            RequestKind::OutdateByGeneration(OutdateRequest::from_words(kind, words)?)
         }
-        ("protect", [_, ..]) => parse_each(words).map(RequestKind::ProtectLoneWrites),
+        ("protect", [_, ..]) => RequestKind::ProtectLoneWrites(parse_each(words)?),
         ("moved", [resource, number, hosts @ ..]) if !hosts.is_empty() => {
-            Some(RequestKind::Moved(MoveNews {
+            RequestKind::Moved(MoveNews {
                 resource: resource.parse().ok()?,
                 move_number: number.parse().ok()?,
                 now_on: parse_each(hosts)?,
-            }))
+            })
         }
-        (_, [domu, words @ ..]) => parse_domu_request(verb, domu.parse().ok()?, words),
-        _ => None,
-    }
+        (_, [domu, words @ ..]) => parse_domu_request(verb, domu.parse().ok()?, words)?,
+        _ => return None,
+    })
 }
 
 /// Parses a request about one domU.
 fn parse_domu_request(verb: &str, domu: DomuName, words: &[&str]) -> Option<RequestKind> {
     Some(match (verb, words) {
-        ("look" | "finish", _) => {
-            let resources = parse_each(words)?;
-            match verb {
-                "look" => RequestKind::Snapshot { domu, resources },
-                _ => RequestKind::FinishMigration { domu, resources },
-            }
-        }
+        ("look", _) => RequestKind::Snapshot(domu, parse_each(words)?),
+        ("finish", _) => RequestKind::FinishMigration(domu, parse_each(words)?),
         ("do", _) if (1..=MAX_ACTIONS_PER_REQUEST).contains(&words.len()) => {
             let actions = words.iter().map(|word| Action::from_request_word(word));
-            let actions = actions.collect::<Option<_>>()?;
-            RequestKind::RunActions { domu, actions }
+            RequestKind::RunActions(domu, actions.collect::<Option<_>>()?)
         }
-        ("send", _) => {
-            let options = words.iter().map(|option| option.to_string()).collect();
-            RequestKind::Send { domu, options }
-        }
-        ("lifecycle", _) => {
-            let request = LifecycleRequest::from_words(words)?;
-            RequestKind::Lifecycle { domu, request }
-        }
-        ("glance", []) => RequestKind::ShortSnapshot { domu },
-        ("settle", []) => RequestKind::RecoverMigration { domu },
-        ("reverse", []) => RequestKind::Reverse { domu },
-        ("recover", []) => RequestKind::Recover { domu },
-        ("take-config", [length]) => {
-            let length = length.parse().ok()?;
-            RequestKind::TakeConfig { domu, length }
-        }
+        ("send", _) => RequestKind::Send(domu, parse_each(words)?),
+        ("lifecycle", _) => RequestKind::Lifecycle(domu, LifecycleRequest::from_words(words)?),
+        ("glance", []) => RequestKind::ShortSnapshot(domu),
+        ("settle", []) => RequestKind::RecoverMigration(domu),
+        ("reverse", []) => RequestKind::Reverse(domu),
+        ("recover", []) => RequestKind::Recover(domu),
+        ("take-config", [length]) => RequestKind::TakeConfig(domu, length.parse().ok()?),
         ("receive", _) => parse_receive(domu, words)?,
         _ => return None,
     })

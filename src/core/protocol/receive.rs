@@ -8,6 +8,7 @@
 //! request up to there, and `xl migrate` appends the rest: the target, and its own command line.
 
 use super::parsing::parse_resources;
+use super::writing::with_spaces;
 use super::{IncomingDomu, RequestKind};
 use crate::core::action::ReceiveChecks;
 use crate::core::report::names::{DomuName, HostName, ResourceName, join};
@@ -35,12 +36,7 @@ pub(super) fn receive_options(has_frames: bool, checks: &ReceiveChecks) -> Strin
         [] => String::new(),
         _ => format!(" {name}={}", join(resources, ",")),
     };
-    let frames = if has_frames {
-        format!(" {FRAMED_STREAM_OPTION}")
-    } else {
-        String::new()
-    };
-    frames
+    with_spaces(has_frames.then_some(FRAMED_STREAM_OPTION))
         + &word("promote", &checks.to_promote)
         + &word("primary", &checks.must_be_primary)
         + &word("shared", &checks.shared_resources)

@@ -14,42 +14,36 @@ impl fmt::Display for Request {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let request = match &self.kind {
             RequestKind::Ping => "ping".to_string(),
-            RequestKind::Snapshot { domu, resources } => {
+            RequestKind::Snapshot(domu, resources) => {
                 format!("look {domu}{}", with_spaces(resources))
             }
-            RequestKind::ShortSnapshot { domu } => format!("glance {domu}"),
-            RequestKind::FinishMigration { domu, resources } => {
+            RequestKind::ShortSnapshot(domu) => format!("glance {domu}"),
+            RequestKind::FinishMigration(domu, resources) => {
                 format!("finish {domu}{}", with_spaces(resources))
             }
-            RequestKind::Snapshots { domus } => {
+            RequestKind::Snapshots(domus) => {
                 let word = |(domu, names): &(DomuName, Vec<ResourceName>)| {
-                    format!(" {domu}={}", join(names, ","))
+                    format!("{domu}={}", join(names, ","))
                 };
-                format!("looks{}", domus.iter().map(word).collect::<String>())
+                format!("looks{}", with_spaces(domus.iter().map(word)))
             }
             RequestKind::Inventory(scope) => {
-                let health = if scope.includes_health {
-                    " @health"
-                } else {
-                    ""
-                };
-                let words = scope
-                    .domus
-                    .iter()
-                    .map(|(domu, names)| scope_word(domu, names));
+                let health = with_spaces(scope.includes_health.then_some("@health"));
+                let domus = scope.domus.iter();
+                let words = domus.map(|(domu, names)| scope_word(domu, names));
                 format!("survey{health}{}", with_spaces(words))
             }
             RequestKind::Details(inquiry) => {
                 format!("details{}", with_spaces(inquiry_words(inquiry)))
             }
-            RequestKind::Probe { hosts } => format!("hear{}", with_spaces(hosts)),
-            RequestKind::RunningOn { host } => format!("running-on {host}"),
-            RequestKind::NotDead { host } => format!("not-dead {host}"),
+            RequestKind::Probe(hosts) => format!("hear{}", with_spaces(hosts)),
+            RequestKind::RunningOn(host) => format!("running-on {host}"),
+            RequestKind::NotDead(host) => format!("not-dead {host}"),
             RequestKind::Absences(absences) => {
                 let words = absences.iter().map(SurvivorView::to_request_word);
                 format!("absences{}", with_spaces(words))
             }
-            RequestKind::Outdate { resource } => format!("outdate {resource}"),
+            RequestKind::Outdate(resource) => format!("outdate {resource}"),
             RequestKind::OutdateByGeneration(request) => {
                 format!("outdate-if{}", with_spaces(request.to_words()))
             }
@@ -60,20 +54,20 @@ impl fmt::Display for Request {
                 news.move_number,
                 with_spaces(&news.now_on)
             ),
-            RequestKind::RunActions { domu, actions } => {
+            RequestKind::RunActions(domu, actions) => {
                 let words = actions.iter().filter_map(Action::to_request_word);
                 format!("do {domu}{}", with_spaces(words))
             }
-            RequestKind::Send { domu, options } => format!("send {domu}{}", with_spaces(options)),
-            RequestKind::Lifecycle { domu, request } => {
+            RequestKind::Send(domu, options) => format!("send {domu}{}", with_spaces(options)),
+            RequestKind::Lifecycle(domu, request) => {
                 format!("lifecycle {domu} {}", request.words())
             }
-            RequestKind::RecoverMigration { domu } => format!("settle {domu}"),
-            RequestKind::Reverse { domu } => format!("reverse {domu}"),
-            RequestKind::Recover { domu } => format!("recover {domu}"),
-            RequestKind::TakeConfig { domu, length } => format!("take-config {domu} {length}"),
+            RequestKind::RecoverMigration(domu) => format!("settle {domu}"),
+            RequestKind::Reverse(domu) => format!("reverse {domu}"),
+            RequestKind::Recover(domu) => format!("recover {domu}"),
+            RequestKind::TakeConfig(domu, length) => format!("take-config {domu} {length}"),
             RequestKind::Run(command) => format!("run {}", command.to_request_word()),
-            RequestKind::Cancel { id } => format!("cancel {id}"),
+            RequestKind::Cancel(id) => format!("cancel {id}"),
             RequestKind::TakeList => "take-list".to_string(),
             RequestKind::ReturnList => "return-list".to_string(),
             // A plain `xl migrate` sends no version and no `from=`.
@@ -103,7 +97,7 @@ impl fmt::Display for Request {
 }
 
 /// The words, each with a space before it.
-fn with_spaces(words: impl IntoIterator<Item = impl fmt::Display>) -> String {
+pub(super) fn with_spaces(words: impl IntoIterator<Item = impl fmt::Display>) -> String {
     words.into_iter().map(|word| format!(" {word}")).collect()
 }
 
