@@ -88,18 +88,15 @@ pub trait Console {
             }
             text.replace(|c: char| c.is_control(), "?")
         };
-        let rows = rows.iter().map(|row| {
-            let cells = row.iter().map(|cell| (cell_text(cell), cell.color));
-            cells.collect::<Vec<_>>()
-        });
-        let rows: Vec<_> = rows.collect();
-        let widths = column_widths(&rows);
-        for row in &rows {
+        let texts_of = |row: &Vec<TableCell>| Vec::from_iter(row.iter().map(cell_text));
+        let texts = Vec::from_iter(rows.iter().map(texts_of));
+        let widths = column_widths(&texts);
+        for (row, texts) in rows.iter().zip(&texts) {
             let mut line = String::new();
             // The spaces are written before the next cell, so that no line ends in any.
             let (mut spaces, mut cell_start) = (0, 0);
-            for (column, (text, color)) in row.iter().enumerate() {
-                let style = style(*color, colors);
+            for (column, text) in texts.iter().enumerate() {
+                let style = style(row[column].color, colors);
                 let is_text = ends_in_text && column + 1 == row.len();
                 let shown = if is_text {
                     layout::wrap_last_cell(text, cell_start)
@@ -139,10 +136,10 @@ pub trait Console {
 }
 
 /// The width of each column: the characters of its longest text.
-fn column_widths(rows: &[Vec<(String, Color)>]) -> Vec<usize> {
+fn column_widths(rows: &[Vec<String>]) -> Vec<usize> {
     let mut widths = vec![0; rows.iter().map(Vec::len).max().unwrap_or(0)];
     for row in rows {
-        for (width, (text, _)) in widths.iter_mut().zip(row) {
+        for (width, text) in widths.iter_mut().zip(row) {
             *width = text.chars().count().max(*width);
         }
     }
@@ -194,15 +191,11 @@ pub(crate) struct RedirectedConsole<'a> {
 }
 
 impl<'a> RedirectedConsole<'a> {
-    pub(crate) fn new(
-        console: &'a dyn Console,
-        say: &'a dyn Fn(To, &str),
-    ) -> RedirectedConsole<'a> {
-        let language = console.language();
+    pub(crate) fn new(console: &'a dyn Console, say: &'a dyn Fn(To, &str)) -> Self {
         RedirectedConsole {
             console,
             say,
-            language,
+            language: console.language(),
         }
     }
 }

@@ -51,46 +51,21 @@ pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// about it.
 pub(crate) fn run(real: &RealSystem, call: &Call) -> CallResult {
     if call.hides_lock_from_children {
-        run_through_lock_keeper(real, call)
+        service::run_through_lock_keeper(real, call)
     } else {
-        run_command(real, call, command_or_bound_helper(real, call)?)
+        run_command(real, call, service::command_or_bound_helper(real, call)?)
     }
-}
-
-/// Runs a program whose children must not inherit the lock, such as `xl create`, which leaves the
-/// domU's monitor behind. The *keeper*, a second process of this executable, holds the lock in
-/// place of the program, and runs the program without it.
-fn run_through_lock_keeper(real: &RealSystem, call: &Call) -> CallResult {
-    check_is_installed(real, call)?;
-    // The keeper ends the program at the limit of `call`, and has a longer limit itself.
-    let keeper = service::lock_keeper_call(call);
-    let output = run_command(real, &keeper, service::helper_command(real, &keeper)?)?;
-    service::keeper_result(call, output)
-}
-
-/// Like [`command`], and keeps to [`Call::dies_with_parent`]. For that, a second process of this
-/// executable asks the kernel to kill it with this one, and then becomes the program by exec. So it
-/// is watched as the program itself.
-pub(crate) fn command_or_bound_helper(
-    real: &RealSystem,
-    call: &Call,
-) -> Result<Command, CallError> {
-    if !call.dies_with_parent {
-        return command(real, call);
-    }
-    check_is_installed(real, call)?;
-    service::helper_command(real, &service::parent_bound_call(call))
 }
 
 /// For a program that a second process is to start. That process could not report that the program
 /// is not installed.
-fn check_is_installed(real: &RealSystem, call: &Call) -> Result<(), CallError> {
+pub(super) fn check_is_installed(real: &RealSystem, call: &Call) -> Result<(), CallError> {
     find(call, &search_path(real)).map(drop)
 }
 
 /// Runs a prepared command until it ends, exceeds its time limit, or prints too much.
-fn run_command(real: &RealSystem, call: &Call, command: Command) -> CallResult {
-    let mut program = ChildProgram::start(real, call, command)?;
+pub(super) fn run_command(real: &RealSystem, call: &Call, command: Command) -> CallResult {
+    let mut program = ChildProgram::start_command(real, call, command)?;
     loop {
         service::notify_watchdog();
         program.read();

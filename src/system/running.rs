@@ -47,7 +47,12 @@ pub(crate) struct ChildProgram {
 
 impl ChildProgram {
     /// Starts a program. Its outputs are read, unless it has the streams of this process.
-    pub(crate) fn start(
+    pub(crate) fn start(real: &RealSystem, call: &Call) -> Result<ChildProgram, CallError> {
+        ChildProgram::start_command(real, call, process::command(real, call)?)
+    }
+
+    /// Like [`ChildProgram::start`], with a command that the caller has prepared for the call.
+    pub(crate) fn start_command(
         real: &RealSystem,
         call: &Call,
         mut command: Command,

@@ -1,6 +1,5 @@
 //! Waits for a line of a program, a time or a signal, whichever comes first.
 
-use crate::system::process;
 use crate::system::real::RealSystem;
 use crate::system::running::{self, ChildProgram};
 use crate::system::{Call, CallError, Flow, System};
@@ -17,7 +16,7 @@ pub(crate) fn wait(
     until: Duration,
     on_line: &mut dyn FnMut(&str) -> Flow,
 ) -> Result<(), CallError> {
-    let start = |call| ChildProgram::start(real, call, process::command(real, call)?);
+    let start = |call| ChildProgram::start(real, call);
     let mut program = call.map(start).transpose()?;
     let result = loop {
         let time_left = until.saturating_sub(real.clock());
@@ -32,12 +31,9 @@ pub(crate) fn wait(
         program.read();
         // The wait can be long, so no output is kept.
         program.err.text.clear();
-        let kept_bytes = 0;
-        let mut lines = program
-            .out
-            .take_new_lines(has_ended, kept_bytes)
-            .into_iter();
-        if lines.any(|line| on_line(line.trim_end()) == Flow::Stop) {
+        let lines = program.out.take_new_lines(has_ended, 0);
+        let mut answers = lines.iter().map(|line| on_line(line.trim_end()));
+        if answers.any(|it| it == Flow::Stop) {
             break Ok(());
         }
         if has_ended {

@@ -11,13 +11,13 @@
 //!
 //! A **tick** is a regular event, at which the bytes through the transport are counted.
 
-use crate::system::process;
 use crate::system::real::{RealSystem, Timeouts, steady_now};
 use crate::system::running::{self, ChildProgram, MAX_OUTPUT_BYTES};
 use crate::system::transport::Transport;
 use crate::system::{
     Call, CallError, CallResult, Flow, ProgramEvent, System, silence_limit_in_force,
 };
+use crate::system::{process, service};
 use rustix::process::Signal;
 use std::iter;
 use std::time::{Duration, Instant};
@@ -47,7 +47,7 @@ pub(crate) fn watch(
     call: &Call,
     on_event: &mut dyn FnMut(ProgramEvent<'_>) -> Flow,
 ) -> CallResult {
-    let program = ChildProgram::start(real, call, process::command(real, call)?)?;
+    let program = ChildProgram::start(real, call)?;
     let mut companion = call
         .companion
         .as_ref()
@@ -108,10 +108,10 @@ struct CompanionProgram<'a> {
 impl<'a> CompanionProgram<'a> {
     /// `None`: it could not be started. The watched program then runs without it.
     fn start(real: &'a RealSystem, call: &Call) -> Option<CompanionProgram<'a>> {
-        let command = process::command_or_bound_helper(real, call).ok()?;
+        let command = service::command_or_bound_helper(real, call).ok()?;
         Some(CompanionProgram {
             real,
-            program: ChildProgram::start(real, call, command).ok()?,
+            program: ChildProgram::start_command(real, call, command).ok()?,
             lines: 0,
         })
     }

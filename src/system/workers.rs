@@ -36,7 +36,7 @@ pub(crate) fn run_workers(real: &RealSystem, handler: &mut Handler<'_>) {
             let worker = started;
             started += 1;
             let program = service::own_command(real, &argv).and_then(|(call, command)| {
-                ChildProgram::start(real, &call, command).map_err(io::Error::other)
+                ChildProgram::start_command(real, &call, command).map_err(io::Error::other)
             });
             match program {
                 Ok(program) => workers.push(WorkerProcess {
@@ -83,9 +83,7 @@ impl WorkerProcess {
         }
         for (printed, to) in [(&mut program.out, To::Out), (&mut program.err, To::Err)] {
             // Nothing reads these lines again, so the buffer may drop them all.
-            let bytes_to_keep = 0;
-            for line in printed.take_new_lines(has_ended, bytes_to_keep) {
-                let line = &line;
+            for line in &printed.take_new_lines(has_ended, 0) {
                 handler(WorkerEvent::Line { worker, to, line });
             }
         }

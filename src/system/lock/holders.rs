@@ -12,7 +12,7 @@ use std::os::unix::fs::MetadataExt;
 /// [`System::lock_holder`](crate::system::System::lock_holder).
 pub(crate) fn holder(real: &RealSystem, name: &str) -> Option<LockHolder> {
     match open_if_held(real, name) {
-        Ok(file) => file.map(|mut file| read_holder(&mut file)),
+        Ok(file) => file.as_ref().map(read_holder),
         // It is unknown whether the lock is held, so it counts as held.
         Err(why) => Some(LockHolder {
             state: LockHolderState::Unknown,
@@ -22,7 +22,7 @@ pub(crate) fn holder(real: &RealSystem, name: &str) -> Option<LockHolder> {
 }
 
 /// The holder of a lock that is held, given its file.
-pub(super) fn read_holder(file: &mut File) -> LockHolder {
+pub(super) fn read_holder(file: &File) -> LockHolder {
     let written = holder_by_text(file);
     let has_exited = |holder: &LockHolder| holder.state == LockHolderState::Exited;
     // If the file names no living process, the text may be that of an earlier holder: the present
@@ -37,12 +37,9 @@ pub(super) fn read_holder(file: &mut File) -> LockHolder {
 }
 
 /// The process that has written `pid PID PURPOSE since TIME` into the file. It may have exited.
-fn holder_by_text(file: &mut File) -> Option<LockHolder> {
+fn holder_by_text(file: &File) -> Option<LockHolder> {
     let mut text = String::new();
-    Read::by_ref(file)
-        .take(4096)
-        .read_to_string(&mut text)
-        .ok()?;
+    file.take(4096).read_to_string(&mut text).ok()?;
     let (pid, purpose, since) = parse_holder(&text)?;
     Some(LockHolder {
         purpose: purpose.to_string(),

@@ -88,7 +88,7 @@ pub(crate) fn take(
     let until = steady_now() + real.timeouts.lock;
     while !is_granted(FileExt::try_lock_exclusive(&file))? {
         if steady_now() >= until {
-            return Err(LockError::Held(read_holder(&mut file)));
+            return Err(LockError::Held(read_holder(&file)));
         }
         real.signals.wait(RETRY_INTERVAL);
     }

@@ -20,8 +20,8 @@ pub(crate) fn send_signal(real: &RealSystem, name: &str, what: LockSignal) -> io
     // The programs of a killed holder are no longer its children, so they are found by the lock
     // that they have inherited.
     if what == LockSignal::StopPrograms
-        && let Some(mut file) = open_if_held(real, name)?
-        && read_holder(&mut file).state == LockHolderState::Exited
+        && let Some(file) = open_if_held(real, name)?
+        && read_holder(&file).state == LockHolderState::Exited
     {
         let lock = file.metadata()?;
         return Ok(transport::terminate_matching(|it| {
@@ -49,10 +49,10 @@ pub(crate) fn send_signal(real: &RealSystem, name: &str, what: LockSignal) -> io
 /// The pid of a lock's holder. A pid is only a number in a file, so it is an error if that process
 /// does not have the lock file open.
 fn holder_pid(real: &RealSystem, name: &str) -> io::Result<Option<u32>> {
-    let Some(mut file) = open_if_held(real, name)? else {
+    let Some(file) = open_if_held(real, name)? else {
         return Ok(None);
     };
-    let Some(pid) = read_holder(&mut file).pid else {
+    let Some(pid) = read_holder(&file).pid else {
         return Err(invalid("the holder has not written who it is"));
     };
     let lock = file.metadata()?;

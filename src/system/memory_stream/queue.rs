@@ -52,8 +52,7 @@ impl<T> QueueInlet<T> {
     }
 
     /// Adds a piece, and waits until at most `max_bytes` are left in the queue. With 0, the outlet
-    /// has then finished this piece. Returns `None` if the outlet has ended, so that the caller can
-    /// stop with `?`.
+    /// has then finished this piece. Returns `None` if the outlet has ended.
     pub(super) fn push(&mut self, piece: Piece, label: T, max_bytes: usize) -> Option<()> {
         self.queued_pieces += 1;
         self.queued_bytes += piece.content().len();

@@ -38,11 +38,7 @@ struct OpenPath {
 
 impl ReturnPath {
     /// `receipt_sender` is `None` if the target sends no receipts. Then everything goes to xl.
-    pub(super) fn new(
-        from_ssh: File,
-        to_xl: File,
-        receipt_sender: Option<Sender<u64>>,
-    ) -> ReturnPath {
+    pub(super) fn new(from_ssh: File, to_xl: File, receipt_sender: Option<Sender<u64>>) -> Self {
         ReturnPath(Arc::new(Mutex::new(Some(OpenPath {
             from_ssh,
             to_xl,
@@ -90,20 +86,18 @@ impl OpenPath {
                 return false;
             };
             // Even without receipts, the filter has to notice that the target is ready.
-            let filtered = self.filter.split(bytes);
-            let (answers, newly_confirmed) = match &self.receipt_sender {
-                Some(_) => filtered,
-                None => (bytes.to_vec(), 0),
-            };
-            self.confirmed += newly_confirmed;
-            // This is zero if the bytes had no receipt, which the sending thread ignores.
+            let (filtered, newly_confirmed) = self.filter.split(bytes);
+            let mut answers = bytes;
             if let Some(sender) = &self.receipt_sender {
+                answers = &filtered;
+                self.confirmed += newly_confirmed;
+                // This is zero if the bytes had no receipt, which the sending thread ignores.
                 let _ = sender.send(newly_confirmed);
             }
             if self.filter == ReceiptFilter::PastReceipts {
                 self.receipt_sender = None;
             }
-            if self.to_xl.write_all(&answers).is_err() {
+            if self.to_xl.write_all(answers).is_err() {
                 return false;
             }
         }

@@ -10,15 +10,14 @@ pub(crate) use crate::system::service::{
 
 use crate::core::memory_stream::options::WireOptions;
 use crate::messages::Language;
-use crate::system::background::BackgroundProgram;
 use crate::system::signals::Signals;
 use crate::system::{
     Background, Call, CallError, CallResult, FileAccess, Flow, LockError, LockGuard, LockHolder,
     LockSignal, ProgramEvent, SleepEnd, StreamFollower, StreamStage, System, Task, To, WorkerEvent,
 };
 use crate::system::{
-    blocks, files, lock, memory_stream, process, relay, service, tasks, wait, watch, workers,
-    xenstore,
+    background, blocks, files, lock, memory_stream, process, relay, service, tasks, wait, watch,
+    workers, xenstore,
 };
 use std::env;
 use std::ffi::OsString;
@@ -128,7 +127,7 @@ impl System for RealSystem {
     }
 
     fn start_in_background(&self, call: &Call) -> Box<dyn Background + '_> {
-        Box::new(BackgroundProgram::start(self, call))
+        background::start(self, call)
     }
 
     fn watch(&self, call: &Call, on_event: &mut dyn FnMut(ProgramEvent<'_>) -> Flow) -> CallResult {

@@ -171,8 +171,7 @@ impl MemoryStream {
             self.bytes_to_xl += length as u64;
             match mark {
                 Some(StreamMark::UnknownFormat) => {
-                    let flow = gate(StreamStage::UnknownFormat);
-                    if flow == Flow::Stop {
+                    if gate(StreamStage::UnknownFormat) == Flow::Stop {
                         return Flow::Stop;
                     }
                 }

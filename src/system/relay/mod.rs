@@ -173,15 +173,6 @@ fn wait_for_work(
         from_xl.map(|from| (from.as_fd(), PollFlags::IN)),
         xl_exit.map(|fd| (fd, PollFlags::IN)),
     ];
-    wait_for(fds, timeout)
-}
-
-/// Waits until one of these descriptors is ready or closed, and tells for each whether it is. An
-/// entry that is `None` is never ready.
-fn wait_for<const N: usize>(
-    fds: [Option<(BorrowedFd<'_>, PollFlags)>; N],
-    timeout: Option<Duration>,
-) -> [bool; N] {
     let polled = fds.iter().flatten();
     let mut polled: Vec<PollFd<'_>> = polled
         .map(|(fd, flags)| PollFd::from_borrowed_fd(*fd, *flags))

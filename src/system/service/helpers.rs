@@ -5,14 +5,14 @@
 //! `xen-drbd-auto VERB ARG PROGRAM ARGS...`:
 //!
 //! * `keep`, the **keeper**, holds a lock for as long as the program runs, even if this process
-//!   dies. See [`lock_keeper_call`].
-//! * `bound` makes the program die with this process. See [`parent_bound_call`].
+//!   dies. See [`run_through_lock_keeper`].
+//! * `bound` makes the program die with this process. See [`command_or_bound_helper`].
 //!
 //! `applets/lock_keeper.rs` has their entry points.
 
 use crate::system::process;
 use crate::system::real::RealSystem;
-use crate::system::{Call, CallError, CallResult, ExitStatus, Output};
+use crate::system::{Call, CallError, CallResult};
 use rustix::process::Signal;
 use std::io;
 use std::os::unix::process::CommandExt;
@@ -27,25 +27,18 @@ const KEEPER_EXTRA_TIME: Duration = Duration::from_secs(20);
 /// (`libxl_types.idl`, `error`).
 pub(crate) const EXIT_TIMED_OUT: i32 = 124;
 
-/// The call that runs the program of `call` through the keeper.
-///
-/// The keeper inherits the lock (`Call::inherited_lock`) in place of the program. The program would
-/// pass it on to the daemons that it leaves behind, such as xl's monitor of a domU.
+/// Runs a program whose children must not inherit the lock (`Call::inherited_lock`), such as
+/// `xl create`, which leaves the domU's monitor behind. The keeper holds the lock in its place.
 ///
 /// The keeper ends the program at the call's limit, and gets a little more time itself.
-pub(crate) fn lock_keeper_call(call: &Call) -> Call {
+pub(crate) fn run_through_lock_keeper(real: &RealSystem, call: &Call) -> CallResult {
     // 0 tells the keeper that there is no limit.
     let limit_ms = call.limit.map_or(0, |limit| limit.as_millis());
-    Call {
-        limit: call.limit.map(|limit| limit + KEEPER_EXTRA_TIME),
-        ..helper_call("keep", limit_ms.to_string(), call)
-    }
-}
-
-/// Turns the `output` of the keeper into the result of `call`, the program that it has run.
-pub(crate) fn keeper_result(call: &Call, output: Output) -> CallResult {
-    match (output.status, call.limit) {
-        (ExitStatus::Exit(EXIT_TIMED_OUT), Some(limit)) => Err(CallError::TimedOut {
+    let (mut keeper, command) = helper(real, "keep", limit_ms.to_string(), call)?;
+    keeper.limit = call.limit.map(|limit| limit + KEEPER_EXTRA_TIME);
+    let output = process::run_command(real, &keeper, command)?;
+    match (output.code(), call.limit) {
+        (Some(EXIT_TIMED_OUT), Some(limit)) => Err(CallError::TimedOut {
             call: call.to_string(),
             limit,
             detail: format!("{}{}", output.stdout, output.stderr),
@@ -54,28 +47,34 @@ pub(crate) fn keeper_result(call: &Call, output: Output) -> CallResult {
     }
 }
 
-/// The call that runs the program of `call` through `bound`. That helper asks the kernel to kill it
-/// when this process dies, and then becomes the program: see [`exec_bound_to_parent`].
-pub(crate) fn parent_bound_call(call: &Call) -> Call {
-    helper_call("bound", std::process::id().to_string(), call)
-}
-
-/// The call of this executable with `VERB ARG PROGRAM ARGS...`. All else is as in `call`.
-fn helper_call(verb: &str, arg: String, call: &Call) -> Call {
-    let mut args = vec![verb.to_string(), arg, call.program.clone()];
-    args.extend_from_slice(&call.args);
-    Call {
-        program: process::OWN_EXECUTABLE.to_string(),
-        args,
-        ..call.clone()
+/// Like [`process::command`], and keeps to [`Call::dies_with_parent`]. `bound` becomes the program
+/// ([`exec_bound_to_parent`]), so it is watched as the program itself.
+pub(crate) fn command_or_bound_helper(
+    real: &RealSystem,
+    call: &Call,
+) -> Result<Command, CallError> {
+    if !call.dies_with_parent {
+        return process::command(real, call);
     }
+    let (_, command) = helper(real, "bound", std::process::id().to_string(), call)?;
+    Ok(command)
 }
 
-/// The command for a call that [`lock_keeper_call`] or [`parent_bound_call`] has made.
-pub(crate) fn helper_command(real: &RealSystem, helper: &Call) -> Result<Command, CallError> {
-    let mut command = process::command(real, helper)?;
+/// The call and the command of a helper. All but its arguments is as in `call`.
+fn helper(
+    real: &RealSystem,
+    verb: &str,
+    arg: String,
+    call: &Call,
+) -> Result<(Call, Command), CallError> {
+    process::check_is_installed(real, call)?;
+    let mut helper = call.clone();
+    helper.program = process::OWN_EXECUTABLE.to_string();
+    helper.args = vec![verb.to_string(), arg, call.program.clone()];
+    helper.args.extend_from_slice(&call.args);
+    let mut command = process::command(real, &helper)?;
     command.arg0("xen-drbd-auto");
-    Ok(command)
+    Ok((helper, command))
 }
 
 /// The work of `bound`: becomes a program that the kernel kills when `parent`, the parent of this

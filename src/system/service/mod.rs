@@ -8,8 +8,7 @@ mod helpers;
 mod systemd;
 
 pub(crate) use helpers::{
-    EXIT_TIMED_OUT, exec_bound_to_parent, helper_command, keeper_result, lock_keeper_call,
-    parent_bound_call,
+    EXIT_TIMED_OUT, command_or_bound_helper, exec_bound_to_parent, run_through_lock_keeper,
 };
 pub(crate) use systemd::{notify, notify_watchdog};
 

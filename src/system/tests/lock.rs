@@ -1,4 +1,8 @@
 //! Locks held by this process, by others, by children of a killed process, or not at all.
+#![expect(
+    clippy::disallowed_methods,
+    reason = "some processes must not be among our programs"
+)]
 
 use crate::system::lock::DAEMON_LOCK;
 use crate::system::tests::{
@@ -8,7 +12,7 @@ use crate::system::tests::{
 use crate::system::{CallError, LockError, LockGuard, LockHolderState, LockSignal, System};
 use std::fs;
 use std::os::unix::fs::symlink;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Stdio};
 use std::time::Duration;
 
@@ -21,6 +25,10 @@ fn until_free(real: &RealSystem) {
     until_true(real, "the lock is free", || {
         real.lock_holder("web").is_none()
     });
+}
+
+fn lock_file(root: &Path, name: &str) -> PathBuf {
+    root.join(format!("run/xen-migrate/{name}.lock"))
 }
 
 fn until_it_waits(real: &RealSystem) {
@@ -88,19 +96,16 @@ fn a_lock_is_held_once_and_names_its_holder() {
     );
     drop(held);
     // The file stays, and nobody holds it.
-    assert!(root.path().join("run/xen-migrate/web.lock").exists());
+    assert!(lock_file(root.path(), "web").exists());
     until_free(&other);
     drop(other.lock("web", "a short one").unwrap());
-    let text = fs::read_to_string(root.path().join("run/xen-migrate/web.lock")).unwrap();
+    let text = fs::read_to_string(lock_file(root.path(), "web")).unwrap();
     assert!(
         text.contains(" a short one since ") && text.lines().count() == 1,
         "{text}"
     );
     assert_eq!(mode_of(&root.path().join("run/xen-migrate")), 0o700);
-    assert_eq!(
-        mode_of(&root.path().join("run/xen-migrate/web.lock")),
-        0o600
-    );
+    assert_eq!(mode_of(&lock_file(root.path(), "web")), 0o600);
 }
 
 #[test]
@@ -108,7 +113,7 @@ fn lock_holder_does_not_prevent_others_from_locking() {
     let (root, mut real) = system();
     real.timeouts.lock = Duration::from_secs(60);
     drop(real.lock("web", "makes the file").unwrap());
-    let asking = fs::File::open(root.path().join("run/xen-migrate/web.lock")).unwrap();
+    let asking = fs::File::open(lock_file(root.path(), "web")).unwrap();
     rustix::fs::flock(&asking, rustix::fs::FlockOperation::LockShared).unwrap();
     std::thread::scope(|scope| {
         scope.spawn(|| drop(real.lock("web", "taken").unwrap()));
@@ -216,7 +221,7 @@ fn a_holder_that_is_stopped_is_called_so() {
     );
     // It may have been stopped after it took the lock and before it wrote its text. The file is
     // then empty, or has the text of an earlier holder.
-    let file = root.path().join("run/xen-migrate/waiting.lock");
+    let file = lock_file(root.path(), "waiting");
     let text = fs::read_to_string(&file).unwrap();
     for found in [
         "",
@@ -239,7 +244,7 @@ fn a_holder_that_is_stopped_is_called_so() {
 fn a_holder_without_a_text_is_found_in_proc_locks() {
     let (root, real) = system();
     let mut holder = start_waiting(root.path(), &real);
-    fs::write(root.path().join("run/xen-migrate/waiting.lock"), "").unwrap();
+    fs::write(lock_file(root.path(), "waiting"), "").unwrap();
     assert!(real.lock_holder("waiting").is_some());
     stop_waiting(&real, &mut holder);
     let was_signalled = real.signal_lock_holder("waiting", LockSignal::Stop);
@@ -247,10 +252,6 @@ fn a_holder_without_a_text_is_found_in_proc_locks() {
 }
 
 #[test]
-#[expect(
-    clippy::disallowed_methods,
-    reason = "tests of the real system use the real clock and files"
-)]
 fn an_upgrade_hides_no_holder() {
     let (root, real) = system();
     let ours = std::env::current_exe().unwrap();
@@ -276,10 +277,6 @@ fn an_upgrade_hides_no_holder() {
 }
 
 #[test]
-#[expect(
-    clippy::disallowed_methods,
-    reason = "tests of the real system use the real clock and files"
-)]
 fn a_pid_that_is_not_the_holder_s_gets_no_signal() {
     let (root, real) = system();
     let ours = std::env::current_exe().unwrap();
@@ -292,7 +289,7 @@ fn a_pid_that_is_not_the_holder_s_gets_no_signal() {
             .spawn()
             .unwrap();
         let held = real.lock("web", "test").unwrap();
-        let file = root.path().join("run/xen-migrate/web.lock");
+        let file = lock_file(root.path(), "web");
         fs::write(
             &file,
             format!("pid {} test since 2026-01-01T00:00:00Z\n", stranger.id()),
@@ -341,16 +338,12 @@ fn a_name_does_not_lead_away() {
 }
 
 #[test]
-#[expect(
-    clippy::disallowed_methods,
-    reason = "the reader must not be one of our programs"
-)]
 fn the_programs_of_a_killed_holder_are_ended_and_a_reader_of_the_lock_is_not() {
     let (root, real) = system();
     let (mut killed, _) = start_migrating(root.path(), &real);
     killed.kill().unwrap();
     killed.wait().unwrap();
-    let lock = fs::File::open(root.path().join("run/xen-migrate/web.lock")).unwrap();
+    let lock = fs::File::open(lock_file(root.path(), "web")).unwrap();
     let mut reader = std::process::Command::new("sleep")
         .arg("1000")
         .stdin(lock)

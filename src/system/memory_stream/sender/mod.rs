@@ -3,13 +3,13 @@
 //! work:
 //!
 //! ```text
-//! xl ──► StreamReader ──► queue ──► PieceSender ──► ssh     the memory stream
+//! xl ──► read_stream ───► queue ──► PieceSender ──► ssh     the memory stream
 //! xl ◄──────────────── supervise ◄───────────────── ssh     the answers
 //! ```
 //!
 //! This file starts ssh and the threads, and connects them:
 //!
-//! * The [`StreamReader`] cuts xl's output into *pieces*, one for each read. It parses the stream,
+//! * [`read_stream`] cuts xl's output into *pieces*, one for each read. It parses the stream,
 //!   to know where the rounds of the memory copy end.
 //! * The [`PieceSender`] packs each piece into a *frame*, unless compression is off. For frames the
 //!   target sends *receipts* among its answers, and these limit how much is under way.
@@ -27,7 +27,7 @@ mod supervisor;
 
 use crate::core::memory_stream::options::{Compression, WireOptions};
 use crate::system::memory_stream::events;
-use crate::system::memory_stream::intake::StreamReader;
+use crate::system::memory_stream::intake::read_stream;
 use crate::system::memory_stream::queue::queue;
 use crate::system::memory_stream::return_path::ReturnPath;
 use crate::system::memory_stream::{LARGE_PIPE_FRAMES, SMALL_PIPE_FRAMES, resize_pipe};
@@ -135,16 +135,12 @@ pub(crate) fn send_between(
         return_path.clone(),
         totals.clone(),
     );
-    let reader = StreamReader {
-        from: xl.stream,
-        queue: inlet,
-        read_ahead: sender.read_ahead.clone(),
-        reporter,
-    };
+    let read_ahead = sender.read_ahead.clone();
+    let read = move || read_stream(xl.stream, inlet, &read_ahead, reporter);
     // The two threads are not joined: after the end of ssh they may still wait for xl.
     thread::Builder::new()
         .spawn(move || outlet.drain(|piece, place| sender.send(piece, place)))
-        .and_then(|_| thread::Builder::new().spawn(move || reader.run()))
+        .and_then(|_| thread::Builder::new().spawn(read))
         .map_err(not_started)?;
 
     let status = supervise(

@@ -30,6 +30,11 @@ pub(super) fn supervise(
     mut listener: Listener<'_>,
 ) -> Result<ExitStatus, CallError> {
     let exit_fd = process::exit_fd(child);
+    let longest_wait = match exit_fd {
+        Some(_) => real.timeouts.tick,
+        // Linux before 5.3 has no such descriptor, so the end of ssh has to be polled for.
+        None => process::POLL_INTERVAL,
+    };
     // `None` once the return path is closed.
     let mut from_ssh = Some(from_ssh);
     let mut kill_at = None;
@@ -61,32 +66,14 @@ pub(super) fn supervise(
         if kill_at.is_some_and(|time| steady_now() >= time) {
             let _ = child.kill();
         }
-        wait_for_activity(real, from_ssh.as_ref(), exit_fd.as_ref(), &listener);
-    }
-}
 
-/// Waits for an answer, the end of ssh, an event for the follower, a signal, or the next tick.
-///
-/// `from_ssh` is `None` if the return path is closed. `exit_fd` becomes readable when ssh ends.
-fn wait_for_activity(
-    real: &RealSystem,
-    from_ssh: Option<&OwnedFd>,
-    exit_fd: Option<&OwnedFd>,
-    listener: &Listener<'_>,
-) {
-    let longest_wait = match exit_fd {
-        Some(_) => real.timeouts.tick,
-        // Linux before 5.3 has no such descriptor, so the end of ssh has to be polled for.
-        None => process::POLL_INTERVAL,
-    };
-    // Once the path is closed, the follower is no longer called. Its events would stay unread, and
-    // end each wait at once.
-    let follower_wakeup = from_ssh.and(listener.wakeup());
-    let fds = from_ssh
-        .into_iter()
-        .chain(exit_fd)
-        .map(AsFd::as_fd)
-        .chain(follower_wakeup);
-    real.signals
-        .wait_for(fds, longest_wait.min(listener.interval()));
+        // Wait for an answer, the end of ssh, an event for the follower, a signal, or a tick.
+        // Once the path is closed, the follower is no longer called. Its events would stay unread,
+        // and end each wait at once.
+        let follower_wakeup = from_ssh.as_ref().and(listener.wakeup());
+        let of_ssh = from_ssh.iter().chain(&exit_fd).map(AsFd::as_fd);
+        let at_most = longest_wait.min(listener.interval());
+        real.signals
+            .wait_for(of_ssh.chain(follower_wakeup), at_most);
+    }
 }
