@@ -4,7 +4,7 @@
 //! drbdadm has time limits of its own, but they depend on its version, and can be long: it waits
 //! 121 s for a promotion on 8.3, and up to 600 s in later versions. So they are not relied on.
 
-use crate::core::drbd::{DrbdVersion, Options, ResourceConfig};
+use crate::core::drbd::{DrbdVersion, Options};
 use crate::core::report::names::ResourceName;
 use crate::drbd::command_error::{DrbdCommandError, DrbdFailureKind};
 use crate::drbd::show::strength;
@@ -45,18 +45,6 @@ pub(super) fn change(args: &[&str], limit: Duration) -> Call {
 pub(super) fn change_by(program: &str, args: &[&str], limit: Duration) -> Call {
     let call = Call::new(program, args.iter().copied());
     call.with_time_limit(limit).marked_as_change()
-}
-
-/// The calls of `drbdsetup` that promote a resource, as `drbdadm primary` would run them: one on
-/// DRBD 9, and one for each volume on DRBD 8. They save drbdadm's reading of all of drbd.conf.
-pub(super) fn primary(version: DrbdVersion, configured: &ResourceConfig) -> Vec<Call> {
-    let set_role = |args: [&str; 2]| change_by("drbdsetup", &args, ROLE_CHANGE_TIMEOUT);
-    let minors = configured.volumes.iter().map(|v| v.minor.to_string());
-    match version {
-        DrbdVersion::V9 => vec![set_role(["primary", configured.resource.as_str()])],
-        DrbdVersion::V84 => minors.map(|minor| set_role(["primary", &minor])).collect(),
-        DrbdVersion::V83 => minors.map(|minor| set_role([&minor, "primary"])).collect(),
-    }
 }
 
 /// The calls that change the options from `present` to `wanted`; none when they are the same.
@@ -148,22 +136,7 @@ fn flags(options: &Options) -> (String, &'static str) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::core::drbd::Fencing;
-
-    fn r0() -> ResourceName {
-        "r0".parse().unwrap()
-    }
-
-    const OPEN: Options = options(true, Fencing::DontCare);
-    const PROTECTED: Options = options(false, Fencing::ResourceOnly);
-    const FENCED_PAIR: Options = options(true, Fencing::ResourceOnly);
-
-    const fn options(two_primaries: bool, fencing: Fencing) -> Options {
-        Options {
-            two_primaries,
-            fencing,
-        }
-    }
+    use crate::drbd::testing::{FENCED_PAIR, OPEN, PROTECTED, r0};
 
     fn set(version: DrbdVersion, wanted: &Options, present: &Options) -> Vec<String> {
         set_options(version, &r0(), wanted, present)

@@ -34,7 +34,7 @@ type Objects = BTreeMap<DrbdObjectId, BTreeMap<String, String>>;
 
 /// Identifies an object within its resource. The resource itself has neither a peer nor a volume,
 /// and a peer's volume has both.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
 struct DrbdObjectId {
     /// The peer's node id, because a connection may have no name yet. On 8.4 it is always 0.
     peer: Option<String>,
@@ -89,10 +89,7 @@ impl Events2State {
                 // A line of an unknown kind. The first one is kept with its resource.
                 if let Some(Ok(name)) = keys.get("name").map(|name| name.parse()) {
                     let objects = self.resources.entry(name).or_default();
-                    let resource_itself = DrbdObjectId {
-                        peer: None,
-                        volume: None,
-                    };
+                    let resource_itself = DrbdObjectId::default();
                     let values = objects.entry(resource_itself).or_default();
                     let first_line = values.entry(UNRECOGNIZED_LINE.to_string());
                     first_line.or_insert_with(|| shortened(line.trim(), 200));

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::core::drbd::{Connection, Disk, Replication};
-use crate::drbd::testing::{all_recorded, recorded, replica};
+use crate::drbd::testing::{all_recorded, recorded, replica, roles};
 
 fn snapshot(name: &str) -> Events2State {
     let state = Events2State::parse(&recorded(name));
@@ -13,11 +13,6 @@ fn snapshot(name: &str) -> Events2State {
 /// The resource of a recording, which must be complete.
 fn replica_in(recording: &str, name: &str) -> Replica {
     replica(&snapshot(recording), name)
-}
-
-/// The role here, and that of the first peer.
-fn roles(replica: &Replica) -> (Role, Role) {
-    (replica.role.clone(), replica.peers[0].role.clone())
 }
 
 #[test]

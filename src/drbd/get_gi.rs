@@ -127,7 +127,13 @@ impl ReadAhead {
         let answers = operands.iter().zip(self.ask(system, &operands));
         let mut found = Vec::new();
         for ((config, _), (operand, text)) in wanted.iter().zip(answers) {
-            found.push(text.and_then(|text| parse_volumes(config, operand, &text)));
+            found.push(text.and_then(|text| {
+                let volumes: Option<Vec<VolumeUuids>> = text.lines().map(parse_line).collect();
+                // There must be a line for each volume of the resource.
+                volumes
+                    .filter(|volumes| volumes.len() == config.volumes.len())
+                    .ok_or_else(|| not_understood(get_gi_call([operand.as_str()]), text.trim()))
+            }));
         }
         found
     }
@@ -185,25 +191,10 @@ fn get_gi_call<'a>(operands: impl IntoIterator<Item = &'a str>) -> Call {
     Call::new("drbdadm", ["get-gi"].into_iter().chain(operands)).with_time_limit(QUERY_TIMEOUT)
 }
 
-/// Parses the output for one peer, which must have a line for each volume of the resource.
-fn parse_volumes(
-    config: &ResourceConfig,
-    operand: &str,
-    text: &str,
-) -> Result<Vec<VolumeUuids>, DrbdError> {
-    let volumes: Option<Vec<VolumeUuids>> = text.lines().map(parse_line).collect();
-    volumes
-        .filter(|volumes| volumes.len() == config.volumes.len())
-        .ok_or_else(|| not_understood(get_gi_call([operand]), text.trim()))
-}
-
 /// Reads the lines of a whole resource: one for each volume and peer.
 fn parse_generation(operand: &str, text: &str) -> Result<DataGeneration, DrbdError> {
-    let volumes: Option<Vec<VolumeUuids>> = text
-        .lines()
-        .map(parse_line_ignoring_connected_bitmap)
-        .collect();
-    match volumes {
+    let volumes = text.lines().map(parse_line_ignoring_connected_bitmap);
+    match volumes.collect::<Option<Vec<_>>>() {
         Some(volumes) if !volumes.is_empty() => Ok(DataGeneration::of(&volumes)),
         _ => Err(not_understood(get_gi_call([operand]), text.trim())),
     }

@@ -70,10 +70,9 @@ const PROC_DRBD: &str = "/proc/drbd";
 /// installed and not loaded. Neither loads the module.
 pub fn major_version(system: &dyn System) -> Result<Option<DrbdVersion>, DrbdError> {
     if let Some(text) = proc_drbd(system)? {
-        return match proc_drbd::version_of_module(&text) {
-            Some(major_version) => Ok(Some(major_version)),
-            None => Err(not_understood(PROC_DRBD, "there is no version line")),
-        };
+        let version = proc_drbd::version_of_module(&text);
+        let version = version.ok_or_else(|| not_understood(PROC_DRBD, "there is no version line"));
+        return version.map(Some);
     }
     let version = Call::new("drbdadm", ["--version"]).with_time_limit(QUERY_TIMEOUT);
     match system.run(&version) {
@@ -172,12 +171,10 @@ pub fn configuration(dump: CallResult, host: &str) -> Result<ParsedDrbdConf, Drb
         return Ok(ParsedDrbdConf::default());
     }
     let dangling_resync_afters = messages::dangling_resync_afters(&output.stderr);
-    let conf = dump_xml::parse_dump(&stdout_if_ok(&call, output)?, host)
-        .map_err(|what| not_understood(&call, &what))?;
-    Ok(ParsedDrbdConf {
-        dangling_resync_afters,
-        ..conf
-    })
+    let dump = stdout_if_ok(&call, output)?;
+    let mut conf = dump_xml::parse_dump(&dump, host).map_err(|it| not_understood(&call, &it))?;
+    conf.dangling_resync_afters = dangling_resync_afters;
+    Ok(conf)
 }
 
 /// The full version of the module, as `/proc/drbd` has it.
@@ -292,14 +289,23 @@ pub fn promote(system: &dyn System, resource: &ResourceName) -> Result<(), DrbdC
     slow_drbdadm(system, &["primary", resource.as_str()])
 }
 
-/// Promotes a resource without `drbdadm`, which would read all of drbd.conf to make these calls.
+/// Promotes a resource without `drbdadm`, which would read all of drbd.conf to make these calls:
+/// one on DRBD 9, and one for each volume on DRBD 8.
 pub(crate) fn promote_directly(
     system: &dyn System,
     version: DrbdVersion,
     configured: &ResourceConfig,
 ) -> Result<(), DrbdCommandError> {
-    let calls = argv::primary(version, configured);
-    calls.iter().try_for_each(|call| run(system, call))
+    let set_role = |words: [&str; 2]| {
+        let call = argv::change_by("drbdsetup", &words, ROLE_CHANGE_TIMEOUT);
+        run(system, &call)
+    };
+    let mut minors = configured.volumes.iter().map(|v| v.minor.to_string());
+    match version {
+        DrbdVersion::V9 => set_role(["primary", configured.resource.as_str()]),
+        DrbdVersion::V84 => minors.try_for_each(|minor| set_role(["primary", &minor])),
+        DrbdVersion::V83 => minors.try_for_each(|minor| set_role([&minor, "primary"])),
+    }
 }
 
 /// Makes this host Primary although fencing, or the state of its disk, forbids it: only when a

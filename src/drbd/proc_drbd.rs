@@ -263,7 +263,7 @@ fn connection(word: &str) -> (Connection, Replication) {
 mod tests {
     use super::*;
     use crate::core::drbd::testing;
-    use crate::drbd::testing::recorded;
+    use crate::drbd::testing::{recorded, roles};
 
     fn shown(name: &str) -> Vec<Minor> {
         minors(&recorded(name)).unwrap()
@@ -282,11 +282,6 @@ mod tests {
     /// The replica of a resource with these minors.
     fn replica_in(text: &str, numbers: &[u32]) -> Replica {
         replica(&minors(text).unwrap(), &configured("r0", numbers)).unwrap()
-    }
-
-    /// The role here, and that of the peer.
-    fn roles(replica: &Replica) -> (Role, Role) {
-        (replica.role.clone(), replica.peers[0].role.clone())
     }
 
     #[test]

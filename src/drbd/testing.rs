@@ -1,8 +1,29 @@
 //! Helpers for the tests of this folder.
 
-use crate::core::drbd::Replica;
+use crate::core::drbd::{Fencing, Options, Replica, Role};
+use crate::core::report::names::ResourceName;
 use crate::drbd::Events2State;
 use crate::system::fake::recordings;
+
+pub(crate) const OPEN: Options = options(true, Fencing::DontCare);
+pub(crate) const PROTECTED: Options = options(false, Fencing::ResourceOnly);
+pub(crate) const FENCED_PAIR: Options = options(true, Fencing::ResourceOnly);
+
+const fn options(two_primaries: bool, fencing: Fencing) -> Options {
+    Options {
+        two_primaries,
+        fencing,
+    }
+}
+
+pub(crate) fn r0() -> ResourceName {
+    "r0".parse().unwrap()
+}
+
+/// The role here, and that of the first peer.
+pub(crate) fn roles(replica: &Replica) -> (Role, Role) {
+    (replica.role.clone(), replica.peers[0].role.clone())
+}
 
 pub(crate) fn recorded(name: &str) -> String {
     let found = all_recorded().into_iter().find(|(other, _)| other == name);

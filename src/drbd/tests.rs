@@ -1,31 +1,13 @@
 //! Runs the queries and commands against a [`FakeSystem`] with recorded output.
 
 use super::*;
-use crate::core::drbd::{Connection, Fencing, Role, UNNAMED_PEER, testing as fixtures};
+use crate::core::drbd::{Connection, Role, UNNAMED_PEER, testing as fixtures};
 use crate::core::replication::connect::{ConnectIntent, LinkEnd, may_connect};
-use crate::drbd::testing::recorded;
+use crate::drbd::testing::{FENCED_PAIR, OPEN, PROTECTED, r0, recorded};
 use crate::system::fake::{FakeSystem, exited};
 use std::time::Duration;
 
 const EVENTS2: &str = "drbdsetup events2 --now --statistics";
-
-fn r0() -> ResourceName {
-    "r0".parse().unwrap()
-}
-
-fn protected() -> Options {
-    Options {
-        two_primaries: false,
-        fencing: Fencing::ResourceOnly,
-    }
-}
-
-fn open() -> Options {
-    Options {
-        two_primaries: true,
-        fencing: Fencing::DontCare,
-    }
-}
 
 /// What alpha reads from this answer of `drbdadm dump-xml`.
 fn dumped(exit: i32, stdout: &str, stderr: &str) -> Result<ParsedDrbdConf, DrbdError> {
@@ -176,13 +158,9 @@ fn options_of(system: FakeSystem, version: DrbdVersion) -> Option<Options> {
 fn the_running_options_of_84_and_9() {
     let show = "drbdsetup show r0";
     let system = printing(show, "drbdsetup-8.4-show-two-primaries.txt");
-    assert_eq!(options_of(system, DrbdVersion::V84), Some(open()));
+    assert_eq!(options_of(system, DrbdVersion::V84), Some(OPEN));
     let system = printing(show, "drbdsetup-9.2-show-standalone-both-options.txt");
-    let both = Options {
-        two_primaries: true,
-        fencing: Fencing::ResourceOnly,
-    };
-    assert_eq!(options_of(system, DrbdVersion::V9), Some(both));
+    assert_eq!(options_of(system, DrbdVersion::V9), Some(FENCED_PAIR));
 }
 
 #[test]
@@ -206,7 +184,7 @@ fn what_is_not_up_has_no_options_in_every_dialect() {
 fn an_84_without_a_connection_will_have_the_network_options_of_the_file() {
     let text = "resource r0 {\n options {\n }\n _this_host {\n volume 0 {\n disk {\n fencing resource-only;\n }\n }\n }\n}\n";
     let system = FakeSystem::new().answers("drbdsetup show r0", 0, text, "");
-    assert_eq!(options_of(system, DrbdVersion::V84), Some(protected()));
+    assert_eq!(options_of(system, DrbdVersion::V84), Some(PROTECTED));
 }
 
 #[test]
@@ -258,8 +236,8 @@ fn a_promotion_that_does_not_end_is_neither_done_nor_refused() {
 fn options_are_set_in_one_call_on_9_and_two_on_84_and_none_on_83() {
     let both = "drbdadm net-options --fencing=resource-only --allow-two-primaries=no r0";
     let system = FakeSystem::new().answers(both, 0, "", "");
-    set_options(&system, DrbdVersion::V9, &r0(), &protected(), &open()).unwrap();
-    set_options(&system, DrbdVersion::V9, &r0(), &protected(), &protected()).unwrap();
+    set_options(&system, DrbdVersion::V9, &r0(), &PROTECTED, &OPEN).unwrap();
+    set_options(&system, DrbdVersion::V9, &r0(), &PROTECTED, &PROTECTED).unwrap();
     assert_eq!(system.command_lines(), [both]);
 
     let (fencing, primaries) = (
@@ -270,12 +248,12 @@ fn options_are_set_in_one_call_on_9_and_two_on_84_and_none_on_83() {
     let system = FakeSystem::new()
         .answers(fencing, 0, "", "")
         .answers(primaries, 10, "", &refusal);
-    let error = set_options(&system, DrbdVersion::V84, &r0(), &protected(), &open()).unwrap_err();
+    let error = set_options(&system, DrbdVersion::V84, &r0(), &PROTECTED, &OPEN).unwrap_err();
     assert_eq!(error.kind, DrbdFailureKind::Transient);
     assert_eq!(system.command_lines(), [fencing, primaries]);
 
     let system = FakeSystem::new();
-    let error = set_options(&system, DrbdVersion::V83, &r0(), &protected(), &open()).unwrap_err();
+    let error = set_options(&system, DrbdVersion::V83, &r0(), &PROTECTED, &OPEN).unwrap_err();
     let text = error.to_string();
     assert!(text.contains("disk { fencing resource-only; }"), "{text}");
 }

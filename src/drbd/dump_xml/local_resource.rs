@@ -18,7 +18,7 @@ use std::net::IpAddr;
 
 /// A resource that has a section for this host.
 pub(super) struct LocalResource<'a, 'i> {
-    pub(super) resource: Node<'a, 'i>,
+    resource: Node<'a, 'i>,
     common: Option<Node<'a, 'i>>,
     dump_options: &'a DumpOptions<'a>,
     /// The section of this host.
@@ -28,7 +28,7 @@ pub(super) struct LocalResource<'a, 'i> {
     /// All connections; 8.x has none.
     connections: Vec<Node<'a, 'i>>,
     /// The connections of this host.
-    pub(super) our_connections: Vec<Node<'a, 'i>>,
+    our_connections: Vec<Node<'a, 'i>>,
 }
 
 impl<'a, 'i> LocalResource<'a, 'i> {
@@ -99,6 +99,17 @@ impl<'a, 'i> LocalResource<'a, 'i> {
             Ok(number) => number > disks.count() / 2,
             Err(_) => matches!(quorum, "majority" | "all"),
         }
+    }
+
+    /// The sections of the other hosts.
+    pub(super) fn other_sections(&self) -> impl Iterator<Item = Node<'a, 'i>> {
+        children_named(self.resource, "host").filter(|section| *section != self.section)
+    }
+
+    /// The connection from this host to that of another section.
+    pub(super) fn connection_to(&self, section: Node<'a, 'i>) -> Option<Node<'a, 'i>> {
+        let mut own = self.our_connections.iter().copied();
+        own.find(|it| has_end_named(*it, &names_of(section)))
     }
 
     /// The places that may have the net options of this host.
@@ -217,8 +228,6 @@ impl<'a, 'i> LocalResource<'a, 'i> {
         volumes: &[Node<'a, 'i>],
         resource_options: &Options,
     ) -> Vec<ConfiguredPeer> {
-        let others =
-            children_named(self.resource, "host").filter(|section| *section != self.section);
         // A host in the same section as this one has no DRBD connection to it, but may use the same
         // disk.
         let same_section = self
@@ -230,7 +239,7 @@ impl<'a, 'i> LocalResource<'a, 'i> {
             hosts: vec![name.to_string()],
             ..ConfiguredPeer::default()
         });
-        others
+        self.other_sections()
             .map(|section| self.peer_of(section, volumes, resource_options))
             .chain(same_section)
             .collect()
@@ -257,10 +266,7 @@ impl<'a, 'i> LocalResource<'a, 'i> {
                 ..ConfiguredPeer::default()
             };
         }
-        let mut own_connections = self.our_connections.iter();
-        let connection = own_connections
-            .find(|c| has_end_named(**c, &names))
-            .copied();
+        let connection = self.connection_to(section);
         // The dump has the name of a connection as an attribute, or as the net option `_name`.
         let name = connection.and_then(|c| {
             c.attribute("name")

@@ -13,14 +13,10 @@ use std::net::{IpAddr, SocketAddr};
 impl<'a, 'i> LocalResource<'a, 'i> {
     /// The terms of each connection of this host.
     pub(super) fn connection_terms(&self, name: &ResourceName) -> Vec<ConnectionTerms> {
-        let sections = children_named(self.resource, "host");
-        let others: Vec<_> = sections
-            .filter(|section| *section != self.section)
-            .collect();
+        let others = Vec::from_iter(self.other_sections());
         let mut found = Vec::new();
         for &other in &others {
-            let mut own = self.our_connections.iter().copied();
-            let connection = own.find(|it| has_end_named(*it, &names_of(other)));
+            let connection = self.connection_to(other);
             // With several peers, only a connection between named hosts tells which is which.
             if connection.is_some() || others.len() == 1 {
                 found.push(self.terms_with(name, other, connection));
