@@ -156,11 +156,8 @@ impl RemoteHost<'_> {
         console: &dyn Console,
         domu: &DomuName,
     ) -> Result<i32, PeerError> {
-        self.run_long_command(
-            console,
-            RequestKind::RecoverMigration(domu.clone()),
-            &mut || (),
-        )
+        let kind = RequestKind::RecoverMigration(domu.clone());
+        self.run_long_command(console, kind, &mut || ())
     }
 
     /// Has the peer run `recover` for the domU. Unlike with `recover_migration`, this host need not

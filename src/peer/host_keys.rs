@@ -19,10 +19,8 @@ pub(crate) fn own(system: &dyn System) -> Vec<String> {
 
 /// The keys that a file of known hosts has for this name. `file` is as ssh must be told it.
 pub(crate) fn known(system: &dyn System, file: &str, name: &str) -> Vec<String> {
-    lines_for(system, file, name)
-        .iter()
-        .map(|line| key_of(line))
-        .collect()
+    let lines = lines_for(system, file, name);
+    lines.iter().map(|line| key_of(line)).collect()
 }
 
 pub(crate) fn lines_for(system: &dyn System, file: &str, name: &str) -> Vec<String> {

@@ -47,9 +47,8 @@ impl<'a> OtherAddressProbes<'a> {
     ) -> OtherAddressProbes<'a> {
         let mut running = Vec::new();
         for endpoint in other_endpoints(system, host, in_drbd_conf) {
-            let probe = system
-                .start_in_background(&endpoint.probe_call(ssh::connect_timeout(system, host)));
-            running.push((endpoint, probe));
+            let call = endpoint.probe_call(ssh::connect_timeout(system, host));
+            running.push((endpoint, system.start_in_background(&call)));
         }
         OtherAddressProbes { running }
     }
@@ -121,10 +120,7 @@ fn other_endpoints(
             && usual.is_direct()
             && let [only] = &addresses[..]
         {
-            tried_by_request = Some(Endpoint {
-                target: only.clone(),
-                port: usual.port(),
-            });
+            tried_by_request = Some((only.clone(), usual.port()));
         }
         targets.extend(addresses);
     }
@@ -132,14 +128,10 @@ fn other_endpoints(
     let mut endpoints = Vec::new();
     for target in unique(targets) {
         for &port in &ports {
-            let endpoint = Endpoint {
-                target: target.clone(),
-                port,
-            };
-            if tried_by_request.as_ref() != Some(&endpoint)
-                && !is_address_of_this_host(system, &target)
-            {
-                endpoints.push(endpoint);
+            let is_tried = tried_by_request == Some((target.clone(), port));
+            if !is_tried && !is_address_of_this_host(system, &target) {
+                let target = target.clone();
+                endpoints.push(Endpoint { target, port });
             }
         }
     }

@@ -1,7 +1,7 @@
 //! Repeats requests to peers whose sshd refuses connections for the moment.
 
 use crate::peer::ssh::SshFailure;
-use crate::system::{Call, CallResult, ExitStatus, Flow, Output, ProgramEvent, SleepEnd, System};
+use crate::system::{Call, CallResult, Flow, ProgramEvent, SleepEnd, System};
 use std::slice;
 use std::time::Duration;
 
@@ -11,16 +11,17 @@ pub(crate) const RETRY_DELAY_SECONDS: [u64; 4] = [1, 2, 4, 9];
 
 /// Whether the peer's sshd has dropped the connection before the login, or was too slow.
 /// ssh exits with 255 for its own errors.
-pub(super) fn is_turned_away(answer: &CallResult) -> bool {
-    let turned_away = |output: &Output| {
-        output.status == ExitStatus::Exit(255)
-            && output.stdout.is_empty()
-            && matches!(
-                SshFailure::of(&output.stderr),
-                Some(SshFailure::DroppedBySshd | SshFailure::SlowSshd)
-            )
+fn is_turned_away(answer: &CallResult) -> bool {
+    let Ok(output) = answer else {
+        return false;
     };
-    answer.as_ref().is_ok_and(turned_away)
+    let failure = SshFailure::of(&output.stderr);
+    output.code() == Some(255)
+        && output.stdout.is_empty()
+        && matches!(
+            failure,
+            Some(SshFailure::DroppedBySshd | SshFailure::SlowSshd)
+        )
 }
 
 /// Asks one peer, and repeats the request if it is turned away.

@@ -18,18 +18,15 @@ const LONGEST_LINE: usize = 300;
 
 /// Why a query or a command of the toolstack failed, with the command and the end of its messages.
 #[derive(Debug, Clone, Error)]
+#[error("{0}")]
 pub enum XenError {
     /// The domain does not exist. After any other error it may.
-    #[error("{0}")]
     UnknownDomain(String),
     /// The hypervisor or xend cannot be reached.
-    #[error("{0}")]
     NoToolstack(String),
     /// There was no answer in time, or none that was understood. A command may be half done.
-    #[error("{0}")]
     Unclear(String),
     /// The toolstack failed by itself, or it was not run.
-    #[error("{0}")]
     Failed(String),
 }
 
@@ -74,13 +71,10 @@ impl ConfigError {
         for secret in secrets(&plain_text::normalized_text(bytes)) {
             for line in &mut printed {
                 // The path at the beginning of a line is kept, even if it contains the secret.
-                let path_length = if line.starts_with(path) {
-                    path.len()
-                } else {
-                    0
+                *line = match line.strip_prefix(path) {
+                    Some(text) => format!("{path}{}", text.replace(&secret, "***")),
+                    None => line.replace(&secret, "***"),
                 };
-                let (file, text) = line.split_at(path_length);
-                *line = format!("{file}{}", text.replace(&secret, "***"));
             }
         }
         if let Some(fault) = plain_text::first_fault_for_xl(bytes) {

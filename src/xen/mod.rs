@@ -444,9 +444,8 @@ fn check_name(
     name: &str,
 ) -> Result<(), XenError> {
     let gone = || XenError::Failed(format!("{name} (id {id}) is gone; nothing was done"));
-    find_unchanged_domain(system, toolstack, id, name)?
-        .map(drop)
-        .ok_or_else(gone)
+    find_unchanged_domain(system, toolstack, id, name)?.ok_or_else(gone)?;
+    Ok(())
 }
 
 /// Checks a domain before a command addresses it by its id:

@@ -165,8 +165,7 @@ pub(crate) fn connect(system: &dyn System, path: &str, minor: u32) -> Result<(),
         ("hotplug-status", "connected".to_string()),
     ];
     let pairs = pairs.map(|(key, value)| [format!("{path}/{key}"), value]);
-    let is_written_by_socket = system.write_xenstore(&pairs);
-    if is_written_by_socket {
+    if system.write_xenstore(&pairs) {
         return Ok(());
     }
     run(system, &Call::new("xenstore-write", pairs.concat())).map(drop)

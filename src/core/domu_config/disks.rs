@@ -223,23 +223,14 @@ pub(crate) fn find_unusable_resource<'a>(
     usage: &DrbdUse,
     unusable: &'a [UnusableResource],
 ) -> Option<&'a UnusableResource> {
-    let by_name = |name: &ResourceName| {
-        unusable
-            .iter()
-            .find(|entry| entry.resource == name.as_str())
-    };
-    let by_device = |path: &str| {
-        unusable
-            .iter()
-            .find(|entry| entry.devices.iter().any(|d| d == path))
-    };
-    match usage {
-        DrbdUse::Resource(name) | DrbdUse::ResourceVolume(name, _) => by_name(name),
-        DrbdUse::ByRes { resource, .. } => by_name(resource),
-        DrbdUse::Minor(minor) => by_device(&format!("/dev/drbd{minor}")),
-        DrbdUse::Device(path) => by_device(path),
-        DrbdUse::ByDisk(_) | DrbdUse::Plain(_) | DrbdUse::None => None,
-    }
+    unusable.iter().find(|entry| match usage {
+        DrbdUse::Resource(resource)
+        | DrbdUse::ResourceVolume(resource, _)
+        | DrbdUse::ByRes { resource, .. } => entry.resource == resource.as_str(),
+        DrbdUse::Minor(minor) => entry.devices.contains(&format!("/dev/drbd{minor}")),
+        DrbdUse::Device(path) => entry.devices.contains(path),
+        DrbdUse::ByDisk(_) | DrbdUse::Plain(_) | DrbdUse::None => false,
+    })
 }
 
 /// Finds the resource of a disk; `None`: the disk has nothing to do with DRBD. After an error the

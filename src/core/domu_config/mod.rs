@@ -25,7 +25,7 @@ pub(crate) const BOOT_FOLDER: &str = "/etc/xen/drbd-auto";
 pub(crate) const CONFIG_COPIES_FOLDER: &str = "/var/lib/xen-migrate/configs";
 
 /// A domU's config, as its toolstack has parsed it.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DomuConfig {
     /// The domU's name. It is not checked, and need not be a valid `DomuName`.
     pub name: String,

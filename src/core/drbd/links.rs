@@ -33,21 +33,17 @@ pub struct DrbdLink<'a> {
 /// The links of a replica: first to the peers that the kernel shows, then to those that only
 /// drbd.conf has. `configured` is the resource as drbd.conf defines it.
 pub fn links<'a>(replica: &'a Replica, configured: Option<&ResourceConfig>) -> Vec<DrbdLink<'a>> {
-    let mut links: Vec<DrbdLink<'a>> = replica
-        .peers
-        .iter()
-        .map(|peer| DrbdLink::of(peer, configured))
-        .collect();
-    for section in configured
-        .iter()
-        .flat_map(|configured| configured.peers_missing_in_kernel(replica))
-    {
+    let mut links = Vec::from_iter(replica.peers.iter().map(|it| DrbdLink::of(it, configured)));
+    let Some(configured) = configured else {
+        return links;
+    };
+    for section in configured.peers_missing_in_kernel(replica) {
         links.push(DrbdLink {
             hosts: hosts_of_section(section),
             peer: None,
             has_connection: section.has_connection,
             is_diskless: section.diskless,
-            has_fencing: configured.is_some_and(ResourceConfig::has_fencing),
+            has_fencing: configured.has_fencing(),
         });
     }
     links

@@ -136,11 +136,8 @@ impl ResourceConfig {
         let mut peers = self.peers.iter();
         let peer = peers.find(|peer| peer.name.as_deref() == Some(connection));
         let host = peer.and_then(|peer| peer.hosts.first());
-        format!(
-            "{}:{}",
-            self.resource,
-            host.map_or(connection, String::as_str)
-        )
+        let host = host.map_or(connection, String::as_str);
+        format!("{}:{host}", self.resource)
     }
 
     /// The operand of `drbdadm connect` for a peer. On DRBD 9 it has to name the peer: given only

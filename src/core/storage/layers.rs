@@ -91,15 +91,13 @@ impl Layer {
         if found.resources.is_empty() {
             return None;
         }
-        let has_single_primary_resource = found
-            .resources
-            .iter()
-            .any(|config| !config.options.two_primaries);
+        let has_one_primary = |config: &&ResourceConfig| !config.options.two_primaries;
         let exclusive = match found.exclusive {
-            Some(reason) => Some(reason),
             None if found.is_partly_outside => Some(SingleHostReason::PartlyOutside),
-            None if has_single_primary_resource => Some(SingleHostReason::OnePrimary),
-            None => None,
+            None if found.resources.iter().any(has_one_primary) => {
+                Some(SingleHostReason::OnePrimary)
+            }
+            reason => reason,
         };
         Some(DiskStack {
             resources: unique(found.resources.iter().map(|config| config.resource.clone())),

@@ -27,26 +27,21 @@ pub(crate) struct LvmVolume {
     /// It takes its space from a pool, and not from the group.
     pub is_thin: bool,
     /// The name of that pool.
-    #[serde(default)]
     pub pool: Option<String>,
     /// Only an active thin pool has this.
-    #[serde(default)]
     pub free_in_pool: Option<Size>,
     #[serde(default)]
     pub is_raid: bool,
     /// LVM does not extend it then. The snapshots of a thin volume do not count.
     #[serde(default)]
     pub has_snapshot: bool,
-    #[serde(default)]
     pub uuid: Option<String>,
     /// It is active, and no snapshot that has overflowed or is being merged.
     #[serde(default)]
     pub is_readable: bool,
     /// What a snapshot outside a pool has for the changes to its origin.
-    #[serde(default)]
     pub room: Option<Size>,
     /// Of that room, or of a thin pool.
-    #[serde(default)]
     pub used_percent: Option<u8>,
 }
 
@@ -78,7 +73,6 @@ pub(crate) struct VolumeGroup {
     #[serde(default)]
     pub sector_sizes: Vec<u32>,
     /// A disk whose sector size could not be read.
-    #[serde(default)]
     pub unread_disk: Option<String>,
 }
 
@@ -124,11 +118,9 @@ impl VolumeName {
 
     pub(crate) fn before_it_was_left(&self) -> VolumeName {
         let end = self.name.rfind(LEFT).max(self.name.rfind(PART));
-        let name = &self.name[..end.unwrap_or(self.name.len())];
-        VolumeName {
-            group: self.group.clone(),
-            name: name.to_string(),
-        }
+        let mut before = self.clone();
+        before.name.truncate(end.unwrap_or(self.name.len()));
+        before
     }
 
     fn with_suffix(&self, word: &str, job_id: u32) -> VolumeName {

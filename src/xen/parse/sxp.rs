@@ -6,7 +6,6 @@
 //! *children* are the lists in it. A device looks like `(device (vbd (uname drbd:web) …))`.
 
 use crate::core::domu_config::DomuConfig;
-use crate::core::domu_config::settings::Settings;
 use crate::core::host_facts::needs::Needs;
 use crate::core::report::xen::DomainDisk;
 use crate::xen::parse::needs::disk_files;
@@ -41,14 +40,11 @@ fn config_of_only_vm(text: &str) -> Option<DomuConfig> {
         return None;
     };
     Some(DomuConfig {
-        // The settings are read from the file's text instead, which does not have to be run for
-        // that.
-        settings: Settings::default(),
-        // These two are known only with `xl`.
-        bridges: Vec::new(),
-        needs: Default::default(),
         name: value(vm, "name")?.to_string(),
         disks: all_disks(vm)?,
+        // The settings are read from the file's text instead, which does not have to be run for
+        // that. The rest is known only with `xl`.
+        ..DomuConfig::default()
     })
 }
 

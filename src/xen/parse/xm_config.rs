@@ -35,8 +35,7 @@ pub fn config(text: &str) -> Option<DomuConfig> {
         name: name?.to_string(),
         disks,
         settings: settings::of_xm(text),
-        bridges: Vec::new(),
-        needs: Default::default(),
+        ..DomuConfig::default()
     })
 }
 
