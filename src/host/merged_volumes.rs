@@ -2,6 +2,7 @@
 //! domU on its host, until the timer has compared all of the replicas. That goes on only when what it
 //! has found is repaired.
 
+use crate::core::drbd::DrbdVersion;
 use crate::core::inventory::{HostProblem, ProblemKind};
 use crate::core::report::names::ResourceName;
 use crate::core::snapshot::snapshot_was_merged;
@@ -64,14 +65,18 @@ pub(crate) fn note(system: &dyn System, drbd: &DrbdState) {
     system.log_error(record::update(system, |it| it.merges.clone_from(&merges)));
 }
 
-/// The resources here whose replicas have not been compared since a merge.
+/// The resources here whose domUs wait for the timer's verify. DRBD 8.3 gets none, so it has only the
+/// alarm.
 pub(crate) fn unverified(system: &dyn System, drbd: &DrbdState) -> BTreeSet<ResourceName> {
+    if drbd.major_version == Some(DrbdVersion::V83) {
+        return BTreeSet::new();
+    }
     with_earlier(system, new_merges(system, drbd)).resources
 }
 
 pub(crate) fn problems(system: &dyn System, drbd: &DrbdState) -> Vec<HostProblem> {
     let mut problems = Vec::new();
-    for name in unverified(system, drbd) {
+    for name in with_earlier(system, new_merges(system, drbd)).resources {
         let what = snapshot_was_merged(&name);
         problems.push(HostProblem {
             is_critical: true,

@@ -20,14 +20,17 @@ use std::time::Duration;
 /// Begins the next slice, if one is due.
 pub(crate) fn go_on(system: &dyn System, here: &HostState) -> Result<(), Message> {
     let is_off = settings::read_without_warnings(system, SettingsFile::Migrate).skips_verifies;
+    // A merge below DRBD holds its domU until a verify has ended, so that one is not optional.
+    let merged = &record::known(system).merges.resources;
     // DRBD 8.3 cannot stop at a sector.
-    if is_off
+    if (is_off && merged.is_empty())
         || here.drbd.major_version == Some(DrbdVersion::V83)
         || !here.drbd.read_errors.is_empty()
     {
         return Ok(());
     }
-    let disks = disks_of_guests(system, here);
+    let mut disks = disks_of_guests(system, here);
+    disks.retain(|it| !is_off || merged.contains(&it.replica.resource));
     let now = Moment::from(system.now()).0;
     let _lock = lock(system)?;
     let before = record::known(system).verifies.clone();

@@ -93,7 +93,8 @@ pub(super) fn send(
         let _ = caps::record(domu).remove(context.system);
         replicas::renew_absence_proofs(context.system, here);
     } else if let Err(failure) = &sent {
-        print_hints_after_failure(session, failure.end)?;
+        let hinted = print_hints_after_failure(session, failure.end);
+        return recording.end_with(hinted.map(|()| exit));
     }
     recording.end_with(Ok(exit))
 }

@@ -38,11 +38,10 @@ impl Checks<'_> {
     /// and the hotplug script `block-drbd` for a `drbd:` disk.
     fn check_disk_promoters(&mut self, there: &DomuSnapshot) {
         let here = self.here;
-        let disk_promoted_by = |promoter| here.disks.iter().find(|disk| disk.promoter == promoter);
+
         // Xen does not promote a `phy:` disk, so `migrate2` has to. But with the operator's own
         // transport (option `-s`), `migrate2` does not run.
-        if let Some(disk) = disk_promoted_by(Promoter::Nobody)
-            && disk.resource.is_some()
+        if let Some(disk) = here.disk_needing_migrate2()
             && self.migration.has_custom_transport
         {
             let vdev = &disk.vdev;
@@ -52,7 +51,10 @@ impl Checks<'_> {
         }
         // Disks with `drbd:` need the hotplug script on both hosts. On the source it demotes the
         // disk when the domU has gone.
-        if let Some(disk) = disk_promoted_by(Promoter::HotplugScript)
+        if let Some(disk) = here
+            .disks
+            .iter()
+            .find(|it| it.promoter == Promoter::HotplugScript)
             && let Some(end) = [here, there].into_iter().find(|end| end.no_block_drbd)
         {
             let (vdev, host) = (&disk.vdev, &end.host);
