@@ -98,7 +98,7 @@ fn case(seed: u64, net: &Net) -> (f64, f64) {
     let sender = bytes.values().sum::<f64>() / net.sender;
     let into = net.target.min(net.stream);
     let bound = bytes.values().map(|b| b / into).fold(sender, f64::max);
-    (simulate(net, targets.len(), &moves), bound)
+    (simulate(net, &moves), bound)
 }
 
 /// Random domUs and targets. Each domU can go to some of the targets, and prefers a different one.
@@ -170,8 +170,8 @@ struct Stream {
 
 /// Simulates the migrations. The streams share the links equally, and each end lets the next domU
 /// in the queues begin.
-fn simulate(net: &Net, targets: usize, moves: &[(usize, u64)]) -> f64 {
-    let mut queues = Queues::new(targets, moves, None);
+fn simulate(net: &Net, moves: &[(usize, u64)]) -> f64 {
+    let mut queues = Queues::new(moves, None);
     let mut streams: Vec<Stream> = Vec::new();
     let mut clock = 0.0;
     loop {

@@ -69,10 +69,9 @@ impl BatchRun<'_> {
         // A domU that is still on its way to this host must leave again, so the next plan needs it.
         shutdown_mark::wait_for_arrivals(context, &self.here.host, context.deadline);
         while let Some(plan) = self.wait_for_plan(without_repeats, &mut failed, progress)? {
-            let domus = plan.moves.iter().map(|m| m.domu.clone());
             // An error is ignored here: the list of evacuated domUs is written again at the end,
             // with a warning if that fails.
-            let _ = self.evacuated.add(context.system, domus);
+            let _ = self.evacuated.add(context.system, plan.domus());
             self.run_further_plan(&plan, progress);
             failed.count_failures(&plan, progress);
         }

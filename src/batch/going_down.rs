@@ -247,7 +247,7 @@ impl BatchRun<'_> {
         let replicas = self.here.drbd.replicas.iter();
         let resyncing = replicas.filter(|replica| is_resyncing(replica));
         let names = join(resyncing.map(|replica| &replica.resource), ", ");
-        if !names.is_empty() && self.request.empties_host() && !self.request.is_shutdown {
+        if !names.is_empty() && self.request.is_typed_migrate_all() {
             self.context.warn(msg!(
                 "Warning: DRBD is still resyncing {}. Do not reboot before it has finished.",
                 names

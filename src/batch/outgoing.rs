@@ -169,8 +169,7 @@ impl BatchRun<'_> {
                     .with_options(&domu.xl_options);
             // For a typed `migrate ALL`, the checks refuse a target that has just been emptied
             // itself, and may reboot. At a shutdown such a target is still better than none.
-            migration.is_typed_migrate_all |=
-                self.request.empties_host() && !self.request.is_shutdown;
+            migration.is_typed_migrate_all |= self.request.is_typed_migrate_all();
             let mut option = planner.check_target(&source, &there, &migration);
             let after_crash = self.objection_after_crash(&there.host);
             option.objections.extend(after_crash);

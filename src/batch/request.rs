@@ -71,6 +71,11 @@ impl BatchRequest {
         !self.is_reverse && self.selection.is_all()
     }
 
+    /// Whether this is `migrate ALL` without `--shutdown`, so that a person can still react to it.
+    pub(super) fn is_typed_migrate_all(&self) -> bool {
+        self.empties_host() && !self.is_shutdown
+    }
+
     /// Whether this is `reverse ALL` without `--evacuated`. It also searches the other hosts for
     /// the domUs of the table that are away although the state file does not say so.
     pub(super) fn searches_table(&self) -> bool {

@@ -5,7 +5,6 @@
 //! Several methods take `still_here`: the domains that remain on this host after the migrations.
 
 use crate::batch::remaining::RemainingDomain;
-use crate::batch::setbacks::RetryHistory;
 use crate::core::batch::BlockedDomu;
 use crate::core::fleet::Dependent;
 use crate::core::report::event::{Event, RunSummary};
@@ -104,21 +103,6 @@ impl BatchResult {
                 *older = blocked.clone();
             } else if self.exit_of(&blocked.domu).is_none() {
                 self.blocked_domus.push(blocked.clone());
-            }
-        }
-    }
-
-    /// Adds the exit codes of this run to what `--wait` remembers for its next attempt.
-    pub(super) fn add_to_retry_history(&self, history: &mut RetryHistory) {
-        for (domu, exit) in &self.exits {
-            history.record_exit(domu, *exit);
-            // Each failed migration may have slowed and suspended the guest, so their number is
-            // limited. A refusal does no harm, and an `Undecided` domU waits for a person.
-            if *exit == Exit::Failed {
-                let has_crashed = self.crashes.iter().any(|(_, crashed)| crashed == domu);
-                // Another attempt would hide the crash, or would be cancelled too.
-                let is_final = has_crashed || self.cancelled.contains(domu);
-                history.count_failure(domu, is_final);
             }
         }
     }

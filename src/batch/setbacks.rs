@@ -2,6 +2,7 @@
 //! remembers the setbacks from one attempt to the next, to give up on a domU that keeps failing,
 //! and to end with an exit code that covers all attempts.
 
+use crate::batch::result::BatchResult;
 use crate::core::fleet::{Domu, Fleet, Location};
 use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::{CommandResult, Exit, Failure};
@@ -25,6 +26,21 @@ pub(crate) struct RetryHistory {
 }
 
 impl RetryHistory {
+    /// Remembers how the migrations of a run have ended.
+    pub(super) fn add_run(&mut self, result: &BatchResult) {
+        for (domu, exit) in &result.exits {
+            self.record_exit(domu, *exit);
+            // Each failed migration may have slowed and suspended the guest, so their number is
+            // limited. A refusal does no harm, and an `Undecided` domU waits for a person.
+            if *exit == Exit::Failed {
+                let has_crashed = result.crashes.iter().any(|(_, crashed)| crashed == domu);
+                // Another attempt would hide the crash, or would be cancelled too.
+                let is_final = has_crashed || result.cancelled.contains(domu);
+                self.count_failure(domu, is_final);
+            }
+        }
+    }
+
     /// Counts a failed migration towards [`MAX_ATTEMPTS`]. With `is_final` the domU is given up at
     /// once. That is for a migration that a limit or a request has cancelled, as it would the next
     /// one, and for a failure that another attempt would hide, such as a crash of the guest.
@@ -34,7 +50,7 @@ impl RetryHistory {
 
     /// Remembers how a domU's migration has ended, for the exit code of the whole command. It does
     /// not count towards giving the domU up.
-    pub(super) fn record_exit(&mut self, domu: &DomuName, exit: Exit) {
+    fn record_exit(&mut self, domu: &DomuName, exit: Exit) {
         if exit == Exit::Done {
             self.failed_exits.remove(domu);
             self.has_moved_any = true;

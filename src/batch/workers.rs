@@ -92,7 +92,7 @@ impl BatchRun<'_> {
         flags.never_cancel = request.is_shutdown;
         // With this option, the worker refuses a target that has just been emptied, and may reboot.
         // Unlike a shutdown, `migrate ALL` can afford that.
-        flags.emptying = request.empties_host() && !request.is_shutdown;
+        flags.emptying = request.is_typed_migrate_all();
         flags
     }
 

@@ -35,7 +35,7 @@ impl BatchRun<'_> {
     /// Notes which domUs `migrate --shutdown` sends away, or `reverse --evacuated` brings back.
     pub(super) fn begin_evacuated_list(&mut self, plan: &BatchPlan) {
         let system = self.context.system;
-        let domus = plan.moves.iter().map(|m| m.domu.clone());
+        let domus = plan.domus();
         // Errors are ignored here, because the domUs can migrate without the list.
         // `finish_evacuated_list` writes it again, and warns if that fails.
         if self.request.is_shutdown {

@@ -85,7 +85,7 @@ impl BatchRun<'_> {
         let has_moved_all = exit == Exit::Done;
         // A run that is no shutdown does not wait, and looks for the reasons only once. This call
         // also removes the mark "emptied" again, if a domU is left or there is a reason to stay up.
-        if request.empties_host() && !request.is_shutdown {
+        if request.is_typed_migrate_all() {
             reasons_to_stay_up = self.find_reasons_to_stay_up(has_moved_all)?;
         }
         self.print_reasons_to_stay_up(&reasons_to_stay_up);
@@ -112,7 +112,7 @@ impl BatchRun<'_> {
     fn mark_emptied_and_inspect(&self, progress: &BatchProgress<'_>) -> Result<HostState, Failure> {
         let (context, request) = (self.context, self.request);
         // The mark is for `migrate ALL`. A host that shuts down has a mark of its own already.
-        let uses_mark = request.empties_host() && !request.is_shutdown;
+        let uses_mark = request.is_typed_migrate_all();
         if uses_mark && progress.result.exit() == Exit::Done {
             self.mark_emptied();
         }

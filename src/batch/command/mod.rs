@@ -76,10 +76,7 @@ pub(crate) fn run(
     }
     let mut progress = BatchProgress::new(context, plan.moves.len(), not_tried);
     let migrated = if run.wait_while_others_would_reset() {
-        progress
-            .result
-            .not_begun
-            .extend(plan.moves.iter().map(|it| it.domu.clone()));
+        progress.result.not_begun.extend(plan.domus());
         Ok(())
     } else if request.is_shutdown {
         run.evacuate(&plan, &mut progress)
@@ -87,7 +84,7 @@ pub(crate) fn run(
         run.migrate(&plan, &mut progress)
     };
     // The history gets the failures even if the run ends with an error here.
-    progress.result.add_to_retry_history(history);
+    history.add_run(&progress.result);
     migrated?;
     // With the failures of this run, further domUs may have used up their attempts.
     run.given_up_domus = history.given_up_domus();

@@ -102,8 +102,8 @@ impl BatchRun<'_> {
                 }
                 None => {
                     let what = msg!("not migrated from here");
-                    let objection = Objection::new(Check::Domu, what, where_advice(domu));
-                    candidates.block(domu, us, objection);
+                    let see = OwnCommand::Where(domu).as_see();
+                    candidates.block(domu, us, Objection::new(Check::Domu, what, see));
                 }
             }
         }
@@ -194,10 +194,6 @@ impl BatchRun<'_> {
         }
         Ok(checked)
     }
-}
-
-fn where_advice(domu: &DomuName) -> Advice {
-    OwnCommand::Where(domu).as_see()
 }
 
 /// The advice for a domU that has left by `entry`, and is not where the state files say. If DRBD

@@ -4,7 +4,7 @@
 //! Those that a failover has taken over from this host are planned. The others are listed as
 //! skipped, and so are those of which it is unknown whether they run.
 
-use super::{reverse_advice, where_advice};
+use super::reverse_advice;
 use crate::batch::candidates::Candidates;
 use crate::batch::run::BatchRun;
 use crate::core::fleet::DomuOnHost;
@@ -52,8 +52,8 @@ impl BatchRun<'_> {
                 RunsWhere::Nowhere => {}
                 RunsWhere::Unknown => {
                     let what = msg!("not here, and its peer is unreachable");
-                    let objection = Objection::new(Check::Domu, what, where_advice(domu));
-                    candidates.skip(domu, us, objection);
+                    let see = OwnCommand::Where(domu).as_see();
+                    candidates.skip(domu, us, Objection::new(Check::Domu, what, see));
                 }
             }
         }

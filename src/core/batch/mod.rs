@@ -201,7 +201,12 @@ impl BatchPlan {
             .iter()
             .map(|m| (m.target_index, m.copied_mib))
             .collect();
-        Queues::new(self.targets.len(), &sizes, jobs.map(usize::from))
+        Queues::new(&sizes, jobs.map(usize::from))
+    }
+
+    /// The domUs that migrate.
+    pub(crate) fn domus(&self) -> impl Iterator<Item = DomuName> {
+        self.moves.iter().map(|planned| planned.domu.clone())
     }
 
     /// Whether every domU can migrate.

@@ -15,6 +15,7 @@
 //! no link.
 
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 
 /// One migration in a queue. These are ordered by their size first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -23,16 +24,14 @@ struct QueuedMove {
     size: u64,
     /// The index of the migration in the plan.
     number: usize,
+    target: usize,
 }
 
-/// The migrations that wait and run, for each target. Targets and migrations are both known by
-/// their numbers, which count from 0.
+/// The migrations that wait and run. Targets and migrations are both known by their numbers.
 #[derive(Debug, Clone)]
 pub struct Queues {
-    /// For each target the migrations that have not begun, the largest last.
-    waiting: Vec<Vec<QueuedMove>>,
-    /// For each target the migrations that have begun.
-    running: Vec<Vec<QueuedMove>>,
+    waiting: Vec<QueuedMove>,
+    running: Vec<QueuedMove>,
     /// How many migrations may run at the same time to one target.
     jobs_per_target: usize,
     /// How many may run in all.
@@ -40,33 +39,24 @@ pub struct Queues {
 }
 
 impl Queues {
-    /// Queues the migrations. `moves`: the target and the size of each migration; one whose target
-    /// is not below `target_count` is ignored. `jobs`: how many may run at the same time; by
-    /// default one for each target.
-    pub fn new(target_count: usize, moves: &[(usize, u64)], jobs: Option<usize>) -> Queues {
-        let mut waiting = vec![Vec::new(); target_count];
-        for (number, (target, size)) in moves.iter().enumerate() {
-            if let Some(queue) = waiting.get_mut(*target) {
-                queue.push(QueuedMove {
-                    size: *size,
-                    number,
-                });
-            }
+    /// Queues the migrations. `moves`: the target and the size of each migration. `jobs`: how many
+    /// may run at the same time; by default one for each target.
+    pub fn new(moves: &[(usize, u64)], jobs: Option<usize>) -> Queues {
+        let mut waiting = Vec::new();
+        for (number, &(target, size)) in moves.iter().enumerate() {
+            waiting.push(QueuedMove {
+                size,
+                number,
+                target,
+            });
         }
-        // A queue is taken from its end. Migrations of equal size keep the order of the plan.
-        for queue in &mut waiting {
-            queue.sort_unstable_by_key(|queued| (queued.size, Reverse(queued.number)));
-        }
-        let targets_in_use = waiting
-            .iter()
-            .filter(|queue| !queue.is_empty())
-            .count()
-            .max(1);
-        let jobs = jobs.unwrap_or(targets_in_use).max(1);
+        let targets = BTreeSet::from_iter(waiting.iter().map(|queued| queued.target));
+        let target_count = targets.len().max(1);
+        let jobs = jobs.unwrap_or(target_count).max(1);
         Queues {
-            running: vec![Vec::new(); target_count],
             waiting,
-            jobs_per_target: jobs.div_ceil(targets_in_use),
+            running: Vec::new(),
+            jobs_per_target: jobs.div_ceil(target_count),
             jobs,
         }
     }
@@ -74,17 +64,21 @@ impl Queues {
     /// Begins the largest migration to the free target with the most memory left to copy, and
     /// returns its number. `None`: no migration can begin now.
     pub fn begin_largest(&mut self) -> Option<usize> {
-        let total_size = |queue: &[QueuedMove]| queue.iter().map(|queued| queued.size).sum::<u64>();
-        // A running migration counts as half done.
-        let still_to_copy = |target: usize| {
-            total_size(&self.waiting[target]) + total_size(&self.running[target]) / 2
-        };
-        let target = self
-            .free_targets()
-            .max_by_key(|target| (still_to_copy(*target), Reverse(*target)))?;
-        let next = self.waiting[target].pop()?;
-        self.running[target].push(next);
-        Some(next.number)
+        let startable = self.startable();
+        // Between equal targets, and between equal migrations, the lower number goes first.
+        let target = startable
+            .iter()
+            .map(|queued| queued.target)
+            .max_by_key(|target| (self.still_to_copy(*target), Reverse(*target)))?;
+        let next = moves_to(&startable, target)
+            .max_by_key(|queued| (queued.size, Reverse(queued.number)))?;
+        Some(self.begin(next))
+    }
+
+    /// How much memory is left to copy to this target. A running migration counts as half done.
+    fn still_to_copy(&self, target: usize) -> u64 {
+        let total_size = |moves| -> u64 { moves_to(moves, target).map(|queued| queued.size).sum() };
+        total_size(&self.waiting) + total_size(&self.running) / 2
     }
 
     /// Begins the smallest migration that can begin now. One that cannot end in time would only
@@ -93,49 +87,51 @@ impl Queues {
         &mut self,
         can_end_in_time: impl Fn(usize) -> bool,
     ) -> Option<usize> {
-        let mut candidates = Vec::new();
-        for target in self.free_targets() {
-            candidates.extend(self.waiting[target].iter().map(|next| (*next, target)));
-        }
+        let mut candidates = self.startable();
         if candidates.is_empty() {
             return None;
         }
-        let mut waiting = self.waiting.iter().flatten();
-        if waiting.any(|queued| can_end_in_time(queued.number)) {
-            candidates.retain(|(queued, _)| can_end_in_time(queued.number));
+        let is_timely = |queued: &QueuedMove| can_end_in_time(queued.number);
+        if self.waiting.iter().any(is_timely) {
+            candidates.retain(is_timely);
         }
-        let (next, target) = candidates.into_iter().min()?;
-        self.waiting[target].retain(|other| *other != next);
-        self.running[target].push(next);
-        Some(next.number)
+        let next = candidates.into_iter().min()?;
+        Some(self.begin(next))
     }
 
-    /// The targets for which a migration waits and may begin.
-    fn free_targets(&self) -> impl Iterator<Item = usize> {
-        let has_room = self.running.iter().map(Vec::len).sum::<usize>() < self.jobs;
-        (0..self.waiting.len()).filter(move |target| {
-            has_room
-                && !self.waiting[*target].is_empty()
-                && self.running[*target].len() < self.jobs_per_target
-        })
+    /// The waiting migrations that may begin now.
+    fn startable(&self) -> Vec<QueuedMove> {
+        let mut startable = self.waiting.clone();
+        startable.retain(|queued| self.has_room_for(queued.target));
+        startable
+    }
+
+    /// Whether a further migration to this target may run.
+    fn has_room_for(&self, target: usize) -> bool {
+        self.running.len() < self.jobs
+            && moves_to(&self.running, target).count() < self.jobs_per_target
+    }
+
+    fn begin(&mut self, next: QueuedMove) -> usize {
+        self.waiting.retain(|other| *other != next);
+        self.running.push(next);
+        next.number
     }
 
     /// Notes that a migration has ended or has copied its memory, so that the next one may begin.
     /// A second call for the same migration does nothing.
     pub fn mark_ended(&mut self, number: usize) {
-        for running in &mut self.running {
-            running.retain(|queued| queued.number != number);
-        }
+        self.running.retain(|queued| queued.number != number);
     }
 
     /// Begins no more migrations to this target.
     pub fn drop_waiting_for(&mut self, target: usize) {
-        self.waiting[target].clear();
+        self.waiting.retain(|queued| queued.target != target);
     }
 
     /// Begins no more migrations.
     pub(crate) fn drop_all_waiting(&mut self) {
-        self.waiting.iter_mut().for_each(Vec::clear);
+        self.waiting.clear();
     }
 
     pub fn jobs(&self) -> usize {
@@ -154,6 +150,11 @@ impl Queues {
     }
 }
 
+fn moves_to(moves: &[QueuedMove], target: usize) -> impl Iterator<Item = QueuedMove> {
+    let all = moves.iter().copied();
+    all.filter(move |queued| queued.target == target)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -164,7 +165,7 @@ mod tests {
 
     #[test]
     fn one_stream_a_target_the_largest_first() {
-        let mut queues = Queues::new(2, &[(0, 1), (0, 5), (1, 3), (0, 2)], None);
+        let mut queues = Queues::new(&[(0, 1), (0, 5), (1, 3), (0, 2)], None);
         assert_eq!(queues.jobs(), 2);
         assert_eq!(begin_all(&mut queues), [1, 2]);
         queues.mark_ended(2);
@@ -181,18 +182,18 @@ mod tests {
 
     #[test]
     fn with_fewer_streams_than_targets_the_longest_queue_comes_first() {
-        let queues = Queues::new(3, &[(0, 1), (1, 4), (2, 3), (2, 3)], Some(1));
+        let queues = Queues::new(&[(0, 1), (1, 4), (2, 3), (2, 3)], Some(1));
         assert_eq!(queues.sequential_order(), [2, 1, 3, 0]);
     }
 
     #[test]
     fn more_streams_than_targets_only_when_asked_for() {
         let moves = [(0, 1), (0, 1), (0, 1), (0, 1)];
-        assert_eq!(begin_all(&mut Queues::new(1, &moves, None)).len(), 1);
-        assert_eq!(begin_all(&mut Queues::new(1, &moves, Some(3))).len(), 3);
-        assert_eq!(begin_all(&mut Queues::new(1, &moves, Some(0))).len(), 1);
+        assert_eq!(begin_all(&mut Queues::new(&moves, None)).len(), 1);
+        assert_eq!(begin_all(&mut Queues::new(&moves, Some(3))).len(), 3);
+        assert_eq!(begin_all(&mut Queues::new(&moves, Some(0))).len(), 1);
         assert_eq!(
-            Queues::new(4, &moves, Some(2)).jobs_per_target,
+            Queues::new(&moves, Some(2)).jobs_per_target,
             2,
             "targets that nothing goes to do not count"
         );
@@ -200,7 +201,7 @@ mod tests {
 
     #[test]
     fn under_a_deadline_the_smallest_goes_first() {
-        let mut queues = Queues::new(2, &[(0, 9), (1, 2), (0, 1)], Some(1));
+        let mut queues = Queues::new(&[(0, 9), (1, 2), (0, 1)], Some(1));
         for expected in [2, 1, 0] {
             assert_eq!(queues.begin_smallest(|_| true), Some(expected));
             assert_eq!(queues.begin_smallest(|_| true), None);
@@ -210,7 +211,7 @@ mod tests {
 
     #[test]
     fn one_that_cannot_end_waits_for_those_that_can_and_is_then_tried() {
-        let mut queues = Queues::new(2, &[(0, 99), (1, 1), (1, 2)], None);
+        let mut queues = Queues::new(&[(0, 99), (1, 1), (1, 2)], None);
         let can_end = |number| number != 0;
         assert_eq!(queues.begin_smallest(can_end), Some(1));
         assert_eq!(queues.begin_smallest(can_end), None);
@@ -221,7 +222,7 @@ mod tests {
 
     #[test]
     fn what_is_given_up_does_not_begin() {
-        let mut queues = Queues::new(2, &[(0, 1), (0, 2), (1, 3), (1, 3)], None);
+        let mut queues = Queues::new(&[(0, 1), (0, 2), (1, 3), (1, 3)], None);
         assert_eq!(begin_all(&mut queues), [2, 1]);
         queues.drop_waiting_for(1);
         queues.mark_ended(1);
