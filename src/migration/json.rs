@@ -183,15 +183,8 @@ mod tests {
         let words = words.iter().map(word).collect();
         DomuSelection {
             words,
-            except: vec![],
-            partial: false,
-            jobs: None,
-            deadline: None,
-            as_service: false,
-            wire: Default::default(),
             json: true,
-            french: false,
-            verbosity: Default::default(),
+            ..DomuSelection::default()
         }
     }
 

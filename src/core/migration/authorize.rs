@@ -7,7 +7,6 @@
 //! entry of a domU that has left.
 
 use crate::core::action::Action;
-use crate::core::drbd::Role;
 use crate::core::drbd::links::DrbdLink;
 use crate::core::migration::receive_checks::may_promote;
 use crate::core::migration::reconnect;
@@ -129,7 +128,7 @@ fn is_in_migration_with(here: &DomuSnapshot, name: &ResourceName, peer: &HostNam
 /// Whether the peer may end dual-primary mode. That is impossible while both hosts are Primary.
 fn may_end_dual_primary(here: &DomuSnapshot, name: &ResourceName, peer: &HostName) -> bool {
     let has_one_primary_at_most =
-        |resource: &ResourceSnapshot| !is_primary(resource) || !resource.replica.peer_is_primary();
+        |resource: &ResourceSnapshot| !resource.is_primary() || !resource.replica.peer_is_primary();
     is_in_migration_with(here, name, peer)
         && here.replica(name).is_some_and(has_one_primary_at_most)
 }
@@ -177,7 +176,7 @@ fn resource_with_peer<'a>(
 /// Whether this host has the resource, and drbd.conf does not have it on the peer.
 fn is_foreign_to(here: &DomuSnapshot, name: &ResourceName, peer: &HostName) -> bool {
     let mut resources = here.all_replicas();
-    resources.any(|it| it.replica.resource == *name && !it.configured.may_have_host(peer))
+    resources.any(|it| it.name() == name && !it.configured.may_have_host(peer))
 }
 
 /// Refuses a peer that cannot be running the domU: it lacks one of the resources that it has
@@ -188,16 +187,12 @@ fn refuse_peer_without_replica(
     peer: &HostName,
 ) -> Result<(), Message> {
     let is_foreign = |name: &ResourceName| is_foreign_to(here, name, peer);
-    let of_domu: Vec<_> = here.all_replicas().map(|it| &it.replica.resource).collect();
+    let of_domu: Vec<_> = here.all_replicas().map(|it| it.name()).collect();
     if named.iter().any(is_foreign) || (!of_domu.is_empty() && of_domu.into_iter().all(is_foreign))
     {
         return Err(msg!("By drbd.conf, {} has no disk of {}.", peer, here.domu));
     }
     Ok(())
-}
-
-fn is_primary(resource: &ResourceSnapshot) -> bool {
-    resource.replica.role == Role::Primary
 }
 
 /// Whether this host is a third replica that a migration has left StandAlone.
@@ -211,7 +206,7 @@ fn is_stranded_third_replica(here: &DomuSnapshot, name: &ResourceName, peer: &Ho
         && here.replica(name).is_some_and(|resource| {
             let links = resource.links();
             // With only one peer, this host cannot be the third.
-            let is_idle_third = !is_primary(resource) && resource.replica.peers.len() > 1;
+            let is_idle_third = !resource.is_primary() && resource.replica.peers.len() > 1;
             let is_linked_to_asker = links.iter().any(|link| link.is_to_partner(peer));
             is_idle_third && is_linked_to_asker && links.iter().any(DrbdLink::is_standalone)
         })
@@ -230,7 +225,7 @@ fn may_begin_migration(here: &DomuSnapshot, resources: &[ResourceName], peer: &H
     // A resource that is Primary here belongs to another domU. But if this domU's entry names it,
     // the peer only repeats a request whose answer was lost.
     let is_used_by_other_domu =
-        |name| here.replica(name).is_some_and(is_primary) && !here.has_to_restore(name);
+        |name| here.replica(name).is_some_and(|it| it.is_primary()) && !here.has_to_restore(name);
     here.domains.is_empty()
         && !resources.iter().any(is_used_by_other_domu)
         && !is_busy_otherwise(here, peer)
@@ -292,8 +287,8 @@ fn is_visit_from(entry: &StateEntry, host: &HostName) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::core::drbd::Connection;
     use crate::core::drbd::testing::configured;
+    use crate::core::drbd::{Connection, Role};
     use crate::core::host_facts::lock_holder::LockHolder;
     use crate::core::migration::testing::*;
 

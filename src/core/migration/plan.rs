@@ -77,7 +77,7 @@ fn steps_to_prepare_target(
     // The target gets the options for each resource that gets them here, and for each that lacks
     // them only there. A resource that the running domU does not use is left alone.
     let needs_dual_primary = |resource: &ResourceSnapshot| {
-        let name = &resource.replica.resource;
+        let name = resource.name();
         here.replica(name).is_some_and(|on_source| {
             needs_migration_options(on_source, here.drbd_version)
                 || needs_migration_options(resource, there.drbd_version)
@@ -89,7 +89,7 @@ fn steps_to_prepare_target(
     // names. So a resource that is to be promoted, and is not in that config, is listed too.
     let configured = own_resources_of(&there.disks);
     let resources_to_restore = there.resources_where(|resource| {
-        let name = &resource.replica.resource;
+        let name = resource.name();
         let is_promoted_without_config = promoted_now.contains(name) && !configured.contains(&name);
         needs_dual_primary(resource) || is_promoted_without_config
     });

@@ -15,7 +15,7 @@ pub(crate) fn may_promote(
     resource: &ResourceSnapshot,
     version: Option<DrbdVersion>,
 ) -> Result<(), Message> {
-    let name = &resource.replica.resource;
+    let name = resource.name();
     let source = resource.replica.peers.iter().find(|peer| is_source(peer));
     // DRBD 8.3 cannot be given fencing at run time, so that is left to its drbd.conf.
     let can_set_fencing = version != Some(DrbdVersion::V83);

@@ -7,7 +7,7 @@
 //! Otherwise the choice is left to a person, as it is if the two disks have no generation in common.
 
 use crate::core::drbd::Disk;
-use crate::core::migration::split_brain::{are_unrelated, is_either_standalone};
+use crate::core::migration::split_brain::is_either_standalone;
 use crate::core::replication::connect::{ConnectIntent, LinkEnd, may_connect};
 use crate::core::report::names::{HostName, ResourceName};
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
@@ -41,13 +41,11 @@ pub(crate) fn find(snapshots: &[DomuSnapshot]) -> Vec<Reconnect> {
 /// them: else a person may still choose its disks, and needs them all.
 fn find_between(local: &DomuSnapshot, one: &DomuSnapshot, other: &DomuSnapshot) -> Vec<Reconnect> {
     let mut disconnected_own: Vec<&ResourceSnapshot> = local.replicas.iter().collect();
-    disconnected_own
-        .retain(|resource| is_either_standalone(&resource.replica.resource, one, other));
+    disconnected_own.retain(|resource| is_either_standalone(resource.name(), one, other));
     // A resource that allows two Primaries can be in `replicas` and in `shared_replicas`. It then
     // counts as the domU's own.
     let disconnected_shared = local.shared_replicas.iter().filter(|resource| {
-        local.replica(&resource.replica.resource).is_none()
-            && is_pair_disconnected(resource, one, other)
+        local.replica(resource.name()).is_none() && is_pair_disconnected(resource, one, other)
     });
     let mut all_disconnected = disconnected_own.clone();
     all_disconnected.extend(disconnected_shared);
@@ -70,7 +68,7 @@ fn is_pair_disconnected(
     one: &DomuSnapshot,
     other: &DomuSnapshot,
 ) -> bool {
-    let name = &local_replica.replica.resource;
+    let name = local_replica.name();
     let mut sides = [one, other]
         .into_iter()
         .filter_map(|end| end.any_replica(name));
@@ -97,7 +95,7 @@ fn safe_reconnect(
     keeper: &DomuSnapshot,
     taker: &DomuSnapshot,
 ) -> Option<Reconnect> {
-    let name = &local_replica.replica.resource;
+    let name = local_replica.name();
     let (keeper_replica, taker_replica) = (keeper.any_replica(name)?, taker.any_replica(name)?);
     // The keeper must have complete data, and it must be certain which of its connections leads to
     // the taker.
@@ -105,11 +103,9 @@ fn safe_reconnect(
     if !is_keeper_sound || keeper_replica.peer_towards(&taker.host).is_none() {
         return None;
     }
-    let is_only_older = taker.domains.is_empty()
-        && taker_replica
-            .replica
-            .is_idle_and_older_than(&keeper_replica.replica);
-    let intent = if are_unrelated(keeper_replica, taker_replica) {
+    let (on_keeper, on_taker) = (&keeper_replica.replica, &taker_replica.replica);
+    let is_only_older = taker.domains.is_empty() && on_taker.is_idle_and_older_than(on_keeper);
+    let intent = if on_keeper.is_unrelated_to(on_taker) {
         return None;
     } else if has_nothing_to_lose(taker, taker_replica, &keeper.host) {
         ConnectIntent::DiscardUnchanged
@@ -127,7 +123,7 @@ fn safe_reconnect(
     }
     // A third host that is Primary may write to the taker at any moment. That is accepted only
     // if the keeper is connected to a Primary too, and so gets its writes as well.
-    if taker_replica.replica.peer_is_primary() && !keeper_replica.replica.peer_is_primary() {
+    if on_taker.peer_is_primary() && !on_keeper.peer_is_primary() {
         return None;
     }
     // DRBD does not connect while one of them has the options of a migration.
@@ -167,7 +163,7 @@ mod tests {
     use super::*;
     use crate::core::drbd::policies::SplitBrainPolicies;
     use crate::core::drbd::{Connection, Role};
-    use crate::core::migration::testing::pair;
+    use crate::core::migration::testing::{Spoil, pair};
 
     /// The domU runs on dom0-a, and dom0-b has written nothing.
     fn disconnected() -> [DomuSnapshot; 2] {
@@ -192,7 +188,6 @@ mod tests {
 
     #[test]
     fn every_doubt_leaves_it_to_a_person() {
-        type Spoil = fn(&mut DomuSnapshot, &mut DomuSnapshot);
         let cases: [Spoil; 10] = [
             |_, taker| taker.replicas[0].replica.peers[0].volumes[0].out_of_sync_kib = Some(4),
             |_, taker| taker.replicas[0].replica.peers[0].volumes[0].out_of_sync_kib = None,

@@ -16,6 +16,9 @@ use crate::core::stored::state_file::{MigrationState, Moment, StateEntry};
 
 pub(crate) use crate::core::drbd::testing::volume;
 
+/// Changes the snapshots of two hosts for one case of a test.
+pub(crate) type Spoil = fn(&mut DomuSnapshot, &mut DomuSnapshot);
+
 pub(crate) fn r0() -> ResourceName {
     "r0".parse().unwrap()
 }
@@ -171,11 +174,7 @@ pub(crate) fn end(host: &str) -> DomuSnapshot {
         config: IfRequested::Known(Some(ConfigSnapshot {
             path: "/etc/xen/web.cfg".into(),
             digest: "d".into(),
-            read_error: None,
-            settings: None,
-            requirements: None,
-            rivals: None,
-            has_foreign_disk: false,
+            ..ConfigSnapshot::default()
         })),
         resources_used_by_others: IfRequested::default(),
         bridges_used: IfRequested::default(),

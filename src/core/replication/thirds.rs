@@ -102,7 +102,7 @@ pub(crate) fn replicas_without_lost(
     source: &HostName,
     target: &DomuSnapshot,
 ) -> Option<(ResourceSnapshot, ResourceSnapshot)> {
-    let on_target = target.replica(&on_source.replica.resource)?;
+    let on_target = target.replica(on_source.name())?;
     let (mut source_without, mut target_without) = (on_source.clone(), on_target.clone());
     for peer_of_source in on_source.lost_thirds(&target.host) {
         let link = DrbdLink::of(peer_of_source, Some(&on_source.configured));
@@ -127,7 +127,7 @@ pub(crate) fn resources_to_disconnect(
 ) -> Vec<ResourceName> {
     let in_use = own_resources_of(&source.disks);
     source.resources_where(|resource| {
-        in_use.contains(&&resource.replica.resource)
+        in_use.contains(&resource.name())
             && has_lost_all_thirds_with_disks(resource, &source.host, target)
     })
 }

@@ -19,7 +19,7 @@ pub(crate) fn report_differing_blocks(
     resource: &ResourceSnapshot,
     peer: &Peer,
 ) -> Option<(Message, Advice)> {
-    let (host, name) = (&snapshot.host, &resource.replica.resource);
+    let (host, name) = (&snapshot.host, resource.name());
     let kib = peer.differing_kib();
     if kib == 0 || !resource.replica.is_up_to_date() {
         return None;
@@ -32,14 +32,14 @@ pub(crate) fn report_differing_blocks(
     );
     // The usual repair is not advised for two Primaries: if they are disconnected even for a
     // moment, they have a split brain.
-    let is_dual = resource.replica.role == Role::Primary && peer.role == Role::Primary;
+    let is_dual = resource.is_primary() && peer.role == Role::Primary;
     if is_dual || snapshot.shared_replica(name).is_some() {
         return Some((what, see_shared_storage()));
     }
     // Only DRBD 9 has names for its peers.
     let command = if peer.is_named() {
         resync_command(&resource.configured, &peer.name)
-    } else if resource.replica.role == Role::Primary {
+    } else if resource.is_primary() {
         // DRBD 8 copies the marked blocks from the Primary when it connects again. The peer
         // gives up its version of them, so `may_connect` has to permit that. If it does not, the
         // advice is to remove the `after-sb` policies, with which DRBD may discard data by itself.

@@ -64,6 +64,14 @@ pub(crate) fn hosts_with_disk(configured: &ResourceConfig) -> Vec<HostName> {
 }
 
 impl ResourceSnapshot {
+    pub(crate) fn name(&self) -> &ResourceName {
+        &self.replica.resource
+    }
+
+    pub(crate) fn is_primary(&self) -> bool {
+        self.replica.role == Role::Primary
+    }
+
     pub fn links(&self) -> Vec<DrbdLink<'_>> {
         links(&self.replica, Some(&self.configured))
     }
@@ -79,11 +87,19 @@ impl ResourceSnapshot {
         links
     }
 
+    pub(crate) fn is_connected_to(&self, host: &HostName) -> bool {
+        let links = self.links_towards(host);
+        !links.is_empty() && links.iter().all(DrbdLink::is_connected)
+    }
+
+    pub(crate) fn is_standalone_towards(&self, host: &HostName) -> bool {
+        self.links_towards(host).iter().any(DrbdLink::is_standalone)
+    }
+
     /// Whether the resource is up, but not connected to that host. The kernel may have no
     /// connection for it at all.
     pub(super) fn is_cut_off_from(&self, host: &HostName) -> bool {
-        let links = self.links_towards(host);
-        self.replica.is_up() && (links.is_empty() || !links.iter().all(DrbdLink::is_connected))
+        self.replica.is_up() && !self.is_connected_to(host)
     }
 
     /// The connection to that host. `None` unless it is certain which connection leads there.
@@ -138,7 +154,7 @@ impl ResourceSnapshot {
 impl DomuSnapshot {
     /// The names of the domU's own resources.
     pub fn resources(&self) -> impl Iterator<Item = &ResourceName> {
-        self.replicas.iter().map(|r| &r.replica.resource)
+        self.replicas.iter().map(ResourceSnapshot::name)
     }
 
     /// The names of the domU's own resources that match.
@@ -147,21 +163,17 @@ impl DomuSnapshot {
         matches: impl Fn(&ResourceSnapshot) -> bool,
     ) -> Vec<ResourceName> {
         let replicas = self.replicas.iter().filter(|resource| matches(resource));
-        replicas
-            .map(|resource| resource.replica.resource.clone())
-            .collect()
+        replicas.map(|resource| resource.name().clone()).collect()
     }
 
     /// The replica of one of the domU's own resources.
     pub fn replica(&self, resource: &ResourceName) -> Option<&ResourceSnapshot> {
-        self.replicas
-            .iter()
-            .find(|r| &r.replica.resource == resource)
+        self.replicas.iter().find(|r| r.name() == resource)
     }
 
     pub(crate) fn shared_replica(&self, resource: &ResourceName) -> Option<&ResourceSnapshot> {
         let mut shared = self.shared_replicas.iter();
-        shared.find(|snapshot| snapshot.replica.resource == *resource)
+        shared.find(|snapshot| snapshot.name() == resource)
     }
 
     /// The domU's own replica of this resource, or else a shared one.

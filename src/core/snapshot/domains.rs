@@ -1,6 +1,5 @@
 //! The domains of a domU on one host, and the names that a migration gives them.
 
-use crate::core::drbd::Role;
 use crate::core::report::message::Message;
 use crate::core::report::names::DomuName;
 use crate::core::report::xen::{BlockDevice, Domain};
@@ -108,9 +107,8 @@ impl DomuSnapshot {
         // A host is Primary for one of the domU's own resources only to use it. For a shared
         // resource the role proves nothing, because both hosts are always Primary. In that case it
         // is enough that the disks on both hosts lie on the same one.
-        let is_primary = |resource: &ResourceSnapshot| resource.replica.role == Role::Primary;
         let mut shared = self.shared_resources().into_iter();
-        there.replicas.iter().any(is_primary)
+        there.replicas.iter().any(ResourceSnapshot::is_primary)
             || shared.any(|name| there.shared_resources().contains(&name))
     }
 

@@ -119,7 +119,7 @@ impl Details {
         // A resource below a disk concerns this domU if the source has it below one of its disks.
         // A snapshot lists such resources as `shared_replicas`.
         let mut replicas = self.replicas.clone();
-        replicas.retain(|resource| source.shared_replica(&resource.replica.resource).is_some());
+        replicas.retain(|resource| source.shared_replica(resource.name()).is_some());
         let files = source
             .needs
             .all_files()

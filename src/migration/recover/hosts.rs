@@ -4,7 +4,6 @@
 //! state entry that names the wrong one is corrected. And the disks may belong to another domU by
 //! now, in which case `recover` refuses.
 
-use crate::core::drbd::Role;
 use crate::core::fleet::{DomuOnHost, EntryCorrection, Problem};
 use crate::core::placement::HostRecords;
 use crate::core::report::exit::{CommandResult, Exit, Failure};
@@ -76,7 +75,7 @@ pub(super) fn refuse_if_disks_are_taken(
     here: &DomuSnapshot,
 ) -> CommandResult<()> {
     let mut replicas = here.replicas.iter();
-    let has_primary = replicas.any(|it| it.replica.role == Role::Primary);
+    let has_primary = replicas.any(|it| it.is_primary());
     if !here.domains.is_empty() || !has_primary {
         return Ok(());
     }

@@ -7,7 +7,6 @@
 
 use crate::core::action::{Action, Step};
 use crate::core::migration::reconnect::{self, Reconnect};
-use crate::core::migration::split_brain::{is_connected, is_standalone};
 use crate::core::report::exit::CommandResult;
 use crate::core::report::message::Message;
 use crate::core::report::names::HostName;
@@ -31,7 +30,8 @@ pub(super) fn try_reconnect(session: &mut Session<'_>) -> CommandResult<bool> {
     // longer show the split brain by being StandAlone.
     disconnected.retain(|it| {
         let connect = Action::ConnectTo(it.resource.clone(), it.keeper.clone());
-        !taker_shows(is_standalone, it, &before) || act(session, &it.taker, connect)
+        !taker_shows(ResourceSnapshot::is_standalone_towards, it, &before)
+            || act(session, &it.taker, connect)
     });
     disconnected.retain(|it| connect_keeper(session, it));
     // What is disconnected again after the handshake is a split brain.
@@ -50,7 +50,7 @@ pub(super) fn try_reconnect(session: &mut Session<'_>) -> CommandResult<bool> {
         snapshots = inspect_after_handshake(session)?;
     }
     for reconnect in &disconnected {
-        if taker_shows(is_connected, reconnect, &snapshots) {
+        if taker_shows(ResourceSnapshot::is_connected_to, reconnect, &snapshots) {
             let was_split = resolved.contains(reconnect);
             session.context.out(describe(reconnect, was_split));
         }

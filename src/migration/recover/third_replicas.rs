@@ -73,7 +73,7 @@ fn disconnected_thirds<'a>(
 ) -> BTreeSet<(HostName, &'a ResourceName)> {
     let mut thirds = BTreeSet::new();
     for snapshot in here.replicas.iter().chain(&there.replicas) {
-        let resource = &snapshot.replica.resource;
+        let resource = snapshot.name();
         if !migration.affected_resources.contains(resource) {
             continue;
         }

@@ -12,7 +12,6 @@
 use super::{BothSnapshots, DEAD_PEER_LIMIT, Session};
 use crate::core::action::{Action, Side, Step};
 use crate::core::migration::outcome::{self, Outcome, PeerView, Settlement};
-use crate::core::migration::split_brain::is_connected;
 use crate::core::migration::{Migration, Transfer};
 use crate::core::report::advice::Advice;
 use crate::core::report::exit::CommandResult;
@@ -281,7 +280,7 @@ impl SettleLoop<'_, '_> {
         let peer = &self.migration.to;
         let mut replicas = here.replicas.iter();
         // A peer to which DRBD is connected is up, and so is worth the longer wait.
-        let is_alive = replicas.any(|resource| is_connected(resource, peer));
+        let is_alive = replicas.any(|resource| resource.is_connected_to(peer));
         if is_alive && !self.was_signalled_before {
             WAIT_LIMIT
         } else {

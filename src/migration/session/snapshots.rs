@@ -10,7 +10,6 @@
 
 use super::{BothSnapshots, DEAD_PEER_LIMIT, Session};
 use crate::core::migration::by_hand::recover_afterwards;
-use crate::core::migration::split_brain::{is_connected, is_standalone};
 use crate::core::report::advice::Advice;
 use crate::core::report::exit::{CommandResult, Exit, Failure};
 use crate::core::report::names::{DomuName, HostName, ResourceName, add_missing};
@@ -169,8 +168,8 @@ impl<'a> Session<'a> {
         // the peer.
         let is_lost = |resource: &ResourceSnapshot| {
             resource.replica.is_up()
-                && !is_connected(resource, peer)
-                && !is_standalone(resource, peer)
+                && !resource.is_connected_to(peer)
+                && !resource.is_standalone_towards(peer)
         };
         if self.replicas.borrow().iter().any(is_lost) && !self.has_warned_of_lost_peer.replace(true)
         {

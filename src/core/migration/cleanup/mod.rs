@@ -32,13 +32,12 @@ pub(crate) use self::lost_peer::steps_without_peer;
 pub(crate) use self::restore::resources_with_changed_options;
 
 use crate::core::action::{Action, Side, Step};
-use crate::core::drbd::Role;
 use crate::core::fleet::third_primary;
 use crate::core::migration::Migration;
 use crate::core::migration::outcome::{Outcome, PeerView, Settlement};
-use crate::core::migration::split_brain::{is_connected, is_either_standalone, is_standalone};
+use crate::core::migration::split_brain::is_either_standalone;
 use crate::core::report::names::ResourceName;
-use crate::core::snapshot::{DomainNameKind, DomainSnapshot, DomuSnapshot};
+use crate::core::snapshot::{DomainNameKind, DomainSnapshot, DomuSnapshot, ResourceSnapshot};
 use crate::core::stored::state_file::MigrationState;
 
 /// Adds the cleanup steps to `settlement`. What a person has to do for the cleanup is put before
@@ -171,7 +170,7 @@ impl Cleanup<'_> {
     fn is_connected_to_peer(&self, name: &ResourceName) -> bool {
         let peer = self.there.map_or(&self.migration.to, |there| &there.host);
         let resource = self.here.replica(name);
-        resource.is_some_and(|resource| is_connected(resource, peer))
+        resource.is_some_and(|resource| resource.is_connected_to(peer))
     }
 
     /// Whether the resource is StandAlone on either host, as far as they could be inspected.
@@ -180,7 +179,7 @@ impl Cleanup<'_> {
             return is_either_standalone(name, self.here, there);
         }
         let resource = self.here.replica(name);
-        resource.is_some_and(|resource| is_standalone(resource, &self.migration.to))
+        resource.is_some_and(|resource| resource.is_standalone_towards(&self.migration.to))
     }
 
     /// Whether only a person may connect this resource if it is StandAlone.
@@ -208,7 +207,7 @@ fn destroy(domain: &DomainSnapshot) -> Action {
 
 /// The steps that demote all of the domU's resources on that host.
 fn demote_steps(side: Side, end: &DomuSnapshot) -> impl Iterator<Item = Step> {
-    let primaries = end.resources_where(|resource| resource.replica.role == Role::Primary);
+    let primaries = end.resources_where(ResourceSnapshot::is_primary);
     let actions = primaries.into_iter().map(Action::Demote);
     actions.map(move |action| Step { side, action })
 }

@@ -5,7 +5,7 @@
 
 use super::Cleanup;
 use crate::core::migration::outcome::Outcome;
-use crate::core::migration::split_brain::{self, disconnected_third_problem, is_connected};
+use crate::core::migration::split_brain::{self, disconnected_third_problem};
 use crate::core::replication::connect;
 use crate::core::report::advice::Advice;
 use crate::core::report::command::OwnCommand;
@@ -39,7 +39,7 @@ impl Cleanup<'_> {
         let Some(resource) = self.here.replicas.iter().find(is_primary_there) else {
             return;
         };
-        let name = &resource.replica.resource;
+        let name = resource.name();
         let see = Advice::See(format!("{tool} list")).on(to);
         let destroy = Advice::Do(msg!("If a paused domain stays there, destroy it."));
         let what = msg!("DRBD {} is still Primary on {}", name, to);
@@ -90,9 +90,9 @@ impl Cleanup<'_> {
         let splits = split_brain::shared_resource_problems(self.here, self.there);
         let has_arrived = matches!(self.settlement.outcome, Outcome::Arrived(_));
         for resource in &self.here.shared_replicas {
-            let name = &resource.replica.resource;
+            let name = resource.name();
             let is_reported = splits.iter().any(|split| split.resource == *name);
-            if has_arrived && !is_reported && !is_connected(resource, &self.migration.to) {
+            if has_arrived && !is_reported && !resource.is_connected_to(&self.migration.to) {
                 let what = msg!(
                     "the shared resource {} has lost its connection, which may be a split brain",
                     name

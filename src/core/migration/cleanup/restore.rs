@@ -12,9 +12,8 @@
 use super::Cleanup;
 use super::reports::not_connected;
 use crate::core::action::{Action, Side, Step};
-use crate::core::drbd::{DrbdVersion, Role};
+use crate::core::drbd::DrbdVersion;
 use crate::core::migration::outcome::{Outcome, PeerView};
-use crate::core::migration::split_brain::is_standalone;
 use crate::core::replication::connect::{ConnectIntent, LinkEnd, may_connect};
 use crate::core::report::names::{ResourceName, unique};
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
@@ -45,8 +44,8 @@ impl<'a> Cleanup<'a> {
         let restoring_clears_peer_entry = there.entry_state() == Some(MigrationState::Cleanup);
         let (mut before_restoring, mut after_restoring) = (Vec::new(), Vec::new());
         for resource in standalone {
-            let connect = Action::Connect(resource.replica.resource.clone());
-            if restoring_clears_peer_entry && is_standalone(resource, &there.host) {
+            let connect = Action::Connect(resource.name().clone());
+            if restoring_clears_peer_entry && resource.is_standalone_towards(&there.host) {
                 // Without an entry the peer refuses to connect, so it connects before its options
                 // are restored. That is safe: this host is StandAlone, and DRBD compares nothing
                 // until it connects, too.
@@ -91,7 +90,7 @@ impl<'a> Cleanup<'a> {
     fn standalone_to_connect(&mut self, there: &DomuSnapshot) -> Vec<&'a ResourceSnapshot> {
         let mut to_connect = Vec::new();
         for resource in &self.here.replicas {
-            let name = &resource.replica.resource;
+            let name = resource.name();
             let needs_connect = there.replica(name).is_some()
                 && self.is_of_this_migration(name, there)
                 && self.is_standalone_with_peer(name);
@@ -145,15 +144,14 @@ impl<'a> Cleanup<'a> {
         let names = entry.resources_to_restore.iter();
         for resource in names.filter_map(|name| self.here.replica(name)) {
             // A third host that connected to a resource with two Primaries would go StandAlone.
-            if resource.replica.peer_is_primary() && resource.replica.role == Role::Primary {
+            if resource.replica.peer_is_primary() && resource.is_primary() {
                 continue;
             }
             for link in resource.links_to_thirds(&self.migration.to) {
                 if link.is_standalone()
                     && let Some(host) = link.host()
                 {
-                    let connect =
-                        Action::ConnectTo(resource.replica.resource.clone(), host.clone());
+                    let connect = Action::ConnectTo(resource.name().clone(), host.clone());
                     self.add_steps([Step::here(connect)]);
                 }
             }
@@ -173,7 +171,7 @@ pub(crate) fn resources_with_changed_options(end: &DomuSnapshot) -> Vec<Resource
     }
     end.resources_where(|resource| {
         // A resource that the entry does not list was changed by a person, if at all.
-        let name = &resource.replica.resource;
+        let name = resource.name();
         if !entry.resources_to_restore.contains(name) || !resource.replica.is_up() {
             return false;
         }

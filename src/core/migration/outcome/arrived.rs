@@ -55,8 +55,8 @@ impl BothHosts<'_> {
         let (here, there) = (self.here, self.there);
         here.replicas
             .iter()
-            .filter(|resource| !split_brain::is_connected(resource, &there.host))
-            .map(|resource| &resource.replica.resource)
+            .filter(|resource| !resource.is_connected_to(&there.host))
+            .map(|resource| resource.name())
             .filter(|name| arrival::may_have_disk_on(there, name))
             .filter(|name| is_promoted_early(here, there, name))
             .filter(|name| !self.will_cleanup_connect(name))

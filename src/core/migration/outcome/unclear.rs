@@ -1,7 +1,6 @@
 //! The outcome for a combination of domains that only a person can judge, and the advice for it.
 
 use super::{BothHosts, Liveness, Outcome, Settlement, advice_to_destroy};
-use crate::core::drbd::Role;
 use crate::core::migration::arrival;
 use crate::core::migration::by_hand::{
     advice_to_choose_domain, advice_to_resume_or_restart, advice_to_unpause_if_kept,
@@ -89,8 +88,8 @@ impl BothHosts<'_> {
         let are_disks_primary = there
             .replicas
             .iter()
-            .filter(|resource| arrival::may_have_disk_on(there, &resource.replica.resource))
-            .all(|resource| resource.replica.role == Role::Primary);
+            .filter(|resource| arrival::may_have_disk_on(there, resource.name()))
+            .all(|resource| resource.is_primary());
         (is_last && is_paused && are_disks_primary).then(|| advice_to_unpause_if_kept(there))
     }
 }

@@ -13,8 +13,8 @@ use super::{
 };
 use crate::core::drbd::Role;
 use crate::core::failover;
+use crate::core::migration::Migration;
 use crate::core::migration::by_hand::{recover_afterwards, resume_command};
-use crate::core::migration::{Migration, split_brain};
 use crate::core::report::advice::Advice;
 use crate::core::report::message::Message;
 use crate::core::report::xen::Toolstack;
@@ -133,7 +133,7 @@ fn may_run_on_target(
     // `failover` starts the domU from its disk, and not from a suspended domain: if the domU ran on
     // the peer, the domain's memory is older than the disk.
     let mut replicas = here.all_replicas();
-    if !replicas.any(|resource| split_brain::is_connected(resource, to)) {
+    if !replicas.any(|resource| resource.is_connected_to(to)) {
         advice.push(failover::advice_if_dead(here, to).on(&here.host));
     }
     Settlement::new(Outcome::Undecided(what), advice)

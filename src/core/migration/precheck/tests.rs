@@ -4,7 +4,7 @@ use crate::core::host_facts::asked::IfRequested;
 use crate::core::host_facts::lock_holder::LockHolder;
 use crate::core::migration::testing::*;
 use crate::core::report::check::passed_checks;
-use crate::core::report::xen::is_older_xen;
+use crate::core::report::xen::{Toolstack, is_older_xen};
 use crate::core::snapshot::{DomainNameKind, ResourceSnapshot};
 use crate::core::storage::Promoter;
 use crate::core::stored::state_file::MigrationState;
@@ -25,25 +25,19 @@ fn a_healthy_pair_passes_all_checks() {
 
 #[test]
 fn each_problem_fails_its_check() {
-    type Spoil = fn(&mut DomuSnapshot, &mut DomuSnapshot);
+    fn set_state(host: &mut DomuSnapshot, letters: &str) {
+        host.domains[0].domain.state = state(letters);
+    }
     let cases: [(&str, Check, Spoil); 29] = [
         ("vNUMA", Check::Devices, |h, _| h.needs.vnuma = true),
         ("which DRBD", Check::DualPrimary, |h, _| {
             h.drbd_version = None
         }),
         ("not here", Check::Domu, |h, _| h.domains.clear()),
-        ("paused", Check::Domu, |h, _| {
-            h.domains[0].domain.state = state("--p---")
-        }),
-        ("crashed", Check::Domu, |h, _| {
-            h.domains[0].domain.state = state("---sc-")
-        }),
-        ("suspended", Check::Domu, |h, _| {
-            h.domains[0].domain.state = state("---ss-")
-        }),
-        ("dying", Check::Domu, |h, _| {
-            h.domains[0].domain.state = state("-----d")
-        }),
+        ("paused", Check::Domu, |h, _| set_state(h, "--p---")),
+        ("crashed", Check::Domu, |h, _| set_state(h, "---sc-")),
+        ("suspended", Check::Domu, |h, _| set_state(h, "---ss-")),
+        ("dying", Check::Domu, |h, _| set_state(h, "-----d")),
         ("a leftover here", Check::Domu, |h, _| {
             h.domains.push(copy(DomainNameKind::MigratedAway, "---ss-"))
         }),
@@ -85,7 +79,7 @@ fn each_problem_fails_its_check() {
             t.xen_version = "4.14.4".into()
         }),
         ("xm there", Check::Toolstack, |_, t| {
-            t.toolstack = crate::core::report::xen::Toolstack::Xm
+            t.toolstack = Toolstack::Xm
         }),
         ("a local disk", Check::Disks, |h, _| {
             h.disks.to_mut().push(disk(None))
@@ -122,7 +116,7 @@ fn each_problem_fails_its_check() {
 #[test]
 fn with_xm_a_missing_config_is_only_a_warning() {
     let (mut here, mut there) = pair();
-    here.toolstack = crate::core::report::xen::Toolstack::Xm;
+    here.toolstack = Toolstack::Xm;
     there.toolstack = here.toolstack;
     there.config = IfRequested::Known(None);
     assert_eq!(checks(&here, Some(&there)), []);

@@ -9,7 +9,7 @@
 //! 3. Both ends may have changes. The operator has to choose the keeper.
 
 use super::commands::{advice_to_connect, advice_to_discard_here, link_ends, other_end};
-use super::{ResourceProblem, are_unrelated, as_shared_split, inspected_ends};
+use super::{ResourceProblem, as_shared_split, inspected_ends};
 use crate::core::drbd::DrbdVersion;
 use crate::core::fleet::{DiskOnHost, DomuOnHost, is_useless_migration_domain};
 use crate::core::migration::by_hand::{advice_to_unpause_if_kept, recover_afterwards};
@@ -32,7 +32,7 @@ pub(crate) fn split_between_two(
     there: Option<&DomuSnapshot>,
     migration: Option<&Migration>,
 ) -> ResourceProblem {
-    let name = &resource.replica.resource;
+    let name = resource.name();
     let ends = inspected_ends(here, there);
     if let Some(shared) = as_shared_split(name, &ends) {
         return shared;
@@ -293,7 +293,7 @@ fn is_diskless_on_purpose(end: &DomuSnapshot, name: &ResourceName) -> bool {
 
 fn has_unrelated_data(name: &ResourceName, one: &DomuSnapshot, other: &DomuSnapshot) -> bool {
     let replicas = one.replica(name).zip(other.replica(name));
-    replicas.is_some_and(|(one, other)| are_unrelated(one, other))
+    replicas.is_some_and(|(one, other)| one.replica.is_unrelated_to(&other.replica))
 }
 
 /// Whether `end` has written nothing alone, and the disk of `other` is UpToDate.

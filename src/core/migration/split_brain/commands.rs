@@ -4,7 +4,6 @@
 //! An argument `ends` has the snapshots of both ends, or only that of this host if the other could
 //! not be inspected. The other end is then `None`.
 
-use super::is_standalone;
 use crate::core::drbd::links::DrbdLink;
 use crate::core::drbd::{DrbdVersion, Peer};
 use crate::core::replication::connect::{LinkEnd, guard_adjust_advice};
@@ -27,7 +26,7 @@ pub(super) fn advice_to_connect(name: &ResourceName, ends: &[&DomuSnapshot]) -> 
             // DRBD does not connect if only one of the hosts still has the options of a migration.
             // `adjust` restores them and also connects, so this end needs no `connect`.
             adjusts.push(advice_to_adjust(resource, other).on(&end.host));
-        } else if other.is_none_or(|other| is_standalone(resource, &other.host)) {
+        } else if other.is_none_or(|other| resource.is_standalone_towards(&other.host)) {
             // An end that is Connecting already is left out, because the command would fail there.
             let connect = connect_command(resource, &name_of_other(resource, other));
             connects.push(Advice::Fix(connect).on(&end.host));
@@ -40,7 +39,7 @@ pub(super) fn advice_to_connect(name: &ResourceName, ends: &[&DomuSnapshot]) -> 
 /// The advice to run `drbdadm adjust` on an end. That also connects a third host towards which the
 /// end is StandAlone. If this could overwrite data, safer advice takes its place.
 fn advice_to_adjust(resource: &ResourceSnapshot, other: Option<&DomuSnapshot>) -> Advice {
-    let name = &resource.replica.resource;
+    let name = resource.name();
     let adjust = Advice::Fix(format!("drbdadm adjust {name}"));
     if other.is_some_and(|other| !resource.standalone_thirds(&other.host).is_empty()) {
         return guard_adjust_advice(adjust, Some(&resource.configured), Some(&resource.replica));
@@ -82,7 +81,7 @@ pub(in crate::core::migration) fn discard_commands(
     resource: &ResourceSnapshot,
     keeper: &str,
 ) -> Vec<String> {
-    let name = &resource.replica.resource;
+    let name = resource.name();
     let discard = version
         .unwrap_or(DrbdVersion::V84)
         .discard_words()
@@ -116,7 +115,7 @@ pub(in crate::core::migration) fn connect_command(
 /// What drbdadm calls the connection to `host`, on any other host of this resource. Only DRBD 9
 /// names connections, and only if drbd.conf has host names, which a `floating` resource lacks.
 fn drbdadm_operand(resource: &ResourceSnapshot, host: &str) -> String {
-    let name = &resource.replica.resource;
+    let name = resource.name();
     if resource.replica.peers.iter().any(Peer::is_named) && !resource.configured.is_floating() {
         format!("{name}:{host}")
     } else {
@@ -139,7 +138,7 @@ pub(super) fn link_ends(
     end: &DomuSnapshot,
     other: Option<&DomuSnapshot>,
 ) -> [LinkEnd; 2] {
-    let name = &resource.replica.resource;
+    let name = resource.name();
     match other {
         Some(other) => [
             LinkEnd::of(end, name, &other.host),

@@ -4,7 +4,6 @@
 //! The plan follows from what DRBD shows now, so an interrupted one is simply made again.
 
 use super::between_two::{advice_to_keep_other_data, has_failed_disk};
-use super::{are_unrelated, is_connected};
 use crate::core::drbd::{Connection, Disk, DrbdVersion, Peer, Role};
 use crate::core::fleet::is_resyncing;
 use crate::core::replication::connect::{ConnectIntent, ConnectPermit, LinkEnd, may_connect};
@@ -114,7 +113,7 @@ fn steps_of_keeper(
     kept: &ResourceSnapshot,
     losers: &[&Peer],
 ) -> Vec<DrbdStep> {
-    let (host, name) = (&keeper.host, &kept.replica.resource);
+    let (host, name) = (&keeper.host, kept.name());
     // The target of a resync gets the disk state of its source, so all would end up Outdated.
     if needs_forcing(keeper, kept) {
         return vec![
@@ -157,7 +156,7 @@ fn steps_of_loser(
     let version = loser.drbd_version.unwrap_or(DrbdVersion::V84);
     let step =
         |verb: &[&str], operand: &str| DrbdStep::new(&loser.host, &[verb, &[operand]].concat());
-    let resource = &lost.replica.resource;
+    let resource = lost.name();
     let name = resource.as_str();
     let mut leave = Vec::new();
     // DRBD refuses this while the disk is in use, and nothing has been changed by then.
@@ -186,7 +185,7 @@ fn steps_of_loser(
 
 /// A generation leaves out the bitmap UUIDs of connected peers, but DRBD connects no unrelated data.
 fn needs_new_metadata(kept: &ResourceSnapshot, lost: &ResourceSnapshot, loser: &HostName) -> bool {
-    are_unrelated(kept, lost) && !is_connected(kept, loser)
+    kept.replica.is_unrelated_to(&lost.replica) && !kept.is_connected_to(loser)
 }
 
 fn current_uuids(resource: &ResourceSnapshot) -> Option<&BTreeSet<u64>> {
@@ -223,7 +222,7 @@ impl Discard {
     /// Whether the loser is connected to the keeper again, and has or gets the same data.
     pub(crate) fn has_worked(&self, keeper: &HostName, ends: &[DomuSnapshot]) -> bool {
         self.replicas(keeper, ends).is_some_and(|(kept, lost)| {
-            is_connected(lost, keeper) && !is_split_though_connected(kept, lost)
+            lost.is_connected_to(keeper) && !is_split_though_connected(kept, lost)
         })
     }
 
@@ -250,7 +249,7 @@ pub(crate) fn plan(
     let (mut leaves, mut connects) = (Vec::new(), Vec::new());
     let mut without_own_data = Vec::new();
     for kept in &keeper.replicas {
-        let name = &kept.replica.resource;
+        let name = kept.name();
         check_all_have_answered(keeper, name, ends)?;
         if kept.replica.is_resync_target() && keeper.domains.is_empty() {
             return Err(see_status(describe_loss(&keeper.host, name)));
@@ -331,7 +330,7 @@ fn has_no_data_of_its_own(
     ends: &[DomuSnapshot],
 ) -> bool {
     let is_equal = |loser: &DomuSnapshot| {
-        let lost = loser.replica(&kept.replica.resource);
+        let lost = loser.replica(kept.name());
         lost.is_some_and(|lost| have_one_generation(kept, lost) == Some(true))
             && kept.kib_written_without(&loser.host) == Some(0)
     };
@@ -380,7 +379,7 @@ pub(crate) fn remaining_connects(ends: &[DomuSnapshot]) -> Result<Vec<DrbdStep>,
     let mut steps = Vec::new();
     for end in ends {
         for resource in &end.replicas {
-            let name = &resource.replica.resource;
+            let name = resource.name();
             for link in resource.links().iter().filter(|link| link.is_standalone()) {
                 let other = ends
                     .iter()
@@ -406,7 +405,7 @@ pub(crate) fn remaining_connects(ends: &[DomuSnapshot]) -> Result<Vec<DrbdStep>,
 fn is_loser(keeper: &DomuSnapshot, kept: &ResourceSnapshot, end: &DomuSnapshot) -> bool {
     let links = kept.links();
     let mut to_end = links.iter().filter(|link| link.may_lead_to(&end.host));
-    let name = &kept.replica.resource;
+    let name = kept.name();
     let lost = end.replica(name);
     let is_split = lost.is_some_and(|lost| is_split_though_connected(kept, lost));
     end.host != keeper.host
@@ -477,7 +476,7 @@ fn check_replicas<'a>(
     kept: &'a ResourceSnapshot,
     loser: &'a DomuSnapshot,
 ) -> Result<(&'a ResourceSnapshot, &'a Peer, &'a Peer), Note> {
-    let name = &kept.replica.resource;
+    let name = kept.name();
     let volumes = &kept.replica.volumes;
     if volumes.is_empty() || volumes.iter().any(|volume| volume.disk.is_unusable()) {
         return Err(see_status(msg!(
@@ -531,7 +530,7 @@ fn check_replicas<'a>(
     // overwrites no Primary.
     if (kept.replica.data_generation.is_none() || lost.replica.data_generation.is_none())
         && keeper.drbd_version != Some(DrbdVersion::V9)
-        && kept.replica.role != Role::Primary
+        && !kept.is_primary()
         && lost.kib_written_without(&keeper.host) != Some(0)
     {
         let what = msg!(
@@ -553,12 +552,12 @@ fn warnings_of_connected_disks(keeper: &DomuSnapshot, discards: &[Discard]) -> V
             let mut of_disk = discards
                 .iter()
                 .filter(|it| it.resource == kept.replica.resource);
-            is_connected(kept, loser) && of_disk.all(|it| it.loser != *loser)
+            kept.is_connected_to(loser) && of_disk.all(|it| it.loser != *loser)
         };
         if let Some(discard) = discards.iter().find(|it| is_spared(&it.loser)) {
             warnings.push(msg!(
                 "WARNING: DRBD {} is connected, and keeps what {} has written. The disks of {} may not fit together.",
-                kept.replica.resource,
+                kept.name(),
                 discard.loser,
                 keeper.domu
             ));
@@ -569,7 +568,7 @@ fn warnings_of_connected_disks(keeper: &DomuSnapshot, discards: &[Discard]) -> V
 
 /// What the figures do not show.
 fn warning(kept: &ResourceSnapshot, lost: &ResourceSnapshot, loser: &HostName) -> Option<Message> {
-    let (name, file) = (&kept.replica.resource, &kept.configured);
+    let (name, file) = (kept.name(), &kept.configured);
     if needs_new_metadata(kept, lost, loser) {
         return Some(msg!(
             "WARNING: the disks of DRBD {} have no recent data in common. All on {} is lost.",

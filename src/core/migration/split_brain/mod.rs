@@ -25,7 +25,6 @@ pub(crate) use self::between_two::split_between_two;
 pub(super) use self::commands::{connect_command, discard_commands};
 pub(crate) use self::third_hosts::{disconnected_third_problem, standalone_replica_problem};
 
-use crate::core::drbd::links::DrbdLink;
 use crate::core::drbd::{Connection, ResourceConfig};
 use crate::core::replication::shared::SharedSplitBrain;
 use crate::core::report::advice::{Advice, Note};
@@ -92,7 +91,7 @@ fn own_resource_problem(
     here: &DomuSnapshot,
     there: Option<&DomuSnapshot>,
 ) -> Option<ResourceProblem> {
-    let name = &resource.replica.resource;
+    let name = resource.name();
     if let Some(shared) = as_shared_split(name, &inspected_ends(here, there)) {
         return Some(shared);
     }
@@ -115,7 +114,7 @@ pub(crate) fn shared_resource_problems(
 ) -> Vec<ResourceProblem> {
     let ends = inspected_ends(here, there);
     let replicas = ends.iter().flat_map(|end| &end.shared_replicas);
-    unique(replicas.map(|resource| &resource.replica.resource))
+    unique(replicas.map(ResourceSnapshot::name))
         .into_iter()
         .filter_map(|name| SharedSplitBrain::of(name, &ends))
         .map(ResourceProblem::from)
@@ -155,12 +154,6 @@ pub(crate) fn unused_primary_problem(
     }
 }
 
-/// Whether the resource is StandAlone towards that host.
-pub(crate) fn is_standalone(resource: &ResourceSnapshot, host: &HostName) -> bool {
-    let links = resource.links_towards(host);
-    links.iter().any(DrbdLink::is_standalone)
-}
-
 /// Whether the resource is StandAlone on one of the two hosts towards the other.
 pub(crate) fn is_either_standalone(
     name: &ResourceName,
@@ -170,18 +163,8 @@ pub(crate) fn is_either_standalone(
     let mut ends = [(here, there), (there, here)].into_iter();
     ends.any(|(end, other)| {
         let resource = end.replica(name);
-        resource.is_some_and(|resource| is_standalone(resource, &other.host))
+        resource.is_some_and(|resource| resource.is_standalone_towards(&other.host))
     })
-}
-
-pub(crate) fn are_unrelated(one: &ResourceSnapshot, other: &ResourceSnapshot) -> bool {
-    one.replica.is_unrelated_to(&other.replica)
-}
-
-/// Whether the resource is connected to that host.
-pub(crate) fn is_connected(resource: &ResourceSnapshot, host: &HostName) -> bool {
-    let links = resource.links_towards(host);
-    !links.is_empty() && links.iter().all(DrbdLink::is_connected)
 }
 
 /// `here`, and `there` if it was inspected.

@@ -61,7 +61,6 @@ fn only_an_idle_side_that_was_seen_in_full_is_discarded() {
         "not seen"
     );
 
-    type Spoil = fn(&mut DomuSnapshot, &mut DomuSnapshot);
     let cases: [Spoil; 5] = [
         |_, loser| loser.read_errors = vec!["xl list failed".into()],
         |keeper, loser| loser.domains = keeper.domains.clone(),
@@ -86,7 +85,6 @@ fn keeps(host: &str, split: &ResourceProblem) -> bool {
 
 #[test]
 fn the_data_of_either_host_can_be_kept() {
-    type Spoil = fn(&mut DomuSnapshot, &mut DomuSnapshot);
     let cases: [Spoil; 7] = [
         |_, _| (),
         |h, _| h.domains[0] = copy(DomainNameKind::Plain, "--p---"),
@@ -187,8 +185,8 @@ fn a_standalone_third_replica_is_no_split_brain_of_the_two() {
     let what = standalone_problems(&there, Some(&here))[0].what.english();
     assert!(what.contains("dom0-c"), "seen from the other host");
     assert!(
-        is_connected(&here.replicas[0], &there.host)
-            && !is_standalone(&here.replicas[0], &there.host)
+        here.replicas[0].is_connected_to(&there.host)
+            && !here.replicas[0].is_standalone_towards(&there.host)
     );
     there.replicas[0].replica.peers[0].connection = Connection::StandAlone;
     let text = standalone_problems(&here, Some(&there));
@@ -201,14 +199,14 @@ fn if_no_peer_has_the_name_of_the_other_host_any_may_be_meant() {
     let (mut here, there) = three_replicas();
     here.replicas[0].replica.peers[0].name = "storage-b".into();
     here.replicas[0].replica.peers[1].connection = Connection::StandAlone;
-    assert!(is_standalone(&here.replicas[0], &there.host));
-    assert!(!is_connected(&here.replicas[0], &there.host));
+    assert!(here.replicas[0].is_standalone_towards(&there.host));
+    assert!(!here.replicas[0].is_connected_to(&there.host));
 }
 
 #[test]
 fn the_cleanup_treats_a_resource_below_other_guests_as_shared() {
     let (mut here, mut there) = three_replicas();
-    let name = here.replicas[0].replica.resource.clone();
+    let name = here.replicas[0].name().clone();
     here.replicas[0].replica.peers[1].connection = Connection::StandAlone;
     there.guests_while_disconnected = [(name.clone(), vec![])].into();
     let shared = as_shared_split(&name, &[&here, &there]);

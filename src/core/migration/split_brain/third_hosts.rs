@@ -233,7 +233,7 @@ impl<'a> ReplicaWithThirds<'a> {
 
     /// The name of the resource.
     fn name(&self) -> &'a ResourceName {
-        &self.resource.replica.resource
+        self.resource.name()
     }
 
     /// Whether this replica is connected to no host at all.

@@ -179,7 +179,7 @@ pub(super) fn as_it_will_boot(
         let in_use = own_resources_of(&source.disks);
         booted
             .replicas
-            .retain(|resource| in_use.contains(&&resource.replica.resource));
+            .retain(|resource| in_use.contains(&resource.name()));
     }
     clear_obstacles_to_live_migration(&mut booted);
     booted
@@ -262,7 +262,7 @@ impl Checks<'_> {
     fn check_absent_hosts(&mut self, source: &DomuSnapshot, target: &DomuSnapshot) {
         let with_absent_thirds = thirds::resources_to_disconnect(source, target);
         for resource in &source.replicas {
-            if with_absent_thirds.contains(&resource.replica.resource) {
+            if with_absent_thirds.contains(resource.name()) {
                 continue;
             }
             let links = resource.links();
@@ -272,7 +272,7 @@ impl Checks<'_> {
             if let Some(link) = absent {
                 let what = msg!(
                     "{} is not connected to {}, which a cold move needs",
-                    resource.replica.resource,
+                    resource.name(),
                     link.display_name()
                 );
                 let advice = Advice::Do(msg!("Migrate it live, or wait until that host is back."));
@@ -286,7 +286,7 @@ impl Checks<'_> {
 mod tests {
     use super::*;
     use crate::core::drbd::{ConfiguredPeer, Connection, Disk};
-    use crate::core::migration::testing::{disk, migration, pair};
+    use crate::core::migration::testing::{Spoil, disk, migration, pair};
     use crate::core::snapshot::ConfigRequirements;
 
     fn hosts() -> (DomuSnapshot, DomuSnapshot) {
@@ -314,8 +314,6 @@ mod tests {
         let config = host.config.to_mut().as_mut().unwrap();
         config.requirements.as_mut().unwrap()
     }
-
-    type Spoil = fn(&mut DomuSnapshot, &mut DomuSnapshot);
 
     #[test]
     fn what_only_a_live_migration_needs_is_not_checked() {

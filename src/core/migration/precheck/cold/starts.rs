@@ -70,7 +70,7 @@ fn with_source_demoted(
 ) -> DomuSnapshot {
     let mut target = target.clone();
     for resource in &mut target.replicas {
-        if !handed_over.contains(&resource.replica.resource) {
+        if !handed_over.contains(resource.name()) {
             continue;
         }
         for peer in &mut resource.replica.peers {
@@ -151,7 +151,7 @@ impl ForeseenStart<'_> {
         // The domU's own resources.
         let mut resources = host.replicas.clone();
         for resource in &mut resources {
-            if with_absent_thirds.contains(&resource.replica.resource) {
+            if with_absent_thirds.contains(resource.name()) {
                 resource.assume_lost_thirds_disconnected(partner);
             }
         }

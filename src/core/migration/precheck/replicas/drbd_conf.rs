@@ -23,7 +23,7 @@ pub(super) fn diskless_target_problem(
     if !is_diskless {
         return None;
     }
-    let name = &on_source.replica.resource;
+    let name = on_source.name();
     let what = msg!("{} has no disk on {} (disk none)", name, to);
     Some((what, advice_to_use_hosts_with_disks()))
 }
@@ -35,7 +35,7 @@ pub(super) fn missing_resource_problem(
     there: &DomuSnapshot,
 ) -> DiskProblem {
     let to = &there.host;
-    let (name, configured) = (&on_source.replica.resource, &on_source.configured);
+    let (name, configured) = (on_source.name(), &on_source.configured);
     let what = msg!("drbd.conf on {} has no resource {} for that host", to, name);
     let advice = if configured.hosts().next().is_some() && !configured.has_host(to) {
         advice_to_use_hosts_with_disks()
@@ -58,7 +58,7 @@ pub(super) fn device_problem(
     to: &HostName,
     on_target: &ResourceSnapshot,
 ) -> Option<DiskProblem> {
-    let name = &on_target.replica.resource;
+    let name = on_target.name();
     let is_wrong_on_target = |device: &str| {
         let Some(Ok(minor)) = device.strip_prefix("/dev/drbd").map(str::parse::<u32>) else {
             return false;
@@ -88,7 +88,7 @@ pub(super) fn differing_option_problem(
     if always_allows_two(on_source, to) == always_allows_two(on_target, source) {
         return None;
     }
-    let name = &on_source.replica.resource;
+    let name = on_source.name();
     let what = msg!("allow-two-primaries of {} differs in drbd.conf", name);
     let advice = Advice::Do(msg!(
         "Define {} the same way on both hosts, then run drbdadm adjust {}.",
@@ -118,7 +118,7 @@ pub(super) fn protocol_problem(on_source: &ResourceSnapshot, to: &HostName) -> O
         .only_peer_or_peer_on(to)?
         .protocol
         .as_ref()?;
-    let name = &on_source.replica.resource;
+    let name = on_source.name();
     let what = msg!(
         "{} uses protocol {}, but a live migration needs protocol C",
         name,
@@ -145,7 +145,7 @@ pub(super) fn dual_primary_problem(
     end: &DomuSnapshot,
     resource: &ResourceSnapshot,
 ) -> Option<DiskProblem> {
-    let name = &resource.replica.resource;
+    let name = resource.name();
     Some(match (&resource.options, end.drbd_version) {
         (_, None) => (
             msg!("the version of DRBD is unknown"),

@@ -38,7 +38,7 @@ fn down_problem(resource: &ResourceSnapshot, host: &HostName) -> Option<DiskProb
     if resource.replica.is_up() {
         return None;
     }
-    let name = &resource.replica.resource;
+    let name = resource.name();
     let what = msg!("{} is down on {}", name, host);
     Some((what, drbdadm_fix("up", resource, host)))
 }

@@ -62,7 +62,7 @@ impl Checks<'_> {
         {
             return (on_source, Some(on_target));
         }
-        let on_target = there.replica(&resource.replica.resource);
+        let on_target = there.replica(resource.name());
         (resource.clone(), on_target.cloned())
     }
 }

@@ -23,7 +23,7 @@ pub(crate) fn failed_disk_problem(
     on_source: &ResourceSnapshot,
     to: &HostName,
 ) -> Option<DiskProblem> {
-    let name = &on_source.replica.resource;
+    let name = on_source.name();
     let mut volumes = on_source.peer_towards(to)?.volumes.iter();
     // A `client` is a peer that has no disk on purpose.
     let lost = volumes.find(|volume| !volume.client && volume.disk.is_lost())?;
@@ -43,7 +43,7 @@ pub(super) fn mismatch_problem(
     on_source: &ResourceSnapshot,
     to: &HostName,
 ) -> Option<DiskProblem> {
-    let name = &on_source.replica.resource;
+    let name = on_source.name();
     // Comparing the generations and marks of both hosts also tells the cause, so that comes first.
     match target.and_then(|target| mismatch_of(name, source, target)) {
         Some(mismatch) if mismatch.is_left_to_migration() => None,
@@ -62,12 +62,12 @@ pub(super) fn owed_verify_problem(
 ) -> Option<DiskProblem> {
     let mut ends = [Some(on_source), on_target].into_iter().flatten();
     if ends.clone().any(|end| end.is_merged) {
-        let what = snapshot_was_merged(&on_source.replica.resource);
+        let what = snapshot_was_merged(on_source.name());
         return Some((what, OwnCommand::StatusOfFleet.as_see()));
     }
     let command = ends.find_map(|end| end.owed_verify.clone())?;
     // `on_source` shows no lost disk.
-    let replica = &source.replica(&on_source.replica.resource)?.replica;
+    let replica = &source.replica(on_source.name())?.replica;
     let resume = Advice::resume_disk_job(&command, replica.lacks_a_disk_somewhere());
     Some((verify_is_owed(&replica.resource), resume))
 }
@@ -82,7 +82,7 @@ pub(super) fn sector_problem(
     let (own, theirs) = (on_source.sector_size?, on_target?.sector_size?);
     let what = msg!(
         "{} lies on sectors of {} bytes, but of {} on {}, so a guest's writes can fail",
-        on_source.replica.resource,
+        on_source.name(),
         own,
         theirs,
         to
@@ -100,7 +100,7 @@ pub(crate) fn differing_blocks_problem(
     to: &HostName,
 ) -> Option<DiskProblem> {
     // `on_source` shows no lost disk, which must not be offered as the one to copy from.
-    let on_source = source.any_replica(&on_source.replica.resource)?;
+    let on_source = source.any_replica(on_source.name())?;
     // If drbd.conf does not name the target, any peer may be it.
     let target = on_source.configured.peer_on(to);
     on_source
@@ -121,7 +121,7 @@ pub(crate) fn thirds_to_ask<'a>(
 ) -> Vec<(&'a ResourceName, HostName)> {
     let mut found = Vec::new();
     for resource in &source.replicas {
-        let on_target = target.replica(&resource.replica.resource);
+        let on_target = target.replica(resource.name());
         let is_marked_for = |host: &HostName| {
             let peer = on_target.and_then(|it| it.peer_towards(host));
             peer.is_some_and(|it| it.differing_kib() > 0)
@@ -131,7 +131,7 @@ pub(crate) fn thirds_to_ask<'a>(
                 && link.is_up_to_date()
                 && (needs_word_of_thirds(resource) || is_marked_for(host))
             {
-                found.push((&resource.replica.resource, host.clone()));
+                found.push((resource.name(), host.clone()));
             }
         }
     }

@@ -25,7 +25,7 @@ impl Checks<'_> {
     /// The first problem of a shared resource, on either host.
     fn shared_resource_problem(&self, resource: &ResourceSnapshot) -> Option<DiskProblem> {
         let (here, to) = (self.here, &self.migration.to);
-        let name = &resource.replica.resource;
+        let name = resource.name();
         let ends: Vec<&DomuSnapshot> = [here].into_iter().chain(self.there).collect();
         if let Some(split) = SharedSplitBrain::of(name, &ends) {
             let note = split.note();
