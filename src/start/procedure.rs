@@ -137,7 +137,7 @@ impl<'a> Starter<'a> {
         // A failover releases the lock for starts here, so that the failovers of one host can
         // overlap. Other starts see by now that the disks are in use, so the domU's own lock is
         // enough.
-        let kept_lock = Some(self.lock).filter(|_| !wanted.cause.is_failover());
+        let kept_lock = (!wanted.cause.is_failover()).then_some(self.lock);
         let outcome = match claim {
             Ok(claim) => {
                 roles::note_own_writes(context.system, wanted.own_resources());
