@@ -177,10 +177,12 @@ impl JobOnHost<'_> {
     }
 
     fn fill(&self, fill: &Fill) -> Result<(), Message> {
+        if let DiskWork::Grow(_) = self.job.work {
+            return self.zero_added_space(fill);
+        }
         let new_volume = fill.volume.temporary(self.job.id).path();
         let filler = self.filler(&new_volume, fill.offset, fill.length);
         match self.job.image().filter(|_| fill.image.is_some()) {
-            _ if matches!(self.job.work, DiskWork::Grow(_)) => self.zero_added_space(fill),
             None => filler.zero(),
             Some(image) if self.job.guest_disk().is_some() => self.copy_through_drbd(image, fill),
             Some(image) => filler.copy(image),

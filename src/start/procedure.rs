@@ -137,7 +137,12 @@ impl<'a> Starter<'a> {
         // A failover releases the lock for starts here, so that the failovers of one host can
         // overlap. Other starts see by now that the disks are in use, so the domU's own lock is
         // enough.
-        let kept_lock = (!wanted.cause.is_failover()).then_some(self.lock);
+        let kept_lock = if wanted.cause.is_failover() {
+            drop(self.lock);
+            None
+        } else {
+            Some(self.lock)
+        };
         let outcome = match claim {
             Ok(claim) => {
                 roles::note_own_writes(context.system, wanted.own_resources());

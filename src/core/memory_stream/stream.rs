@@ -38,7 +38,7 @@ const LIBXL_CHECKPOINT_END: u32 = 4;
 const LIBXC_END: u32 = 0;
 const LIBXC_PAGE_DATA: u32 = 1;
 
-/// The start of a batch that is read: up to the end of its first entry.
+/// The length of a [`PageBatchHeader`] in the stream.
 const BATCH_HEADER: u64 = 16;
 /// The bytes of a batch before its first entry: the count of its pages, and padding.
 const BATCH_COUNT_BYTES: u64 = 8;
@@ -99,6 +99,15 @@ enum StreamPart {
     PageBatch(u64),
     /// No header comes any more: a mark was given, and the rest of the stream is not read.
     Over,
+}
+
+/// The start of the body of a batch. The body has the count of its pages (4 bytes), padding (4
+/// bytes), an *entry* of 8 bytes for each page, and then the contents of the pages. An entry has
+/// the *frame number* of its page, which is the position in the guest's memory.
+struct PageBatchHeader {
+    page_count: u64,
+    /// The frame number in the first entry.
+    first_frame: u64,
 }
 
 impl Default for StreamParser {
@@ -183,7 +192,11 @@ impl StreamParser {
     /// Updates the round from a complete header.
     fn count_rounds(&mut self, header: &[u8]) {
         match self.part {
-            StreamPart::PageBatch(body_length) => self.count_batch(header, body_length),
+            StreamPart::PageBatch(body_length) => {
+                if let Some(batch) = PageBatchHeader::parse(header) {
+                    self.count_batch(&batch, body_length);
+                }
+            }
             // libxc's other records come before the first batch and after the last, but not between
             // two batches.
             StreamPart::LibxcRecord => {
@@ -198,33 +211,37 @@ impl StreamParser {
     }
 
     /// Adds a batch to the current round, or begins a new round with it.
-    ///
-    /// Its body has the count of its pages (4 bytes), padding (4 bytes), an *entry* of 8 bytes for
-    /// each page, and then the contents of the pages. An entry has the *frame number* of its page,
-    /// which is the position in the guest's memory. `header` ends with the first entry.
-    fn count_batch(&mut self, header: &[u8], body_length: u64) {
+    fn count_batch(&mut self, batch: &PageBatchHeader, body_length: u64) {
         let CopyRound::Pages { number, bytes } = &mut self.round else {
             return;
         };
-        let Some((page_count, first_entry)) =
-            little_endian_word(header, 0).zip(header.last_chunk())
-        else {
-            return;
-        };
-        let first_frame = u64::from_le_bytes(*first_entry) & FRAME_MASK;
         // The frame numbers ascend within a round. So a new round begins when they start again, or
         // after a batch that has ended the previous round.
-        if first_frame <= self.first_frame || self.ends_round {
+        if batch.first_frame <= self.first_frame || self.ends_round {
             *number = number.saturating_add(1);
             *bytes = 0;
         }
         *bytes += body_length;
-        self.first_frame = first_frame;
-        // Only the last batch of a round is not full. A body that is longer than so many pages
-        // could fill contradicts the count, which is not believed then.
-        let page_count = u64::from(page_count);
-        let longest_body = BATCH_COUNT_BYTES + page_count * BYTES_PER_PAGE;
-        self.ends_round = page_count < FULL_BATCH && body_length <= longest_body;
+        self.first_frame = batch.first_frame;
+        self.ends_round = batch.is_short(body_length);
+    }
+}
+
+impl PageBatchHeader {
+    fn parse(header: &[u8]) -> Option<PageBatchHeader> {
+        let first_entry: &[u8; 8] = header.get(BATCH_COUNT_BYTES as usize..)?.first_chunk()?;
+        Some(PageBatchHeader {
+            page_count: u64::from(little_endian_word(header, 0)?),
+            first_frame: u64::from_le_bytes(*first_entry) & FRAME_MASK,
+        })
+    }
+
+    /// Whether the batch has fewer pages than a full one, and so is the last of its round. A body
+    /// that is longer than so many pages could fill contradicts the count, which is not believed
+    /// then.
+    fn is_short(&self, body_length: u64) -> bool {
+        let longest_body = BATCH_COUNT_BYTES + self.page_count * BYTES_PER_PAGE;
+        self.page_count < FULL_BATCH && body_length <= longest_body
     }
 }
 
@@ -281,7 +298,7 @@ impl StreamPart {
             StreamPart::LibxcDomain => Some((StreamPart::LibxcRecord, 0)),
             StreamPart::LibxcRecord => match record_header(header)? {
                 (LIBXC_END, body) => Some((StreamPart::LibxlRecord, body)),
-                // A batch is read a little further, to count the rounds.
+                // A batch is read a little further, for its `PageBatchHeader`.
                 (LIBXC_PAGE_DATA, body @ BATCH_HEADER..) => Some((StreamPart::PageBatch(body), 0)),
                 (_, body) => Some((StreamPart::LibxcRecord, body)),
             },

@@ -104,31 +104,52 @@ fn ask_unless_known(
             None => to_ask.push(host.clone()),
         }
     }
-    // A failover here could take a host for dead to which DRBD is not connected, although only its
-    // address for ssh is silent. So the addresses that DRBD has for it are tried meanwhile.
-    let unconnected = here.unconnected_among(&to_ask);
-    let mut probes = Vec::new();
-    for host in &to_ask {
-        probes.push(if unconnected.contains(host) {
-            OtherAddressProbes::start(system, host, &here.drbd_addresses)
-        } else {
-            OtherAddressProbes::default()
-        });
-    }
+    let probes = probe_other_addresses(system, here, &to_ask);
     let inventories = peers.inventories(system, &to_ask, &request.scopes, &request.said_to_be_dead);
     for ((host, answer), probes) in inventories.into_iter().zip(probes) {
-        let mut answer = answer.map_err(no_answer);
-        // A host counts as silent only if none of its addresses responds.
-        if let Err(why) = &mut answer
-            && why.is_silence()
-            && let Some(address) = probes.responding_address(system)
-        {
-            why.kind = NoAnswerKind::Responded;
-            why.detail += &format!(", but it responds at {address}");
-        }
+        let answer = answer.map_err(|error| with_probe_result(system, no_answer(error), probes));
         answers.push(HostAnswer { host, answer });
     }
     answers
+}
+
+/// Begins to try the addresses that DRBD has for the hosts to which it is not connected. A failover
+/// here could take such a host for dead, although only its address for ssh is silent.
+///
+/// The result has one item for each of `hosts`. For a host that is not tried, the item is empty.
+fn probe_other_addresses<'a>(
+    system: &'a dyn System,
+    here: &Inventory,
+    hosts: &[HostName],
+) -> Vec<OtherAddressProbes<'a>> {
+    let unconnected = here.unconnected_among(hosts);
+    let start = |host| {
+        if unconnected.contains(host) {
+            OtherAddressProbes::start(system, host, &here.drbd_addresses)
+        } else {
+            OtherAddressProbes::default()
+        }
+    };
+    hosts.iter().map(start).collect()
+}
+
+/// Corrects the error of a host that responds at another address. A host counts as silent only if
+/// none of its addresses responds.
+fn with_probe_result(
+    system: &dyn System,
+    no_answer: NoAnswer,
+    probes: OtherAddressProbes<'_>,
+) -> NoAnswer {
+    if no_answer.is_silence()
+        && let Some(address) = probes.responding_address(system)
+    {
+        return NoAnswer {
+            kind: NoAnswerKind::Responded,
+            detail: format!("{}, but it responds at {address}", no_answer.detail),
+            advice: no_answer.advice,
+        };
+    }
+    no_answer
 }
 
 /// The error for a host that was not asked, because this one has no migration key.
