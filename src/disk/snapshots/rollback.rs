@@ -106,9 +106,15 @@ fn print_plan(context: Context<'_>, plan: &RollbackPlan) {
 fn carry_out(hosts: &DiskHosts<'_>, plan: &RollbackPlan) -> Result<(), Message> {
     let snapshot = &plan.snapshot;
     let order = |host, order| hosts.order(host, &DiskOrder::Snapshot(order));
-    guests::keep_off(hosts, &snapshot.domu).map_err(|why| why.text())?;
+    if plan.runs_on.is_some() {
+        guests::keep_off(hosts, &snapshot.domu).map_err(|why| why.text())?;
+    }
     for (host, resource) in &plan.other_primaries {
         order(host, SnapshotOrder::Demote(vec![resource.clone()]))?;
+    }
+    if plan.runs_on.is_none() {
+        // A domU of Pacemaker gets no stop mark. The marks on its disks prevent a start all the same.
+        let _ = guests::keep_off(hosts, &snapshot.domu);
     }
     for (host, disks) in &plan.writers {
         order(

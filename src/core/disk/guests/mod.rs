@@ -65,7 +65,7 @@ impl<'a> SurveyedGuest<'a> {
         Ok(guest)
     }
 
-    /// The hosts of its disks, shared ones too, and those to which it has gone.
+    /// The hosts of its disks, shared ones too. If they are unknown, those to which it has gone.
     fn possible_runners(&self) -> Vec<&'a HostName> {
         let (mut disks, mut gone_to) = (self.disks(), Vec::new());
         for host in &self.hosts {
@@ -78,7 +78,12 @@ impl<'a> SurveyedGuest<'a> {
             }
         }
         let sites = disks.into_iter().flat_map(|disk| &disk.sites);
-        unique(sites.map(|site| &site.host).chain(gone_to))
+        let of_disks = unique(sites.map(|site| &site.host));
+        if of_disks.is_empty() && self.runner().is_none() {
+            gone_to
+        } else {
+            of_disks
+        }
     }
 
     pub(crate) fn check_has_no_namesake(&self) -> Result<(), Note> {

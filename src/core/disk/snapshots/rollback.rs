@@ -31,7 +31,7 @@ pub(crate) struct RollbackPlan {
     pub config_files: Vec<(HostName, FileChange)>,
     /// The sound disks that the domU has got since the snapshot.
     pub later_disks: Vec<ResourceName>,
-    /// The later disks that a rollback to a snapshot which is lost has spoilt.
+    /// The later disks that a rollback which cannot be ended has spoilt.
     pub half_written: Vec<ResourceName>,
     /// The config has changed, and its home does not answer, or a tool writes it.
     pub keeps_other_config: bool,
@@ -95,7 +95,7 @@ pub(crate) fn plan(found: &FoundSnapshot<'_>, survey: &Survey) -> Result<Rollbac
         for (name, _) in
             marks.filter(|(name, id)| *id == other.saved.id && !snapshot.has_resource(name))
         {
-            if other.is_usable() {
+            if other.is_usable() && choose_writer(&other, name).is_ok() {
                 return Err(other.unfinished_rollback());
             }
             add_missing(&mut plan.half_written, [name.clone()]);

@@ -10,7 +10,7 @@ use crate::core::drbd::ResourceConfig;
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::CommandResult;
-use crate::core::report::names::{DomuName, HostName, ResourceName};
+use crate::core::report::names::{DomuName, HostName, ResourceName, unique};
 use crate::core::report::size::{MIB, Size};
 use crate::core::storage::lvm::{LvmVolume, VolumeName};
 use crate::core::stored::guest_snapshot::{
@@ -111,7 +111,10 @@ fn checked_resources<'a>(
             return Err(what.into());
         }
     }
-    let names = written_resources(keeper, domu);
+    // A domU that is away may have been started from another config.
+    let runner = survey.hosts.iter().filter(|host| runs(host, domu));
+    let hosts = [keeper].into_iter().chain(runner);
+    let names = unique(hosts.flat_map(|host| written_resources(host, domu)));
     if names.is_empty() {
         return Err(msg!("{} writes to no DRBD resource.", domu).into());
     }
