@@ -119,13 +119,14 @@ pub(crate) fn problems(system: &dyn System, drbd: &DrbdState) -> Vec<HostProblem
 fn problem_of(snapshot: &GuestSnapshot, volumes: &[LvmVolume], now: Moment) -> Option<HostProblem> {
     let (label, domu) = (&snapshot.label, &snapshot.domu);
     // Another host may have it whole.
-    let useless = |what| {
-        let delete = Advice::If(msg!("it is no longer needed"), snapshot.command_to_delete());
+    let useless = |what, condition| {
+        let delete = Advice::If(condition, snapshot.command_to_delete());
         HostProblem::new(ProblemKind::SnapshotLost, what, Some(delete))
     };
     if !snapshot.is_complete {
         let what = msg!("the snapshot {} of {} was not completed", label, domu);
-        return (now.0 > snapshot.time.0 + MAKING_SECONDS).then(|| useless(what));
+        let condition = msg!("the list of snapshots calls it incomplete");
+        return (now.0 > snapshot.time.0 + MAKING_SECONDS).then(|| useless(what, condition));
     }
     let disks = snapshot.disks.iter();
     let own = Vec::from_iter(disks.filter_map(|it| snapshot.volume_among(volumes, it)));
@@ -135,7 +136,7 @@ fn problem_of(snapshot: &GuestSnapshot, volumes: &[LvmVolume], now: Moment) -> O
             label,
             domu
         );
-        return Some(useless(what));
+        return Some(useless(what, msg!("it is no longer needed")));
     }
     let all = own.iter().filter_map(|it| it.fullness(volumes));
     let fullest = all.max_by_key(|it| it.percent)?;

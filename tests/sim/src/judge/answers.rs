@@ -7,6 +7,7 @@ use crate::Fleet;
 use crate::model::sync::Comparison;
 use crate::model::{Domain, Replica, Resource};
 use crate::programs::host_keys;
+use serde_json::Value;
 use xen_drbd::core::drbd::{Connection, Disk, Role};
 
 /// A condition, with what it is about.
@@ -373,4 +374,21 @@ pub(super) fn later(_: &Question<'_>) -> Answer {
 
 pub(super) fn only_a_person(_: &Question<'_>) -> Answer {
     Answer::OnlyAPersonKnows
+}
+
+/// One host that has the snapshot as complete is enough for the list.
+pub(super) fn is_snapshot_incomplete(asked: &Question<'_>) -> Answer {
+    let is_named = |word: &Value| asked.command.split(' ').any(|it| *word == it);
+    for host in asked.fleet.hosts.values() {
+        let record = host.record();
+        for snapshot in record["snapshots"].as_array().into_iter().flatten() {
+            if is_named(&snapshot["domu"])
+                && is_named(&snapshot["label"])
+                && snapshot["is_complete"] == true
+            {
+                return Answer::No;
+            }
+        }
+    }
+    Answer::Yes
 }

@@ -139,6 +139,10 @@ const CONDITIONS: &[(&str, Answering)] = &[
     ("the last writes may be lost", reluctantly),
     ("the newer data cannot be rescued", gladly_if_lost_already),
     ("what only HOST has may be lost", gladly_if_guests_went_on),
+    (
+        "the list of snapshots calls it incomplete",
+        is_snapshot_incomplete,
+    ),
     // What such an operator does not want, although another may.
     ("it should be off", unwanted),
     ("it is no longer wanted", unwanted),
