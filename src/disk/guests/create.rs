@@ -150,11 +150,12 @@ fn print_plan(
 ) -> CommandResult<()> {
     let context = hosts.context;
     let tasks = home_tasks(&args.domu, config, &guest.hosts, &hosts.survey).map_err(refusal)?;
-    let source = args
-        .from
-        .as_ref()
-        .map(ToString::to_string)
-        .or(args.image.clone());
+    let reader = plan.jobs.first().map(|it| &it.job.sites[0].host);
+    let source = match (&args.image, reader.filter(|it| *it != hosts.us())) {
+        (Some(path), Some(reader)) => Some(format!("{reader}:{path}")),
+        (Some(path), None) => Some(path.clone()),
+        (None, _) => args.from.as_ref().map(ToString::to_string),
+    };
     context.out(msg!(
         "Create {} from {}, with the home {} and the standby {}:",
         args.domu,

@@ -153,7 +153,10 @@ fn forget(
         if domus.get(domu).is_some_and(|it| it.is_in_own_list) {
             lists.push((host.host.clone(), DiskOrder::SendLists));
         }
-        ends.push((host.host.clone(), DiskOrder::Forget(jobs.clone())));
+        // The jobs stay until a dead host has given up its disks too. Only they name those.
+        if plan.dead_hosts.is_empty() {
+            ends.push((host.host.clone(), DiskOrder::Forget(jobs.clone())));
+        }
     }
     for orders in [records, lists, ends] {
         hosts.order_all(&orders)?;

@@ -84,6 +84,16 @@ fn of_image(hosts: &DiskHosts<'_>, path: &str, args: &CreateArgs) -> CommandResu
     let elsewhere = args.on.first().filter(|_| !args.on.contains(hosts.us()));
     let source = elsewhere.unwrap_or(hosts.us());
     let image = examine_image(path, source, hosts)?;
+    if source != hosts.us()
+        && let Ok(own) = examine_image(path, hosts.us(), hosts)
+        && (own.size, own.format) != (image.size, image.format)
+    {
+        return Err(refused(msg!(
+            "{} is another image on {}, which would read it. Name this host in --on, or type this there.",
+            path,
+            source
+        )));
+    }
     let disk = new_disk(
         hosts,
         args.domu.as_str(),

@@ -17,7 +17,7 @@ use crate::core::report::advice::Note;
 use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::CommandResult;
 use crate::core::report::message::Message;
-use crate::core::report::names::{DomuName, HostName, ResourceName, unique};
+use crate::core::report::names::{DomuName, HostName, ResourceName, add_missing, unique};
 use crate::core::stored::guest_snapshot::GuestSnapshot;
 use crate::msg;
 
@@ -63,6 +63,7 @@ fn check_work_is_its_own(guest: &SurveyedGuest<'_>) -> Result<(), Note> {
     };
     let own = &survey.host(keeper.name)?.jobs;
     let mut jobs = saved_jobs(domu, survey);
+    jobs.retain(|job| !guest.disks().iter().any(|it| is_disk_of(job, it)));
     let begun = jobs_for(domu, survey).into_iter();
     jobs.extend(begun.filter(|it| survey.is_cancelled(it)).cloned());
     match jobs
@@ -79,6 +80,10 @@ fn check_work_is_its_own(guest: &SurveyedGuest<'_>) -> Result<(), Note> {
             [OwnCommand::CancelDiskJob(&job.resource).as_fix()],
         )),
     }
+}
+
+fn is_disk_of(job: &DiskJob, disk: &ResourceLayout) -> bool {
+    disk.name == job.resource && job.has_sites_of(disk)
 }
 
 /// Those of a `remove` that has not ended.
@@ -129,13 +134,19 @@ pub(crate) fn plan(
         ..GuestRemoval::default()
     };
     let mut hosts = Vec::from_iter(begun.iter().flat_map(|job| job.hosts()));
+    let mut disks = guest.disks();
     for job in saved_jobs(name, survey) {
         survey
             .check_answer_unless_dead(&job.sites)
             .map_err(unreachable)?;
         hosts.extend(job.hosts());
+        // A host that was dead may still have the disk, but no longer a config that names it.
+        add_missing(
+            &mut disks,
+            survey.disks().into_iter().filter(|it| is_disk_of(&job, it)),
+        );
     }
-    for disk in guest.disks() {
+    for disk in disks {
         hosts.extend(disk.hosts());
         if begun.iter().any(|job| job.resource == disk.name) {
             continue;
