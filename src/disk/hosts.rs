@@ -104,9 +104,12 @@ impl<'a> DiskHosts<'a> {
         Ok(found)
     }
 
-    pub(super) fn share_connections(&mut self) {
-        for (login, _) in self.logins.values_mut() {
-            login.share_connection();
+    /// Each connection has to be closed in the end, so this is only for the hosts with work to do.
+    pub(super) fn share_connections<'h>(&mut self, hosts: impl IntoIterator<Item = &'h HostName>) {
+        for host in hosts {
+            if let Some((login, _)) = self.logins.get_mut(host) {
+                login.share_connection();
+            }
         }
     }
 

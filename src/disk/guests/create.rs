@@ -63,8 +63,7 @@ pub(super) fn command_line(args: &CreateArgs, on: &[HostName]) -> String {
 
 fn create(hosts: &mut DiskHosts<'_>, args: &CreateArgs) -> CommandResult {
     let (context, domu) = (hosts.context, &args.domu);
-    // A small guest takes some sixty orders, and a login costs more than most of them.
-    hosts.share_connections();
+
     let (mut plan, template) = checked_plan(hosts, args).map_err(unchanged)?;
     let first = plan.jobs.first().map(|it| it.job.clone());
     let guest = first.as_ref().and_then(DiskJob::guest_disk);
@@ -77,6 +76,8 @@ fn create(hosts: &mut DiskHosts<'_>, args: &CreateArgs) -> CommandResult {
         return Ok(Exit::Done);
     }
 
+    // A small guest takes dozens of orders, and a login costs more than most of them.
+    hosts.share_connections(&guest.hosts);
     let begun = template
         .map_or(Ok(()), |it| add_images(hosts, args, &it, &mut plan))
         .and_then(|()| work::begin(hosts, &plan));

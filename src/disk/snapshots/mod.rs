@@ -148,7 +148,7 @@ fn print_plan(hosts: &DiskHosts<'_>, plan: &SnapshotPlan) {
 
 fn carry_out(hosts: &mut DiskHosts<'_>, plan: &SnapshotPlan) -> CommandResult {
     // The first order logs in, so that the guest waits for no login.
-    hosts.share_connections();
+    hosts.share_connections(plan.volumes.keys().chain(plan.holds.keys()));
     let (domu, id) = (&plan.snapshot.domu, plan.snapshot.id);
     let history = HistoryRecorder::begin(hosts.context, Operation::Snapshot, domu);
     let made = make(hosts, plan).map_err(|why| {
