@@ -99,7 +99,7 @@ impl FailoverRun<'_> {
     }
 }
 
-/// Takes back what [`confirm_deaths`] has said.
+/// Takes back what [`FailoverRun::confirm_deaths`] has said.
 pub(super) fn take_back_death(system: &dyn System, host: &HostName) -> Result<(), Message> {
     let status = own_cluster(system).unwrap_or_default();
     match status.node(host) {

@@ -2,7 +2,7 @@
 //!
 //! * A *stale mapping*: a logical volume on a shared resource is mapped here in another way than
 //!   LVM's metadata says, as after a change on the other host.
-//! * *Old data*: the disk has a generation that was [`stale_generations`], whatever DRBD calls it.
+//! * *Old data*: the disk has a generation in [`StaleGenerations`], whatever DRBD calls it.
 //! * An *old copy*: `disk move` has replaced the replica while this host was dead.
 
 use crate::core::drbd::links::{DrbdLink, links};
