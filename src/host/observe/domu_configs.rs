@@ -49,7 +49,7 @@ impl ConfigText {
     }
 
     /// The command with which the toolstack parses the file.
-    pub(super) fn dry_run_call(&self, system: &dyn System, toolstack: Toolstack) -> Call {
+    fn dry_run_call(&self, system: &dyn System, toolstack: Toolstack) -> Call {
         xen::argv::create_dry_run(toolstack, &system.real_path(&self.path))
     }
 
@@ -112,7 +112,7 @@ impl ConfigReader {
     }
 
     /// Whether the file was parsed before, by this process or by another since the boot.
-    pub(super) fn is_cached(&self, system: &dyn System, file: &ConfigText) -> bool {
+    fn is_cached(&self, system: &dyn System, file: &ConfigText) -> bool {
         let digest = file.digest();
         if self.0.borrow().contains_key(&digest) {
             return true;
@@ -125,7 +125,7 @@ impl ConfigReader {
     }
 
     /// Keeps the output of [`ConfigText::dry_run_call`].
-    pub(super) fn cache_dry_run_output(
+    fn cache_dry_run_output(
         &self,
         system: &dyn System,
         toolstack: Toolstack,

@@ -14,13 +14,10 @@ use crate::core::report::advice::Advice;
 use crate::core::report::exit::{CommandResult, Exit, Failure};
 use crate::core::report::names::{DomuName, HostName, ResourceName, add_missing};
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
-use crate::host::observe::inspect::{
-    self, HostState, HostStateCache, InspectError, SnapshotPurpose,
-};
+use crate::host::observe::inspect::{self, HostState, InspectError, SnapshotPurpose};
 use crate::host::peers::signs_of_life;
 use crate::msg;
 use crate::peer::{PeerError, PeerFault, RemoteHost};
-use crate::system::System;
 use std::time::Duration;
 
 /// The `ConnectTimeout` that `peer/ssh` gives to ssh. Here it only serves to say how long a wait
@@ -30,25 +27,21 @@ const SSH_CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 impl<'a> Session<'a> {
     /// Inspects the domU on this host. The session remembers what it has seen, for its later steps.
     pub(crate) fn inspect_here(&mut self) -> CommandResult<DomuSnapshot> {
-        let host_state = self.read_host_state(HostStateCache::inspect)?;
+        let host_state = self.read_host_state()?;
         self.snapshot_from(&host_state)
     }
 
     /// Like `inspect_here`, but without disks, DRBD options and config, which is quicker.
     pub(crate) fn inspect_domains(&mut self) -> CommandResult<DomuSnapshot> {
-        let host_state = self.read_host_state(HostStateCache::inspect_without_drbd_options)?;
+        let host_state = self.read_host_state()?;
         Ok(self.domains_snapshot_from(&host_state))
     }
 
-    /// Reads the state of this host. If the session has a cache from an earlier inspection,
-    /// `read_with_cache` reads only the rest.
-    fn read_host_state(
-        &mut self,
-        read_with_cache: fn(HostStateCache, &dyn System) -> Result<HostState, InspectError>,
-    ) -> CommandResult<HostState> {
+    /// Reads the state of this host. What the session has cached is not read again.
+    fn read_host_state(&mut self) -> CommandResult<HostState> {
         let (system, toolstack) = (self.context.system, self.context.toolstack);
         let host_state = match self.known_host.take() {
-            Some(cache) => read_with_cache(cache, system),
+            Some(cache) => cache.inspect(system),
             None => inspect::host_state(system, toolstack),
         };
         host_state.map_err(|error| self.inspection_failure(error))

@@ -19,10 +19,9 @@ pub(crate) use parsed_file::domu_of_config;
 use crate::core::domu_config::rivals::RivalConfigs;
 use crate::core::domu_config::{self, BOOT_FOLDER};
 use crate::core::report::names::DomuName;
-use crate::core::report::xen::Toolstack;
 use crate::core::snapshot::ConfigSnapshot;
 use crate::core::storage::DiskSnapshot;
-use crate::host::observe::domu_configs::{ConfigText, FOLDERS};
+use crate::host::observe::domu_configs::FOLDERS;
 use crate::host::observe::inspect::HostState;
 use crate::host::observe::xendomains::file_name;
 use crate::system::System;
@@ -145,23 +144,6 @@ impl HostState {
         } else {
             Vec::new()
         }
-    }
-
-    /// The config file that is named like the domU, if `xl` has yet to parse it. The caller can
-    /// then have `xl` parse it in parallel with its other calls. That is not needed with `xm`,
-    /// whose configs this program parses itself, or once all configs were read.
-    pub(super) fn unparsed_config_named_after(
-        &self,
-        system: &dyn System,
-        domu: &DomuName,
-    ) -> Option<ConfigText> {
-        if self.toolstack == Toolstack::Xm || self.lazy.config_index.get().is_some() {
-            return None;
-        }
-        let paths = config_paths(system, &[domu]);
-        let path = paths.iter().find(|path| stem(path) == domu.as_str())?;
-        let file = ConfigText::open(system, path).ok()?;
-        (!self.config_reader.is_cached(system, &file)).then_some(file)
     }
 
     /// Finds the config by [`HostState::all_configs`], if that was called before. Otherwise looking

@@ -67,7 +67,7 @@ impl HostState {
             // The holder of the lock is this process itself.
             snapshot.domu_lock_holder = None;
         }
-        self.prefetch_in_parallel(system, domu, has_domain, purpose)?;
+        self.prefetch_in_parallel(system, has_domain, purpose)?;
 
         // The domains. Where their UUIDs are read from depends on the version of Xen.
         if !is_arrival {
@@ -129,7 +129,6 @@ impl HostState {
     fn prefetch_in_parallel(
         &self,
         system: &dyn System,
-        domu: &DomuName,
         has_domain: bool,
         purpose: SnapshotPurpose,
     ) -> Result<(), InspectError> {
@@ -147,20 +146,11 @@ impl HostState {
             has_domain && !is_arrival && self.lazy.stored_configs.get().is_none();
         // DRBD 8.3 cannot show the options of all resources in one call.
         let wants_options = self.drbd_options.get().is_none() && self.drbd.is_84_or_9();
-        // The config file that is named like the domU, if a dry run of `xl` has yet to parse it.
-        let config_to_parse = if is_arrival {
-            None
-        } else {
-            self.unparsed_config_named_after(system, domu)
-        };
 
         let wanted = [
             wants_info.then(|| xen::argv::info(toolstack)),
             wants_stored_configs.then(|| xen::argv::list_long(toolstack, None)),
             wants_options.then(drbd::argv::show_all),
-            config_to_parse
-                .as_ref()
-                .map(|file| file.dry_run_call(system, toolstack)),
         ];
         let calls: Vec<Call> = wanted.into_iter().flatten().collect();
         let mut answers = system.run_all(&calls, calls.len()).into_iter();
@@ -179,12 +169,6 @@ impl HostState {
         }
         if let Some(options) = next_answer_if(wants_options) {
             let _ = self.drbd_options.set(drbd::parse_show_all(options));
-        }
-        if let Some(file) = &config_to_parse
-            && let Some(answer) = answers.next()
-        {
-            self.config_reader
-                .cache_dry_run_output(system, toolstack, file, answer);
         }
         Ok(())
     }

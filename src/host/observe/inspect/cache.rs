@@ -12,7 +12,7 @@ use crate::host::observe::domu_configs::ConfigReader;
 use crate::host::observe::drbd_state::{DrbdState, parse_drbd_conf, read_drbd_conf};
 use crate::host::observe::{bridges, cluster_drbd};
 use crate::host::store::{migrate_tab, state_file};
-use crate::system::{Call, CallError, Output, System};
+use crate::system::System;
 use crate::xen::{self, XenError};
 use std::cell::OnceCell;
 use std::path::Path;
@@ -69,33 +69,10 @@ impl HostStateCache {
     /// Inspects the parts of this host that do change. Fails if the toolstack has been replaced
     /// meanwhile, because the cached one can then no longer list the domains.
     pub(crate) fn inspect(self, system: &dyn System) -> Result<HostState, InspectError> {
-        let toolstack = self.toolstack;
-        let Some(drbd) = self.drbd.clone() else {
-            let (domains, drbd) = self.read_domains_and_drbd_conf(system)?;
-            return self.into_host_state(system, domains, drbd);
+        let (domains, drbd) = match self.drbd.clone() {
+            Some(drbd) => (xen::domains(system, self.toolstack)?, drbd),
+            None => self.read_domains_and_drbd_conf(system)?,
         };
-        // drbd.conf is known. But the options that are in force may have changed, so they are read
-        // while the domains are listed.
-        let calls = [xen::argv::list(toolstack), drbd::argv::show_all()];
-        let (domain_list, shown_options) = run_side_by_side(system, calls);
-        let options = drbd::parse_show_all(shown_options);
-        let domains = xen::parse_domains(toolstack, domain_list)?;
-        Ok(HostState {
-            drbd_options: OnceCell::from(options),
-            ..self.into_host_state(system, domains, drbd)?
-        })
-    }
-
-    /// Like `inspect`, but does not read DRBD's options in advance. This saves a call for a caller
-    /// that is unlikely to need them.
-    pub(crate) fn inspect_without_drbd_options(
-        self,
-        system: &dyn System,
-    ) -> Result<HostState, InspectError> {
-        let Some(drbd) = self.drbd.clone() else {
-            return self.inspect(system);
-        };
-        let domains = xen::domains(system, self.toolstack)?;
         self.into_host_state(system, domains, drbd)
     }
 
@@ -112,7 +89,8 @@ impl HostStateCache {
             return Ok((domains, read_drbd_conf(system, &self.host)));
         }
         let calls = [xen::argv::list(toolstack), drbd::argv::dump_xml()];
-        let (domain_list, dump) = run_side_by_side(system, calls);
+        let mut answers = system.run_all(&calls, calls.len());
+        let (domain_list, dump) = (answers.remove(0), answers.remove(0));
         let domains = xen::parse_domains(toolstack, domain_list)?;
         Ok((domains, parse_drbd_conf(system, &self.host, dump)))
     }
@@ -140,13 +118,4 @@ impl HostStateCache {
             is_for_many_domus: false,
         })
     }
-}
-
-/// Runs two programs at the same time, and returns their results in the order of `calls`.
-fn run_side_by_side(
-    system: &dyn System,
-    calls: [Call; 2],
-) -> (Result<Output, CallError>, Result<Output, CallError>) {
-    let mut results = system.run_all(&calls, calls.len());
-    (results.remove(0), results.remove(0))
 }
