@@ -8,11 +8,30 @@ use crate::system::poll::Poll;
 use std::time::Duration;
 
 /// Why an attempt has failed, and whether [`retry`] should make another.
-pub(crate) type AttemptError = (Message, NextAttempt);
+pub(super) struct AttemptError {
+    why: Message,
+    is_final: bool,
+}
 
-pub(crate) enum NextAttempt {
-    MaySucceed,
-    IsPointless,
+/// A state that is not as wanted, or cannot be read, may be so a moment later.
+impl From<Message> for AttemptError {
+    fn from(why: Message) -> AttemptError {
+        let is_final = false;
+        AttemptError { why, is_final }
+    }
+}
+
+/// A command of DRBD is tried again if the cause of its failure may go away by itself.
+impl From<DrbdCommandError> for AttemptError {
+    fn from(error: DrbdCommandError) -> AttemptError {
+        AttemptError {
+            is_final: !matches!(
+                error.kind,
+                DrbdFailureKind::Transient | DrbdFailureKind::HeldOpen
+            ),
+            why: error.into(),
+        }
+    }
 }
 
 /// Repeats the attempt every half second, until it succeeds, fails for good, or `limit` is over.
@@ -22,27 +41,11 @@ pub(super) fn retry(
     attempt: impl FnMut() -> Result<(), AttemptError>,
 ) -> Result<(), Message> {
     let poll = Poll::new(system, limit, Duration::from_millis(500));
-    let result = poll.wait_until(attempt, |it| {
-        !matches!(it, Err((_, NextAttempt::MaySucceed)))
-    });
-    result.map_err(|(why, _)| why)
+    let is_settled = |it: &Result<(), AttemptError>| it.as_ref().err().is_none_or(|it| it.is_final);
+    poll.wait_until(attempt, is_settled).map_err(|it| it.why)
 }
 
 /// A failure after which [`retry`] makes another attempt.
 pub(super) fn retryable_error<T>(why: impl Into<String>) -> Result<T, AttemptError> {
-    Err((Message::plain(why), NextAttempt::MaySucceed))
-}
-
-/// A failure after which [`retry`] gives up.
-pub(super) fn final_error(why: Message) -> AttemptError {
-    (why, NextAttempt::IsPointless)
-}
-
-/// The failure of a DRBD command. It is tried again if its cause may go away by itself.
-pub(super) fn attempt_error(error: DrbdCommandError) -> AttemptError {
-    let next = match error.kind {
-        DrbdFailureKind::Transient | DrbdFailureKind::HeldOpen => NextAttempt::MaySucceed,
-        _ => NextAttempt::IsPointless,
-    };
-    (error.into(), next)
+    Err(Message::plain(why).into())
 }

@@ -2,7 +2,7 @@
 //! moment, so each of them makes several attempts.
 
 use super::ActionContext;
-use super::attempts::{AttemptError, attempt_error, final_error, retry, retryable_error};
+use super::attempts::{AttemptError, retry, retryable_error};
 use crate::core::drbd::{DrbdVersion, Role};
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::message::{Message, ToMessage};
@@ -12,6 +12,7 @@ use crate::drbd::{self, DrbdCommandError, DrbdFailureKind};
 use crate::host::demotion;
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::{DrbdState, drbd_state};
+use crate::msg;
 use crate::system::System;
 use std::time::Duration;
 
@@ -71,8 +72,7 @@ pub(super) fn change_options(
             return Ok(());
         }
 
-        drbd::change_options(system, version, &before.configured, &changes)
-            .map_err(attempt_error)?;
+        drbd::change_options(system, version, &before.configured, &changes)?;
 
         let after = state.replica_with_options(system, resource);
         match after.as_ref().and_then(changes_for).as_deref() {
@@ -100,7 +100,7 @@ fn snapshot_with_known_options<'a>(
 /// refuse at first.
 pub(crate) fn promote(system: &dyn System, resource: &ResourceName) -> Result<(), Message> {
     retry(system, Duration::from_secs(10), || {
-        drbd::promote(system, resource).map_err(attempt_error)
+        Ok(drbd::promote(system, resource)?)
     })
 }
 
@@ -109,10 +109,7 @@ pub(crate) fn promote(system: &dyn System, resource: &ResourceName) -> Result<()
 pub(crate) fn demote(system: &dyn System, resource: &ResourceName) -> Result<(), Message> {
     let read_afresh = || read_replica(system, None, resource).map(|(_, snapshot)| snapshot);
     let mut is_first_attempt = true;
-    // Set if the last `drbdadm secondary` has found the device open. If the demotion fails, this
-    // replaces the error, because it has advice.
-    let mut held_open = None;
-    let result = retry(system, Duration::from_secs(30), || {
+    retry(system, Duration::from_secs(30), || {
         let snapshot = read_afresh()?;
         if snapshot.replica.role == Role::Secondary {
             return Ok(());
@@ -125,31 +122,22 @@ pub(crate) fn demote(system: &dyn System, resource: &ResourceName) -> Result<(),
             demotion::before_demotion(system, [(&snapshot.replica, &snapshot.configured)]);
             return still_not_secondary();
         }
-        let demoted = drbd::demote(system, resource);
-        held_open = match &demoted {
-            Err(error) => note_if_held_open(error, &snapshot),
-            Ok(_) => None,
-        };
-        demoted.map_err(attempt_error)?;
+        drbd::demote(system, resource).map_err(|it| with_advice_if_held_open(it, &snapshot))?;
         // `drbdadm secondary` exits 0 even if the kernel module is not loaded.
         if read_afresh()?.replica.role == Role::Secondary {
             return Ok(());
         }
         still_not_secondary()
-    });
-    match held_open {
-        Some(note) if result.is_err() => Err(note.to_message()),
-        _ => result,
-    }
+    })
 }
 
-/// If the error is that the device is open: that error, with the advice how to find out who has it.
-fn note_if_held_open(error: &DrbdCommandError, snapshot: &ResourceSnapshot) -> Option<Note> {
+/// If the error is that the device is open, this adds how to find out who has it.
+fn with_advice_if_held_open(error: DrbdCommandError, snapshot: &ResourceSnapshot) -> AttemptError {
     if error.kind != DrbdFailureKind::HeldOpen {
-        return None;
+        return error.into();
     }
     let see = Advice::See(format!("fuser -v {}", snapshot.configured.devices()));
-    Some(Note::new(error.to_message(), [see]))
+    Note::new(error.to_message(), [see]).to_message().into()
 }
 
 /// Reads a resource without its options, and fails unless it is up. drbd.conf and the roles are
@@ -158,18 +146,15 @@ pub(crate) fn read_replica(
     system: &dyn System,
     drbd: Option<DrbdState>,
     resource: &ResourceName,
-) -> Result<(DrbdState, ResourceSnapshot), AttemptError> {
+) -> Result<(DrbdState, ResourceSnapshot), Message> {
     let drbd = match drbd {
         Some(drbd) => drbd,
-        None => {
-            let this_host = hostname::host(system).map_err(|why| final_error(why.into()))?;
-            drbd_state(system, &this_host)
-        }
+        None => drbd_state(system, &hostname::host(system)?),
     };
+    drbd.check_was_read()?;
     match drbd.resource_without_options(resource) {
-        _ if !drbd.read_errors.is_empty() => retryable_error(drbd.read_errors.join("; ")),
         Some(snapshot) if snapshot.replica.is_up() => Ok((drbd, snapshot)),
-        Some(_) => retryable_error(format!("{resource} is not up here")),
-        None => retryable_error(format!("no resource {resource} in drbd.conf here")),
+        Some(_) => Err(Message::plain(format!("{resource} is not up here"))),
+        None => Err(msg!("no resource {} in drbd.conf here", resource)),
     }
 }

@@ -257,8 +257,7 @@ fn read_with_options(
     known_state: Option<DrbdState>,
     resource: &ResourceName,
 ) -> Result<(DrbdState, ResourceSnapshot), Message> {
-    let (drbd, mut snapshot) =
-        actions::read_replica(system, known_state, resource).map_err(|(why, _)| why)?;
+    let (drbd, mut snapshot) = actions::read_replica(system, known_state, resource)?;
     drbd.add_options(system, &mut snapshot, None);
     Ok((drbd, snapshot))
 }
@@ -268,7 +267,7 @@ fn inspect(
     system: &dyn System,
     resource: &ResourceName,
 ) -> Result<(DrbdVersion, ResourceSnapshot), Message> {
-    let (drbd, snapshot) = actions::read_replica(system, None, resource).map_err(|(why, _)| why)?;
+    let (drbd, snapshot) = actions::read_replica(system, None, resource)?;
     let version = drbd.major_version;
     let version = version.ok_or_else(|| msg!("cannot read the version of DRBD"))?;
     Ok((version, snapshot))
