@@ -35,44 +35,19 @@ pub enum Uplink {
     Unknown,
 }
 
-/// A network interface, with those that it sends through.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Interface {
-    /// A guest's port, or a dummy: it leads to no other machine.
-    Internal,
-    /// A network card, or a tunnel. `None`: its state cannot be read.
-    Card { has_link: Option<bool> },
-    /// A bridge with its ports, a bond with its members, or a VLAN with its parent.
-    Stacked { is_up: bool, lower: Vec<Interface> },
-}
-
-impl Interface {
-    /// Whether this interface reaches other machines. Only the cards at the bottom count: any
-    /// guest's port keeps a bridge up, and a bond without link monitoring is always up.
-    pub(crate) fn uplink(&self) -> Uplink {
-        match self {
-            Interface::Internal => Uplink::Absent,
-            Interface::Card { has_link } => match has_link {
-                Some(true) => Uplink::Live,
-                Some(false) => Uplink::Down,
-                None => Uplink::Unknown,
-            },
-            Interface::Stacked { is_up, lower } => {
-                let found: Vec<Uplink> = lower.iter().map(Interface::uplink).collect();
-                let best = [Uplink::Live, Uplink::Unknown, Uplink::Down]
-                    .into_iter()
-                    .find(|uplink| found.contains(uplink));
-                match best {
-                    None => Uplink::Absent,
-                    Some(_) if !is_up => Uplink::Down,
-                    Some(best) => best,
-                }
-            }
+impl Uplink {
+    /// The uplink of a bridge, a bond or a VLAN that has this link itself, and sends through `lower`.
+    /// Only the cards at the bottom can make it live: any guest's port keeps a bridge up, and a bond
+    /// without link monitoring is always up.
+    pub(crate) fn through(self, lower: &[Uplink]) -> Uplink {
+        let mut best_first = [Uplink::Live, Uplink::Unknown, Uplink::Down].into_iter();
+        match best_first.find(|uplink| lower.contains(uplink)) {
+            None => Uplink::Absent,
+            Some(_) if self == Uplink::Down => Uplink::Down,
+            Some(best) => best,
         }
     }
-}
 
-impl Uplink {
     /// Whether it is certain that no other machine is reached.
     pub(crate) fn is_missing(self) -> bool {
         matches!(self, Uplink::Absent | Uplink::Down)
@@ -133,17 +108,8 @@ pub(crate) fn uplink_of(bridges: &Bridges, name: &str) -> Uplink {
 mod tests {
     use super::*;
 
-    fn card(has_link: bool) -> Interface {
-        Interface::Card {
-            has_link: Some(has_link),
-        }
-    }
-
-    fn on(lower: &[Interface]) -> Interface {
-        Interface::Stacked {
-            is_up: true,
-            lower: lower.to_vec(),
-        }
+    fn on(lower: &[Uplink]) -> Uplink {
+        Uplink::Live.through(lower)
     }
 
     fn host(uplink: Uplink) -> Bridges {
@@ -157,34 +123,27 @@ mod tests {
 
     #[test]
     fn the_ports_of_guests_are_no_uplink() {
-        assert_eq!(on(&[]).uplink(), Uplink::Absent);
-        assert_eq!(on(&[Interface::Internal]).uplink(), Uplink::Absent);
-        assert_eq!(
-            on(&[Interface::Internal, card(false)]).uplink(),
-            Uplink::Down
-        );
+        assert_eq!(on(&[]), Uplink::Absent);
+        assert_eq!(on(&[Uplink::Absent]), Uplink::Absent);
+        assert_eq!(on(&[Uplink::Absent, Uplink::Down]), Uplink::Down);
     }
 
     #[test]
     fn one_member_of_a_bond_below_a_vlan_is_enough() {
-        let bridge = |members: &[Interface]| on(&[on(&[on(members)])]);
-        assert_eq!(bridge(&[card(false), card(true)]).uplink(), Uplink::Live);
-        assert_eq!(bridge(&[card(false), card(false)]).uplink(), Uplink::Down);
+        let bridge = |members: &[Uplink]| on(&[on(&[on(members)])]);
+        assert_eq!(bridge(&[Uplink::Down, Uplink::Live]), Uplink::Live);
+        assert_eq!(bridge(&[Uplink::Down, Uplink::Down]), Uplink::Down);
     }
 
     #[test]
     fn an_interface_that_is_down_hides_the_card_below_it() {
-        let vlan = Interface::Stacked {
-            is_up: false,
-            lower: vec![card(true)],
-        };
-        assert_eq!(on(&[vlan]).uplink(), Uplink::Down);
+        let vlan = Uplink::Down.through(&[Uplink::Live]);
+        assert_eq!(on(&[vlan]), Uplink::Down);
     }
 
     #[test]
     fn a_card_that_cannot_be_read_is_not_down() {
-        let unread = Interface::Card { has_link: None };
-        assert_eq!(on(&[card(false), unread]).uplink(), Uplink::Unknown);
+        assert_eq!(on(&[Uplink::Down, Uplink::Unknown]), Uplink::Unknown);
     }
 
     #[test]

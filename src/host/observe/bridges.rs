@@ -1,7 +1,7 @@
 //! Reads the Linux bridges of this host from sysfs, down to the network cards below them. They go
 //! into snapshots and the inventory, to tell whether a domU would have a network here.
 
-use crate::core::host_facts::network::{Bridge, Bridges, Interface};
+use crate::core::host_facts::network::{Bridge, Bridges, Uplink};
 use crate::system::System;
 use std::path::Path;
 
@@ -24,7 +24,7 @@ pub(super) fn inspect(system: &dyn System, interfaces: &[String]) -> Bridges {
             continue;
         }
         let bridge = Bridge {
-            uplink: interface(system, name, 0).uplink(),
+            uplink: uplink(system, name, 0),
             mtu: read_numeric_attribute(system, name, "mtu"),
             stp_delay: stp_delay(system, name),
         };
@@ -33,32 +33,30 @@ pub(super) fn inspect(system: &dyn System, interfaces: &[String]) -> Bridges {
     bridges
 }
 
-/// A network interface, with those that it sends through. `depth` is how far below the bridge it
-/// is. An interface that does not lead out of this host, such as a guest's port, is `Internal`.
-fn interface(system: &dyn System, name: &str, depth: usize) -> Interface {
+/// Whether a network interface leads out of this host, by itself or through those below it. `depth`
+/// is how far below the bridge it is.
+fn uplink(system: &dyn System, name: &str, depth: usize) -> Uplink {
     if is_named_by_xen(name) || is_xen_backend(system, name) {
-        return Interface::Internal;
+        return Uplink::Absent;
     }
     // This bounds the recursion. Whether such an interface leads out of this host stays unknown.
     if depth > MAX_NESTING_DEPTH {
-        return Interface::Card { has_link: None };
+        return Uplink::Unknown;
     }
     let entries = entries(system, name);
     // sysfs has a link `lower_NAME` for each port of a bridge or bond, and for a VLAN's card.
-    let lower: Vec<Interface> = entries
+    let lower: Vec<Uplink> = entries
         .iter()
         .filter_map(|entry| entry.strip_prefix("lower_"))
-        .map(|lower| interface(system, lower, depth + 1))
+        .map(|lower| uplink(system, lower, depth + 1))
         .collect();
-    let has_link = has_link(system, name);
     if !lower.is_empty() || has_entry(&entries, "bridge") {
-        let is_up = has_link != Some(false);
-        Interface::Stacked { is_up, lower }
+        own_link(system, name).through(&lower)
     } else if !has_entry(&entries, "device") && has_no_arp(system, name) {
         // A dummy, which only keeps a private bridge up.
-        Interface::Internal
+        Uplink::Absent
     } else {
-        Interface::Card { has_link }
+        own_link(system, name)
     }
 }
 
@@ -84,13 +82,13 @@ fn is_xen_backend(system: &dyn System, name: &str) -> bool {
         .is_some_and(|node| node.starts_with("backend/vif/"))
 }
 
-/// Whether a network card has a link. A driver that does not report its link, such as that of a
+/// The link of the interface itself. A driver that does not report its link, such as that of a
 /// tunnel, says `unknown`.
-fn has_link(system: &dyn System, name: &str) -> Option<bool> {
-    match read_attribute(system, name, "operstate")?.as_str() {
-        "up" | "unknown" => Some(true),
-        "down" | "lowerlayerdown" | "notpresent" | "dormant" | "testing" => Some(false),
-        _ => None,
+fn own_link(system: &dyn System, name: &str) -> Uplink {
+    match read_attribute(system, name, "operstate").as_deref() {
+        Some("up" | "unknown") => Uplink::Live,
+        Some("down" | "lowerlayerdown" | "notpresent" | "dormant" | "testing") => Uplink::Down,
+        _ => Uplink::Unknown,
     }
 }
 
