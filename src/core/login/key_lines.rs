@@ -45,20 +45,35 @@ pub(crate) fn rights_of(file: &str, peer: &HostName) -> Option<KeyRights> {
 
 /// The hosts that `setup ALL` has joined to this one, and that were not retired.
 pub(crate) fn fleet_members(file: &str) -> Vec<HostName> {
-    let keys = file.lines().filter_map(super::migration_key);
-    let mut hosts = unique(keys.map(|(owner, _)| owner));
+    let mut hosts = unique(file.lines().filter_map(peer_of_key));
     hosts.retain(|host| rights_of(file, host) == Some(KeyRights::Fleet));
     hosts
 }
 
 /// Whether a peer may only migrate, as after `setup HOST`.
 pub(crate) fn has_narrow_key(file: &str) -> bool {
-    let mut keys = file.lines().filter_map(super::migration_key);
-    keys.any(|(owner, _)| rights_of(file, &owner) == Some(KeyRights::Migrations))
+    let mut peers = file.lines().filter_map(peer_of_key);
+    peers.any(|peer| rights_of(file, &peer) == Some(KeyRights::Migrations))
 }
 
 fn is_line_of(line: &str, peer: &HostName) -> bool {
-    super::migration_key(line).is_some_and(|(owner, _)| owner == *peer)
+    peer_of_key(line).is_some_and(|owner| owner == *peer)
+}
+
+/// The peer whose migration key is in this line.
+fn peer_of_key(line: &str) -> Option<HostName> {
+    let (_, name) = peer_in_line(line)?;
+    name.parse().ok()
+}
+
+/// Finds `NAME` in the line of a migration key, `command="…/migrate2 --peer NAME" ssh-…`. Returns
+/// its offset in the line, and the name.
+pub(crate) fn peer_in_line(line: &str) -> Option<(usize, &str)> {
+    let (program, rest) = line.split_once(" --peer")?;
+    let is_migration_key = program.contains("migrate2") && !line.trim_start().starts_with('#');
+    let value = rest.strip_prefix([' ', '='])?;
+    let (name, _) = value.split_once([' ', '"'])?;
+    is_migration_key.then_some((line.len() - value.len(), name))
 }
 
 /// The file with `new_line` in place of a line that differs from it only in the addresses. That one
@@ -206,6 +221,13 @@ mod tests {
         let old = LINE.replace("NEW", "OLD");
         let file = String::from_utf8(changed(old.as_bytes()).unwrap()).unwrap();
         assert_eq!(file, format!("{REPLACED}{old}{LINE}"));
+    }
+
+    #[test]
+    fn a_peer_may_follow_an_equals_sign() {
+        let (line, peer) = (LINE.replace("--peer ", "--peer="), "beta".parse().unwrap());
+        assert_eq!(rights_of(&line, &peer), Some(KeyRights::Fleet));
+        assert!(without_keys_of(line.as_bytes(), &peer).starts_with(b"#"));
     }
 
     #[test]

@@ -217,31 +217,24 @@ pub(crate) fn advice_for_network_alias(typed: &HostName, real: &HostName) -> Opt
 /// The peers for which this text of `authorized_keys` has more than one migration key. A host has
 /// only one, so the others are those of a machine that it has replaced.
 pub(crate) fn peers_with_several_keys(authorized_keys: &str) -> Vec<HostName> {
-    let mut keys: Vec<(HostName, &str)> = Vec::new();
+    let keys = Vec::from_iter(authorized_keys.lines().filter_map(migration_key));
     let mut peers = Vec::new();
-    for (peer, key) in authorized_keys.lines().filter_map(migration_key) {
+    for (peer, key) in &keys {
         if keys
             .iter()
-            .any(|(host, other)| *host == peer && *other != key)
+            .any(|(host, other)| host == peer && other != key)
         {
             peers.push(peer.clone());
         }
-        keys.push((peer, key));
     }
     unique(peers)
 }
 
-/// The peer and the key of a line as `setup` writes it:
-/// `OPTIONS,command="... --peer PEER" KEY-TYPE KEY ...`.
+/// The peer and the key of a line `OPTIONS,command="... --peer PEER" KEY-TYPE KEY ...`.
 fn migration_key(line: &str) -> Option<(HostName, &str)> {
-    if line.trim_start().starts_with('#') {
-        return None;
-    }
-    let (_, rest) = line.split_once(" --peer ")?;
-    let (arguments, type_and_key) = rest.split_once("\" ")?;
-    let peer = arguments.split(' ').next()?;
-    let key = type_and_key.split_whitespace().nth(1)?;
-    Some((peer.parse().ok()?, key))
+    let (start, peer) = key_lines::peer_in_line(line)?;
+    let (_, type_and_key) = line[start..].split_once('"')?;
+    Some((peer.parse().ok()?, type_and_key.split_whitespace().nth(1)?))
 }
 
 #[cfg(test)]

@@ -1,6 +1,7 @@
 //! Replaces a host's old name in the state file and in `authorized_keys` after the host was
 //! renamed, and checks first that the two names can be the same host.
 
+use crate::core::login::key_lines::peer_in_line;
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;
 use crate::core::report::names::HostName;
@@ -100,30 +101,6 @@ impl HostRename<'_> {
         let (before, after) = (&line[..start], &line[start + name.len()..]);
         Some(format!("{before}{}{after}", self.new))
     }
-}
-
-/// The peer whose migration key is in this line of `authorized_keys`.
-pub(crate) fn peer_of_key(line: &str) -> Option<HostName> {
-    let (_, name) = peer_in_line(line)?;
-    name.parse().ok()
-}
-
-/// Finds `NAME` in the line of a migration key, `command="…/migrate2 --peer NAME" ssh-…`. Returns
-/// its offset in the line, and the name.
-fn peer_in_line(line: &str) -> Option<(usize, &str)> {
-    const COMMAND_OPTION: &str = "command=\"";
-    if line.trim_start().starts_with('#') {
-        return None;
-    }
-    let (before, rest) = line.split_once(COMMAND_OPTION)?;
-    let (command, _) = rest.split_once('"')?;
-    let (program, arguments) = command.split_once(" --peer")?;
-    // `value` is the rest of the command, beginning with the name.
-    let value = arguments.strip_prefix([' ', '='])?;
-    let command_start = before.len() + COMMAND_OPTION.len();
-    let start = command_start + (command.len() - value.len());
-    let name = value.split(' ').next()?;
-    program.contains("migrate2").then_some((start, name))
 }
 
 #[cfg(test)]

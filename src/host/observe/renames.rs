@@ -2,8 +2,9 @@
 
 use crate::core::inventory::{HostProblem, ProblemKind};
 use crate::core::login::AUTHORIZED_KEYS;
+use crate::core::login::key_lines::rights_of;
 use crate::core::report::names::HostName;
-use crate::core::stored::rename::{HostRename, peer_of_key};
+use crate::core::stored::rename::HostRename;
 use crate::host::observe::inspect::{DrbdState, HostState};
 use crate::host::store::domu_lists;
 use crate::host::store::record;
@@ -48,10 +49,9 @@ fn names_of_renamed_peer(system: &dyn System, state: &HostState) -> Option<(Host
 /// because they need no key.
 pub(crate) fn peers_without_key(system: &dyn System, drbd: &DrbdState) -> Vec<HostName> {
     let keys = system.read_text_or_empty(AUTHORIZED_KEYS);
-    let peers_with_key: Vec<HostName> = keys.lines().filter_map(peer_of_key).collect();
     let hosts = drbd.peer_names().filter_map(|name| name.parse().ok());
     hosts
-        .filter(|host| !peers_with_key.contains(host))
+        .filter(|host| rights_of(&keys, host).is_none())
         .collect()
 }
 
