@@ -92,18 +92,6 @@ pub(crate) fn has_standalone_minor(system: &dyn System) -> bool {
     matches!(proc_drbd(system), Ok(Some(text)) if text.contains("cs:StandAlone"))
 }
 
-/// The progress of a resync in whole percent, of the volume that is least complete.
-pub(crate) fn resync_percent(system: &dyn System, resource: &ResourceName) -> Option<u8> {
-    // `drbdsetup status` exists since 8.4.6. It prints `done:14.07` for each volume in a resync.
-    let status = query(&["status", resource.as_str()]);
-    let output = system.run(&status).ok()?;
-    let words = output.stdout.split_whitespace();
-    let done = words.filter_map(|word| word.strip_prefix("done:"));
-    // The figure wraps around when more is left than at the beginning. Then there is none to show.
-    let least = done.map(parse_percent_in_hundredths).min()??;
-    u8::try_from(least / 100).ok()
-}
-
 /// Reads a percentage such as `14.07` in hundredths of a percent, for the parsers [`events2`] and
 /// [`mod@proc_drbd`].
 fn parse_percent_in_hundredths(percent: &str) -> Option<u16> {

@@ -16,7 +16,6 @@ use crate::core::report::exit::{CommandResult, Exit};
 use crate::core::report::finding::Subject;
 use crate::core::report::names::HostName;
 use crate::core::stored::state_file::MigrationState;
-use crate::drbd;
 use crate::fleet::{LocalStatus, domu_not_found, table_faults};
 use crate::host::context::Context;
 use crate::host::store::fences;
@@ -131,7 +130,9 @@ fn status_line<'a>(system: &dyn System, domu: &'a Domu<'a>) -> StatusLine<'a> {
     let here = domu.here();
     let mut line = StatusLine::of(domu);
     if let Some(disk) = here.disks.iter().find(|disk| is_resyncing(disk.replica)) {
-        line.drbd.percent = drbd::resync_percent(system, disk.name()).map(Into::into);
+        let volumes = disk.replica.peers.iter().flat_map(|peer| &peer.volumes);
+        let least = volumes.filter_map(|volume| volume.sync_progress).min();
+        line.drbd.percent = least.map(|hundredths| u64::from(hundredths / 100));
     }
     // The saved progress is current only while the process that migrates the domU holds its lock.
     if here.has_state(MigrationState::Leaving)
