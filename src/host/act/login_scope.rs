@@ -11,6 +11,7 @@
 use crate::core::report::names::{DomuName, join};
 use crate::core::report::xen::Domain;
 use crate::host::observe::login_sessions::{OWN_SCOPE_PREFIX, ends_with_its_unit};
+use crate::host::observe::programs;
 use crate::system::poll::Poll;
 use crate::system::{Call, System};
 use crate::xen;
@@ -52,20 +53,15 @@ pub(crate) fn move_domu_out_of_login_session(
 
 /// Moves processes to a scope of their own. A failure is only logged: the domU runs all the same.
 fn move_to_new_scope(system: &dyn System, pids: &[u32], description: &str) {
-    let why = match system.run(&new_scope_call(pids, description)) {
-        Ok(output) if output.is_success() => {
-            // One job moves all of the processes, so it is enough to watch the first.
-            Poll::new(system, MOVING_TIME, Duration::from_millis(10))
-                .wait_while(|| ends_with_its_unit(system, &pids[0].to_string()));
-            return;
-        }
-        Ok(output) => output.stderr.trim().to_string(),
-        Err(why) => why.to_string(),
-    };
-    let pids = join(pids, ", ");
-    system.log(&format!(
-        "process {pids} stays in the unit of its caller: {why}"
-    ));
+    if let Err(why) = programs::run(system, &new_scope_call(pids, description)) {
+        let (pids, why) = (join(pids, ", "), why.english());
+        return system.log(&format!(
+            "process {pids} stays in the unit of its caller: {why}"
+        ));
+    }
+    // One job moves all of the processes, so it is enough to watch the first.
+    Poll::new(system, MOVING_TIME, Duration::from_millis(10))
+        .wait_while(|| ends_with_its_unit(system, &pids[0].to_string()));
 }
 
 /// The call that makes systemd create the scope. `systemd-run --scope` cannot take a process that

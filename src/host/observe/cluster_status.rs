@@ -12,7 +12,7 @@ use crate::core::report::names::{HostName, ResourceName};
 use crate::drbd;
 use crate::host::observe::drbd_state::options_in_force;
 use crate::host::observe::inspect::DrbdState;
-use crate::host::observe::{cluster_daemons, cluster_installation};
+use crate::host::observe::{cluster_daemons, cluster_installation, programs};
 use crate::host::store::{cluster_maintenance, fences, power_tab};
 use crate::msg;
 use crate::system::{Call, CallError, Output, System};
@@ -103,13 +103,8 @@ pub(crate) fn run_tool(
     program: &str,
     words: &[&str],
 ) -> Result<String, Message> {
-    let output =
-        system.run(&Call::new(program, words.iter().copied()).with_time_limit(TOOL_LIMIT))?;
-    if output.is_success() {
-        Ok(output.stdout)
-    } else {
-        Err(msg!("{}: {}", program, output.stderr.trim()))
-    }
+    let call = Call::new(program, words.iter().copied());
+    programs::run(system, &call.with_time_limit(TOOL_LIMIT))
 }
 
 /// What `setup ALL --cluster` has installed here. This runs no program.

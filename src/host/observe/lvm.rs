@@ -7,6 +7,7 @@
 //! group, then its own, both without dashes.
 
 use crate::core::storage::{Layer, LayerKind, LogicalVolume, MappingFault, VolumeArea};
+use crate::host::observe::programs;
 use crate::system::{Call, System};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -123,12 +124,7 @@ fn has_group_of(volumes: &VolumesByUuid, uuid: &str) -> bool {
 }
 
 fn output(system: &dyn System, call: &Call) -> Result<String, String> {
-    let output = system.run(call).map_err(|why| why.to_string())?;
-    if output.is_success() {
-        return Ok(output.stdout);
-    }
-    let text = output.stderr.lines().last().unwrap_or_default().trim();
-    Err(format!("{}: {}: {text}", call.program, output.status))
+    programs::run(system, call).map_err(|why| why.english())
 }
 
 /// Reads `dmsetup table NAME`. A plain volume has only linear and striped segments, so any other is

@@ -1,4 +1,4 @@
-//! Runs a tool of DRBD or LVM, and turns its failure into a message.
+//! Runs a tool, such as one of DRBD, LVM or Pacemaker, and turns its failure into a message.
 
 use crate::core::report::message::Message;
 use crate::peer::printable;
@@ -6,8 +6,11 @@ use crate::system::{Call, Output, System, shortened};
 use crate::{drbd, msg};
 
 pub(crate) fn query(system: &dyn System, program: &str, words: &[&str]) -> Result<String, Message> {
-    let call = Call::new(program, words.iter().copied());
-    output_of(&call, system.run(&call)?)
+    run(system, &Call::new(program, words.iter().copied()))
+}
+
+pub(crate) fn run(system: &dyn System, call: &Call) -> Result<String, Message> {
+    output_of(call, system.run(call)?)
 }
 
 pub(crate) fn output_of(call: &Call, output: Output) -> Result<String, Message> {
