@@ -132,23 +132,15 @@ fn reachability_from_ping(
     {
         return Reachability::Alive(format!("it responds at {address}"));
     }
+    let has_responded = signs_of_life::sign_in(system, host, &answer).is_some();
     match answer {
         Ok(pong) if pong.host == *host => Reachability::Alive(ANSWERS_PING.to_string()),
         Ok(pong) => Reachability::Unknown(format!("it answers that it is {}", pong.host)),
-        Err(error) if signs_of_life::may_only_have_new_key(system, host, &error) => {
-            Reachability::Alive(error.reason())
-        }
+        Err(error) if has_responded => Reachability::Alive(error.reason()),
         Err(error) => match error.fault {
             PeerFault::Unreachable(SshFailure::NoSuchHost) => Reachability::Unresolvable,
             PeerFault::Unreachable(SshFailure::Unreachable) => Reachability::Silent,
-            PeerFault::Unreachable(
-                SshFailure::NoNetwork
-                | SshFailure::NoClient
-                | SshFailure::BadConfig
-                | SshFailure::HostKeyChanged,
-            ) => Reachability::Unknown(error.reason()),
-            // Any other error means that something has responded.
-            _ => Reachability::Alive(error.reason()),
+            _ => Reachability::Unknown(error.reason()),
         },
     }
 }

@@ -32,24 +32,28 @@ pub(crate) fn record_if_responded<T>(
     host: &HostName,
     answer: &Result<T, PeerError>,
 ) -> bool {
-    let sign = match answer {
-        Err(error) if may_only_have_new_key(system, host, error) => Some("it responds"),
-        _ => PeerState::of(answer).sign_of_life(),
-    };
-    let Some(sign) = sign else {
+    let Some(sign) = sign_in(system, host, answer) else {
         return false;
     };
     record_within(system, lock_wait, host, sign);
     true
 }
 
-/// Whether a response with another host key may come from the host itself. Only for a host that was
-/// called dead is it taken for that of a new machine.
-pub(super) fn may_only_have_new_key(
+/// How the outcome of a request shows that the host is up, if it does.
+pub(super) fn sign_in<T>(
     system: &dyn System,
     host: &HostName,
-    error: &PeerError,
-) -> bool {
+    answer: &Result<T, PeerError>,
+) -> Option<&'static str> {
+    match answer {
+        Err(error) if may_only_have_new_key(system, host, error) => Some("it responds"),
+        _ => PeerState::of(answer).sign_of_life(),
+    }
+}
+
+/// Whether a response with another host key may come from the host itself. Only for a host that was
+/// called dead is it taken for that of a new machine.
+fn may_only_have_new_key(system: &dyn System, host: &HostName, error: &PeerError) -> bool {
     error.fault == PeerFault::Unreachable(SshFailure::HostKeyChanged)
         && !dead_hosts::is_declared(system, host)
         && !remembered_fleet::read(system).is_called_dead(host)
