@@ -176,24 +176,14 @@ const AES_FIRST: [&str; 6] = [
 /// The options that make ssh prefer AES. There are none if [`SSH_CONFIG`] chooses the ciphers for
 /// this peer.
 pub(crate) fn prefer_aes(system: &dyn System, peer: &HostName) -> Vec<String> {
-    let ciphers = known_ciphers(system);
-    if ciphers.is_empty() || chooses_ciphers(system, peer) {
+    // In FIPS mode ssh has only AES, and would reject a list that names ChaCha20.
+    let is_fips = system
+        .read_text_or_empty("/proc/sys/crypto/fips_enabled")
+        .starts_with('1');
+    if is_fips || chooses_ciphers(system, peer) {
         return vec![];
     }
-    vec!["-o".to_string(), format!("Ciphers={}", ciphers.join(","))]
-}
-
-/// The ciphers of [`AES_FIRST`] that this ssh has: it rejects a list with one name that it does not
-/// know. Every usual build has them all, except in FIPS mode.
-fn known_ciphers(system: &dyn System) -> Vec<&'static str> {
-    let mut ciphers = AES_FIRST.to_vec();
-    let fips = system.read(Path::new("/proc/sys/crypto/fips_enabled"));
-    if fips.is_ok_and(|flag| flag.starts_with(b"1")) {
-        let answer = system.run(&Call::new("ssh", ["-Q", "cipher"]));
-        let known = answer.map(|output| output.stdout).unwrap_or_default();
-        ciphers.retain(|cipher| known.lines().any(|line| line == *cipher));
-    }
-    ciphers
+    vec!["-o".to_string(), format!("Ciphers={}", AES_FIRST.join(","))]
 }
 
 /// Whether [`SSH_CONFIG`] sets the ciphers for this peer, or may.
