@@ -37,9 +37,6 @@ fn ciphers(ctx: &Ctx<'_>) -> Vec<&'static str> {
 }
 
 pub fn run(ctx: &Ctx<'_>, args: &[&str]) -> Printed {
-    if args == ["-Q", "cipher"] {
-        return Printed::ok(ciphers(ctx).join("\n") + "\n");
-    }
     if args.first() == Some(&"-G")
         && let Some(printed) = super::host_keys::setting(ctx)
     {
