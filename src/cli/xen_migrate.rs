@@ -535,7 +535,7 @@ fn all_or_host(word: &str) -> Result<HostArgument, BadValue> {
 }
 
 /// The value of `from=` in authorized_keys: IP addresses with commas between them, and no patterns.
-pub(crate) fn addresses(list: &str) -> Result<String, BadValue> {
+fn addresses(list: &str) -> Result<String, BadValue> {
     let mut addresses = Vec::new();
     for word in list.split(',') {
         let address = word.parse::<std::net::IpAddr>();

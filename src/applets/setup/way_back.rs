@@ -1,24 +1,25 @@
 //! The second half of `setup --install`: creates the peer's key and installs it here, so that the
 //! peer can log in too. This needs a login as root on the peer without a password.
 //!
-//! The first half has given this host a login on the peer. For the way back, root runs
-//! `xen-migrate setup` on the peer, which prints a line for `authorized_keys`. That line is rebuilt
-//! from its harmless parts, added to the file here, and tested with `xen-migrate ping` on the peer.
+//! The first half has given this host a login on the peer. For the way back, root has the peer do
+//! the step [`SetupStep::Prepare`] of `setup ALL`. The key that it reports is added to the file
+//! here, and tested with `xen-migrate ping` on the peer.
 
+use super::steps::{SetupStep, StepReport};
 use super::{PeerSetup, program_here};
 use crate::applets::ping::note_of_obstacle;
-use crate::cli::xen_migrate::addresses;
-use crate::core::login::key_lines::{FLEET_OPTION, KeyRights, key_line};
+use crate::core::login::key_lines::key_line;
 use crate::core::login::{self, AUTHORIZED_KEYS};
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;
 use crate::core::report::message::Message;
-use crate::core::report::names::{HostName, is_made_of};
+use crate::core::report::names::{HostName, is_made_of, join};
 use crate::host::act::add_lines::add_lines;
 use crate::host::act::services::{read, write};
 use crate::msg;
 use crate::peer::failed_login;
 use crate::peer::root_login::RootLogin;
+use crate::peer::root_program::{read_report, step_call};
 use crate::system::{System, To};
 use std::path::Path;
 
@@ -31,27 +32,20 @@ pub(super) fn install(setup: &PeerSetup<'_>, root_login: &RootLogin<'_>) {
     }
 }
 
-/// Has the peer print its line for authorized_keys, and installs that here, unless its key works
-/// already.
+/// Installs the peer's key here, unless it works already.
 fn install_key_of_peer(setup: &PeerSetup<'_>, root_login: &RootLogin<'_>) -> Result<(), Note> {
     let (system, us, peer) = (setup.context.system, &setup.us, setup.peer);
     let unknown = || {
         let what = msg!("Whether {} can log in here is not known.", peer);
         Note::new(what, [OwnCommand::Ping(us.as_str()).as_see().on(peer)])
     };
-    // Runs `xen-migrate VERB THIS_HOST` on the peer.
-    let run_on_peer = |verb: &str| {
-        let command = format!("{} {verb} {us}", setup.program_on_peer());
-        root_login.run_without_prompt(&command).ok_or_else(unknown)
-    };
-    if run_on_peer("ping")?.is_success() {
+    let ping = format!("{} ping {us}", setup.program_on_peer());
+    let ping_from_peer = || root_login.run_without_prompt(&ping).ok_or_else(unknown);
+    if ping_from_peer()?.is_success() {
         return Ok(());
     }
     send_host_key(system, root_login, us);
-    let printed = run_on_peer("setup")?.stdout;
-    let mut lines = printed.lines();
-    let line = lines.find_map(|line| rebuild_authorized_line(line, peer, setup.rights));
-    let line = line.ok_or_else(unknown)?;
+    let line = line_of_peer(setup, root_login).ok_or_else(unknown)?;
 
     // On the peer, this command shows the line that is missing here.
     let show_line = OwnCommand::Setup(us.as_str()).as_fix().on(peer);
@@ -62,7 +56,7 @@ fn install_key_of_peer(setup: &PeerSetup<'_>, root_login: &RootLogin<'_>) -> Res
         failure.what += msg!("\n  {}: {}", AUTHORIZED_KEYS, why);
         return Err(failure);
     }
-    if !run_on_peer("ping")?.is_success() {
+    if !ping_from_peer()?.is_success() {
         // The line is printed as it is, like a command, so that it can be pasted.
         if let Some(obstacle) = obstacle_of_own_sshd(system, us, Advice::Do(Message::command(line)))
         {
@@ -105,23 +99,20 @@ pub(super) fn plain_key(public: &str) -> Option<(&str, &str)> {
     (is_made_of(kind, "+/=-") && is_made_of(key, "+/=-")).then_some((kind, key))
 }
 
-/// Rebuilds the line that `setup` prints on the peer from its addresses, name and key, so that the
-/// peer cannot choose what its key may run here. `None`: this is not such a line for `peer`.
-///
-/// The line is `from="ADDRESSES",restrict,command="PROGRAM migrate2 --peer NAME" TYPE KEY COMMENT`.
-fn rebuild_authorized_line(line: &str, peer: &HostName, rights: KeyRights) -> Option<String> {
-    let (from, rest) = line.strip_prefix("from=\"")?.split_once('"')?;
-    let from = addresses(from).ok()?;
-    let (command, public) = rest.rsplit_once("\" ")?;
-    let (_, name) = command.rsplit_once(" --peer ")?;
-    let name: HostName = name
-        .trim_end_matches(FLEET_OPTION)
-        .trim_end()
-        .parse()
-        .ok()?;
-    let (kind, key) = plain_key(public)?;
-    let public_key = format!("{kind} {key} xen-migrate@{name}");
-    (name == *peer).then(|| key_line(&from, &program_here(), &name, rights, &public_key))
+/// Has the peer create its key. Its line is made from plain parts, so the peer cannot choose what
+/// the key may run here.
+fn line_of_peer(setup: &PeerSetup<'_>, root_login: &RootLogin<'_>) -> Option<String> {
+    let step = SetupStep::Prepare {
+        key_type: setup.args.key_type.clone(),
+        hosts: vec![setup.us.clone()],
+    };
+    let call = step_call(root_login, &setup.program_on_peer(), &step);
+    let report: StepReport = read_report(setup.context.system.run(&call)).ok()?;
+    let name = report.host.filter(|name| name == setup.peer)?;
+    let from = join(report.sources.get(setup.us.as_str())?, ",");
+    let (kind, key) = plain_key(&report.public_key)?;
+    let key = format!("{kind} {key} xen-migrate@{name}");
+    Some(key_line(&from, &program_here(), &name, setup.rights, &key))
 }
 
 /// The file may be a symbolic link, which sshd follows. Its target is written, to keep the link.
@@ -142,20 +133,4 @@ pub(in crate::applets) fn edit_authorized_keys(
         write(system, &path, &after)?;
     }
     Ok(after != before)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_peer_may_name_several_addresses_but_no_pattern() {
-        let rebuilt = |from: &str| {
-            let line = format!("from=\"{from}\",restrict,command=\"x --peer b\" ssh-ed25519 AAAA");
-            rebuild_authorized_line(&line, &"b".parse().unwrap(), KeyRights::Migrations)
-        };
-        let line = rebuilt("2001:db8::2,192.0.2.2").unwrap();
-        assert!(line.starts_with("from=\"2001:db8::2,192.0.2.2\",restrict,"));
-        assert_eq!(rebuilt("192.0.2.2,*"), None);
-    }
 }
