@@ -101,7 +101,7 @@ fn forget_everywhere(
     }
     // A newer record on another host would bring the domU back.
     fleet::memory::take_records_of_others(system, fleet);
-    if let Err(why) = forget_here_but_for_dead_hosts(system, here, !args.dead.is_empty()) {
+    if let Err(why) = forget_here(system, here, !args.dead.is_empty()) {
         return recording.end_with(Err(failed(why)));
     }
     recording.end(exit);
@@ -121,24 +121,7 @@ pub(crate) fn forget_removed(
     if !locked.here.domains.is_empty() {
         return Err(locked.here.describe_domains());
     }
-    forget_here_but_for_dead_hosts(context.system, &locked.here, has_dead_hosts)
-}
-
-/// A host that was called dead may return with its config, and learns of the `stop` from its mark.
-fn forget_here_but_for_dead_hosts(
-    system: &dyn System,
-    here: &DomuSnapshot,
-    has_dead_hosts: bool,
-) -> Result<(), Message> {
-    forget_here(system, here)?;
-    if !has_dead_hosts || !here.is_kept_off() {
-        return Ok(());
-    }
-    let notes = DomuRecord {
-        mark: here.mark().cloned(),
-        ..DomuRecord::default()
-    };
-    domu_records::replace_all(system, &here.domu, notes)
+    forget_here(context.system, &locked.here, has_dead_hosts)
 }
 
 /// Refuses a host in `--dead` that is not known here.
@@ -269,9 +252,10 @@ fn operator_config(snapshot: &DomuSnapshot) -> Option<&ConfigSnapshot> {
 }
 
 /// The notes that outlast a `forget`. A `stop` stays if the operator's config would start the domU
-/// again at the next boot.
-fn notes_to_keep(snapshot: &DomuSnapshot) -> DomuRecord {
-    let is_needed = snapshot.is_kept_off() && operator_config(snapshot).is_some();
+/// again at the next boot, or if a host that was called dead may return with its config.
+fn notes_to_keep(snapshot: &DomuSnapshot, has_dead_hosts: bool) -> DomuRecord {
+    let has_config_left = has_dead_hosts || operator_config(snapshot).is_some();
+    let is_needed = snapshot.is_kept_off() && has_config_left;
     DomuRecord {
         mark: snapshot.mark().filter(|_| is_needed).cloned(),
         ..DomuRecord::default()
@@ -293,15 +277,20 @@ fn is_in_list_of_dead_host(fleet: &Fleet, there: &DomuSnapshot, args: &ForgetArg
 }
 
 fn has_something_to_forget(snapshot: &DomuSnapshot) -> bool {
+    let has_dead_hosts = false;
     snapshot.state_entry.is_some()
         || !snapshot.listed_homes.is_empty()
         || snapshot.config.found().is_some_and(ConfigSnapshot::is_copy)
-        || snapshot.notes != notes_to_keep(snapshot)
+        || snapshot.notes != notes_to_keep(snapshot, has_dead_hosts)
 }
 
 /// Removes what this host keeps of a domU. The caller holds the domU's lock, and has seen that it
 /// is not on this host.
-pub(super) fn forget_here(system: &dyn System, here: &DomuSnapshot) -> Result<(), Message> {
+pub(super) fn forget_here(
+    system: &dyn System,
+    here: &DomuSnapshot,
+    has_dead_hosts: bool,
+) -> Result<(), Message> {
     let domu = &here.domu;
     if needs_recovery(here) {
         return Err(msg!("its last migration is not recovered"));
@@ -315,12 +304,11 @@ pub(super) fn forget_here(system: &dyn System, here: &DomuSnapshot) -> Result<()
     });
     config_copies::remove_all(system, domu)?;
     state_file::remove_entry(system, domu)?;
-    // Without a config of the operator nothing can start the domU again, so no note has to stay.
+    // Without a config of the operator nothing here can start the domU again.
     if operator_config(here).is_none() {
         autostart_files::forget_decision_if(system, domu, BootState::has_decision_about);
-        return domu_records::remove(system, domu);
     }
-    domu_records::replace_all(system, domu, notes_to_keep(here))
+    domu_records::replace_all(system, domu, notes_to_keep(here, has_dead_hosts))
 }
 
 /// Names what the operator has written on that host, which `forget` does not remove.

@@ -133,7 +133,7 @@ fn act(
             placement::record_here(system, here, PlacementEvent::MarkReceived(mark))
         }
         LifecycleRequest::Stop(timeout) => shut_down(context, here, *timeout, OnSignal::GiveUp),
-        LifecycleRequest::Forget => forget::forget_here(system, here),
+        LifecycleRequest::Forget => forget::forget_here(system, here, false),
         LifecycleRequest::TakeOver(takeover) => {
             let write = PlacementWrite::TakeOver(takeover.clone());
             placement::save_here(system, &here.domu, &write)
