@@ -18,7 +18,7 @@ use crate::disk;
 use crate::host::context::Context;
 use crate::host::observe::{hostname, inspect};
 use crate::host::store::{remembered_fleet, settings, shutdown_mark, state_file};
-use crate::migration::{json, placement, verbosity};
+use crate::migration::{json, verbosity};
 use crate::msg;
 use std::time::Duration;
 
@@ -103,7 +103,7 @@ pub(super) fn with_last_word_as_target(context: Context<'_>, args: &MigrateArgs)
         && let Ok(host) = last.as_str().parse::<HostName>()
     {
         let table_hosts = table.entries.iter().flat_map(|entry| &entry.hosts);
-        if is_meant_as_host(context, &host, table_hosts.collect(), others) {
+        if is_meant_as_host(context, &host, table_hosts.cloned().collect()) {
             args.to = Some(host);
             args.which.words.pop();
         }
@@ -111,40 +111,25 @@ pub(super) fn with_last_word_as_target(context: Context<'_>, args: &MigrateArgs)
     args
 }
 
-/// Whether `word` is the name of a known host, is close to one, or names a peer in drbd.conf.
-/// `domus` are the words before it on the command line.
-fn is_meant_as_host(
-    context: Context<'_>,
-    word: &HostName,
-    table_hosts: Vec<&HostName>,
-    domus: &[DomuArgument],
-) -> bool {
-    let us = hostname::host(context.system).ok();
-    // A domU that is visiting or was taken over has no entry in the table here. So the hosts of the
-    // state file count too. If a single domU is named, so do the hosts to which it may go after a
-    // takeover.
-    let state_file = us
-        .as_ref()
-        .and_then(|us| state_file::read(context.system, us).ok())
-        .unwrap_or_default();
-    let fallback_hosts = match domus {
-        [DomuArgument::Domu(domu)] => placement::fallback_hosts(context, domu).unwrap_or_default(),
-        _ => Vec::new(),
+/// Whether `word` is the name of a known host, or is close to one. `hosts` are those of the table.
+fn is_meant_as_host(context: Context<'_>, word: &HostName, mut hosts: Vec<HostName>) -> bool {
+    let system = context.system;
+    let Ok(us) = hostname::host(system) else {
+        return hosts.contains(word);
     };
-    let mut known_hosts: Vec<&HostName> = table_hosts;
-    known_hosts.extend(&us);
-    known_hosts.extend(state_file.state_entries.iter().map(|entry| &entry.host));
-    known_hosts.extend(&fallback_hosts);
-    let is_drbd_peer_of = |us: &HostName| {
-        let drbd = inspect::read_drbd_conf(context.system, us);
-        drbd.peer_names().any(|name| name == word.as_str())
-    };
-    let remembered = remembered_fleet::read(context.system);
-    let in_fleet = us.as_ref().map(|us| remembered.other_hosts(us));
-    known_hosts.extend(in_fleet.iter().flatten());
-    let is_mistyped_host = most_similar(word.as_str(), &known_hosts).is_some()
-        && remembered.host_with(word.as_str()).is_none();
-    known_hosts.contains(&word) || is_mistyped_host || us.as_ref().is_some_and(is_drbd_peer_of)
+    // A domU that is visiting or was taken over has no entry in the table here.
+    let state_file = state_file::read(system, &us).unwrap_or_default();
+    let remembered = remembered_fleet::read(system);
+    hosts.extend(state_file.state_entries.into_iter().map(|entry| entry.host));
+    hosts.extend(remembered.other_hosts(&us));
+    hosts.push(us.clone());
+    if hosts.contains(word) {
+        return true;
+    }
+    let drbd = inspect::read_drbd_conf(system, &us);
+    hosts.extend(drbd.peer_names().filter_map(|name| name.parse().ok()));
+    let is_domu = remembered.host_with(word.as_str()).is_some();
+    hosts.contains(word) || (!is_domu && most_similar(word.as_str(), &hosts).is_some())
 }
 
 /// Runs `xen-migrate reverse`.
