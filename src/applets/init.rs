@@ -218,22 +218,11 @@ fn hosts_for_new_entry(
             domu,
             home
         );
-        let advice = if snapshot.domains.is_empty() {
-            OwnCommand::InitWrite
-                .as_fix_if(msg!("it is running"))
-                .on(home)
-        } else {
-            let mut standbys = vec![host_state.host.clone()];
-            standbys.extend(hosts.into_iter().filter(|host| host != home));
-            let line = table_line(domu, &standbys, NEW_ENTRY_OPTIONS);
-            Advice::Do(msg!(
-                "Add this to {} on {}: {}",
-                migrate_tab::PATH,
-                home,
-                line
-            ))
-        };
-        context.print_with_advice(To::Err, &text, &[advice]);
+        let mut standbys = vec![host_state.host.clone()];
+        standbys.extend(hosts.into_iter().filter(|host| host != home));
+        let line = table_line(domu, &standbys, NEW_ENTRY_OPTIONS);
+        let add = msg!("Add this to {} on {}: {}", migrate_tab::PATH, home, line);
+        context.print_with_advice(To::Err, &text, &[Advice::Do(add)]);
         return Ok(None);
     }
     // A domU that is in use on another host is left to `init` there. DRBD shows that for the
@@ -275,19 +264,11 @@ fn hosts_for_new_entry(
     }
     // The domU runs on no host that is known. Its disks and its config do not show that its home is
     // here, because a standby has them too. So the operator has to decide.
-    let have_all_answered = || hosts.iter().all(|host| fleet.has_answered(host));
-    // On a shared resource, DRBD cannot tell whether a host that has not answered runs the domU.
-    let may_run_elsewhere = snapshot.is_shared_only() && !have_all_answered();
-    let text = if may_run_elsewhere {
-        msg!(
-            "{} does not run here. If its home is here, add: {}",
-            domu,
-            line
-        )
-    } else {
-        msg!("{} is stopped. If its home is here, add: {}", domu, line)
-    };
-    context.err(text);
+    context.err(msg!(
+        "{} does not run here. If its home is here, add: {}",
+        domu,
+        line
+    ));
     Ok(None)
 }
 
