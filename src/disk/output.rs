@@ -15,7 +15,7 @@ use crate::core::drbd::Replica;
 use crate::core::report::advice::Advice;
 use crate::core::report::command::OwnCommand;
 use crate::core::report::message::{Message, ToMessage};
-use crate::core::report::names::{DomuName, HostName, join, unique};
+use crate::core::report::names::{DomuName, HostName, ResourceName, join, unique};
 use crate::core::report::size::{MIB, Size};
 use crate::host::context::Context;
 use crate::msg;
@@ -234,33 +234,20 @@ fn headline(job: &DiskJob, survey: &Survey) -> Message {
 
 fn print_volumes(context: Context<'_>, planned: &PlannedJob, survey: &Survey) {
     for (host, step) in &planned.volume_tasks {
-        print_volume_step(context, host, step, survey);
+        print_volume_step(context, host, step);
     }
     for remark in remarks(&planned.job, survey) {
         context.out(msg!("  {}", remark));
     }
 }
 
-pub(super) fn print_volume_step(
-    context: Context<'_>,
-    host: &HostName,
-    step: &DiskStep,
-    survey: &Survey,
-) {
+pub(super) fn print_volume_step(context: Context<'_>, host: &HostName, step: &DiskStep) {
     context.out(match step {
         DiskStep::CreateVolume(name, size) => {
             msg!("  {}: create the volume {} with {}", host, name, size)
         }
         DiskStep::ExtendVolume(name, size) => {
-            let volume = survey.find(host).and_then(|it| it.volume(name));
-            let more = Size(size.0.saturating_sub(volume.map_or(0, |it| it.size.0)));
-            msg!(
-                "  {}: extend the volume {} by {} to {}",
-                host,
-                name,
-                more,
-                size
-            )
+            msg!("  {}: extend the volume {} to {}", host, name, size)
         }
         DiskStep::LeaveBehind(name) => msg!("  {}: keep the old {} under another name", host, name),
         DiskStep::DeleteVolume(name) => msg!("  {}: delete the volume {}", host, name),
@@ -315,27 +302,20 @@ pub(super) fn print_result(context: Context<'_>, job: &DiskJob, survey: &Survey)
         join(good.iter().map(|it| &it.host), ", ")
     ));
     if let DiskWork::Add(_) = job.work {
-        print_how_to_use(context, job);
+        print_how_to_use(context, resource);
     }
 }
 
-/// The first host of a new disk is taken for the home of its domU.
-fn print_how_to_use(context: Context<'_>, job: &DiskJob) {
-    let (resource, home) = (&job.resource, &job.sites[0].host);
-    let say = |line: String| context.console.say(To::Out, &line);
+fn print_how_to_use(context: Context<'_>, resource: &ResourceName) {
     context.out(msg!(
-        "For a new domU, put this into its config, in /etc/xen/drbd-auto/ on {}:",
-        home
+        "Add this to the disks of a config in /etc/xen/drbd-auto/ at the domU's home, with a device name that is free:"
     ));
-    say(format!("  disk = [ \"drbd:{resource},xvda,w\" ]"));
-    let start = format!("xen-migrate start DOMU && {}", OwnCommand::InitWrite);
-    context.out(msg!("  {}", Advice::Then(start).on(home).to_message()));
+    let disk = format!("  \"drbd:{resource},xvda,w\"");
+    context.console.say(To::Out, &disk);
     context.out(msg!(
-        "For a further disk, add this to the list in the config at the domU's home, with a device name that is free:"
+        "Then restart that domU. Or start a new one, and run there: {}",
+        OwnCommand::InitWrite
     ));
-    say(format!("  \"drbd:{resource},xvdb,w\""));
-    let restart = "xen-migrate restart DOMU".to_string();
-    context.out(msg!("  {}", Advice::Then(restart).to_message()));
 }
 
 /// Prints what the operator still has to do.
@@ -398,26 +378,9 @@ fn notes_after_move(job: &DiskJob, relocation: &Relocation, survey: &Survey) -> 
         } else if old.is_some_and(|host| host.kept_domus.contains(domu)) {
             notes.push(msg!("{} belongs on {}. Give it another home.", domu, from));
         } else if let Some(host) = old {
-            let layout = survey.layout_on(to, &job.resource);
-            let has_other_config = layout.is_some_and(|it| !survey.configs_on(it).is_empty());
             let files = host.configs_of(domu).flat_map(|it| it.files());
             for path in files.filter(|path| path.starts_with("/etc/")) {
-                notes.push(if has_other_config {
-                    msg!(
-                        "{} can no longer run on {}. Remove {} there.",
-                        domu,
-                        from,
-                        path
-                    )
-                } else {
-                    msg!(
-                        "{} can no longer run on {}. Move {} to {}.",
-                        domu,
-                        from,
-                        path,
-                        to
-                    )
-                });
+                notes.push(msg!("{} can no longer run on {}. Move {} to {}, or remove it if that host has the config.", domu, from, path, to));
             }
         }
     }
