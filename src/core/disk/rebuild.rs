@@ -5,7 +5,8 @@ use super::domus;
 use super::edit::FileChange;
 use super::job::{DiskJob, DiskStep, DiskWork, NextStep};
 use super::new_replica::{
-    await_resync, check_source, conf_has_changed, connect_tasks, has_final_conf, volume_tasks,
+    await_resync, change_to_copy, check_source, conf_has_changed, connect_tasks, has_final_conf,
+    volume_tasks,
 };
 use super::survey::{HostDisks, Survey};
 use crate::core::drbd::Replica;
@@ -179,11 +180,8 @@ pub(super) fn conf_changes(
             None if job.is_new(site) => {}
             Some(layout) if has_final_conf(job, peer) => {
                 if changes.is_empty() && target.any_layout(resource).is_none() {
-                    let text = peer.file(&layout.file);
-                    let definition = text
-                        .definition_of(resource)
-                        .ok_or_else(|| conf_has_changed(job, peer))?;
-                    changes.push((host.clone(), target.change_to_define(resource, definition)?));
+                    let change = change_to_copy(job, &peer.file(&layout.file), target)?;
+                    changes.push((host.clone(), change));
                 }
             }
             _ => return Err(conf_has_changed(job, peer)),
