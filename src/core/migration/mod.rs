@@ -33,9 +33,7 @@ pub(crate) mod testing;
 
 use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, HostName, ResourceName};
-use crate::core::report::xen::{Toolstack, is_older_xen};
 use crate::core::snapshot::DomuSnapshot;
-use crate::core::storage::Promoter;
 use crate::core::stored::state_file::{MigrationState, Moment, StateEntry};
 use crate::msg;
 
@@ -91,9 +89,6 @@ pub struct Migration {
     pub has_reconnected_thirds: bool,
     /// The suspended domain was resumed, which is tried only once.
     pub has_tried_resume: bool,
-    /// The source still had its suspended domain when recovery began. So the domU has written
-    /// nothing there since the target took it over.
-    pub was_suspended: bool,
     /// The cleanup has waited long enough for a receiver on the target to end by itself.
     pub has_waited_for_receiver: bool,
 }
@@ -116,7 +111,6 @@ impl Migration {
             resources_tried_to_connect: vec![],
             has_reconnected_thirds: false,
             has_tried_resume: false,
-            was_suspended: false,
             has_waited_for_receiver: false,
         }
     }
@@ -222,22 +216,4 @@ pub(crate) fn describe_unfinished(entry: &StateEntry) -> Message {
     } else {
         msg!("cleanup pending after its migration ({})", entry.host)
     }
-}
-
-/// Whether the target promotes a resource before the domU has stopped on the source. If the link is
-/// cut in between, the domU goes on there without the last writes on the source. The decisions
-/// after a migration ask this. `here` is the source, and `there` the target.
-///
-/// Usually the target promotes only afterwards, and DRBD refuses that without a connection. A
-/// hotplug script promotes when the disks are attached, and DRBD 9 when the device is opened. A
-/// disk that has neither is promoted by migrate2, when the memory is complete.
-///
-/// There are two exceptions: `xend` does not use migrate2, and before Xen 4.6 migrate2 cannot find
-/// the end of the memory stream.
-fn is_promoted_early(here: &DomuSnapshot, there: &DomuSnapshot, resource: &ResourceName) -> bool {
-    let needs_migrate2 = || {
-        let mut disks = there.disks.iter();
-        disks.any(|d| d.resource.as_ref() == Some(resource) && d.promoter == Promoter::Nobody)
-    };
-    here.toolstack == Toolstack::Xm || (is_older_xen(&here.xen_version, "4.6") && needs_migrate2())
 }

@@ -17,7 +17,7 @@ use crate::core::report::advice::Advice;
 use crate::core::report::exit::CommandResult;
 use crate::core::report::message::Message;
 use crate::core::report::names::{join, unique};
-use crate::core::snapshot::{DomainNameKind, DomuSnapshot};
+use crate::core::snapshot::DomuSnapshot;
 use crate::core::stored::state_file::Moment;
 use crate::host::peers::roles;
 use crate::migration::placement;
@@ -240,11 +240,6 @@ impl SettleLoop<'_, '_> {
         // A receiver that is left on the target gets this long to end by itself. After that, the
         // decision is to stop it.
         self.migration.has_waited_for_receiver = waited >= STARTUP_LIMIT;
-        // A suspended domain proves that the domU has written nothing here since the handover.
-        // That is remembered, because a step may destroy the domain.
-        let migrated_away = here.domain_named(DomainNameKind::MigratedAway);
-        self.migration.was_suspended |=
-            migrated_away.is_some_and(|snapshot| snapshot.domain.state.is_suspended());
         self.migration.now = Moment::from(self.session.context.system.now());
         let settlement = decide(here, there, &self.migration);
         if !self.is_placement_saved

@@ -182,14 +182,17 @@ impl Cleanup<'_> {
         resource.is_some_and(|resource| resource.is_standalone_towards(&self.migration.to))
     }
 
+    /// The cleanup connects a resource only once. If it is StandAlone again, that is a split brain.
+    fn has_tried_to_connect(&self, name: &ResourceName) -> bool {
+        self.migration.resources_tried_to_connect.contains(name)
+    }
+
     /// Whether only a person may connect this resource if it is StandAlone.
     fn needs_person_to_connect(&self, name: &ResourceName) -> bool {
-        // The cleanup connects it only once. If it is StandAlone again, that is a split brain.
-        let was_tried = self.migration.resources_tried_to_connect.contains(name);
         // If the peer's state file does not have the migration any more, the domU may have been
         // started there since.
         let has_peer_forgotten = self.there.is_some_and(|there| there.state_entry.is_none());
-        was_tried || has_peer_forgotten
+        self.has_tried_to_connect(name) || has_peer_forgotten
     }
 }
 

@@ -48,8 +48,8 @@ impl Cleanup<'_> {
 
     /// Reports a resource that stays StandAlone, with advice that is complete by itself.
     pub(super) fn report_split(&mut self, resource: &ResourceSnapshot, there: &DomuSnapshot) {
-        let split =
-            split_brain::split_between_two(resource, self.here, Some(there), Some(self.migration));
+        let was_tried = self.has_tried_to_connect(resource.name());
+        let split = split_brain::split_between_two(resource, self.here, Some(there), was_tried);
         self.report(split.what, split.advice);
     }
 

@@ -114,8 +114,9 @@ impl<'a> Cleanup<'a> {
     /// Whether the state entry of either end lists the resource, or the cleanup has tried to
     /// connect it. After that attempt the entries may lack it, because its options were restored.
     fn is_of_this_migration(&self, name: &ResourceName, there: &DomuSnapshot) -> bool {
-        let was_tried = self.migration.resources_tried_to_connect.contains(name);
-        was_tried || self.here.has_to_restore(name) || there.has_to_restore(name)
+        self.has_tried_to_connect(name)
+            || self.here.has_to_restore(name)
+            || there.has_to_restore(name)
     }
 
     /// Whether the two hosts may connect, in the roles that they have after the steps so far.

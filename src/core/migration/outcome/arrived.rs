@@ -3,11 +3,13 @@
 
 use super::{BothHosts, Outcome, Settlement};
 use crate::core::migration::by_hand::{advice_to_choose_disk, advice_to_destroy_if};
-use crate::core::migration::{Transfer, arrival, is_promoted_early, split_brain};
+use crate::core::migration::{Transfer, arrival, split_brain};
 use crate::core::replication::connect::{ConnectIntent, LinkEnd, may_connect};
 use crate::core::report::advice::Advice;
 use crate::core::report::message::Message;
 use crate::core::report::names::{ResourceName, join};
+use crate::core::report::xen::{Toolstack, is_older_xen};
+use crate::core::storage::Promoter;
 use crate::msg;
 
 impl BothHosts<'_> {
@@ -46,11 +48,8 @@ impl BothHosts<'_> {
         Settlement::new(outcome, advice)
     }
 
-    /// The resources whose last writes the target may lack.
-    ///
-    /// With xend, and in some cases with an old `xl`, the target promotes a resource while the
-    /// guest still runs on the source. If the link is cut after that, the guest's last writes do
-    /// not reach the target. So such a resource is suspect while it is not connected.
+    /// The resources whose last writes the target may lack. If the link is cut after an early
+    /// promotion, they do not reach it. So such a resource is suspect while it is not connected.
     fn resources_that_may_lack_writes(&self) -> Vec<&ResourceName> {
         let (here, there) = (self.here, self.there);
         here.replicas
@@ -58,9 +57,25 @@ impl BothHosts<'_> {
             .filter(|resource| !resource.is_connected_to(&there.host))
             .map(|resource| resource.name())
             .filter(|name| arrival::may_have_disk_on(there, name))
-            .filter(|name| is_promoted_early(here, there, name))
+            .filter(|name| self.is_promoted_early(name))
             .filter(|name| !self.will_cleanup_connect(name))
             .collect()
+    }
+
+    /// Whether the target promotes a resource while the guest still runs on the source.
+    ///
+    /// Usually the target promotes only afterwards, and DRBD refuses that without a connection. A
+    /// hotplug script promotes when the disks are attached, and DRBD 9 when the device is opened. A
+    /// disk that has neither is promoted by migrate2, when the memory is complete.
+    ///
+    /// There are two exceptions: `xend` does not use migrate2, and before Xen 4.6 migrate2 cannot
+    /// find the end of the memory stream.
+    fn is_promoted_early(&self, name: &ResourceName) -> bool {
+        let (here, mut disks) = (self.here, self.there.disks.iter());
+        let needs_migrate2 =
+            disks.any(|d| d.resource.as_ref() == Some(name) && d.promoter == Promoter::Nobody);
+        here.toolstack == Toolstack::Xm
+            || (is_older_xen(&here.xen_version, "4.6") && needs_migrate2)
     }
 
     /// Whether `cleanup` is still going to try to connect this resource, which is then not suspect

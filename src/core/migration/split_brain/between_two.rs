@@ -10,10 +10,8 @@
 
 use super::commands::{advice_to_connect, advice_to_discard_here, link_ends, other_end};
 use super::{ResourceProblem, as_shared_split, inspected_ends};
-use crate::core::drbd::DrbdVersion;
 use crate::core::fleet::{DiskOnHost, DomuOnHost, is_useless_migration_domain};
 use crate::core::migration::by_hand::{advice_to_unpause_if_kept, recover_afterwards};
-use crate::core::migration::{Migration, is_promoted_early};
 use crate::core::replication::connect::{
     ConnectIntent, ConnectRefusal, guard_connect_advice, may_connect,
 };
@@ -25,12 +23,12 @@ use crate::core::snapshot::{DomainNameKind, DomuSnapshot, ResourceSnapshot};
 use crate::msg;
 
 /// The problem and the advice for a resource that is StandAlone on one of the two ends. `resource`
-/// is its replica on `here`. `migration` goes from `here` to `there`, if one is being cleaned up.
+/// is its replica on `here`. `is_known_split_brain`: a plain connect has been tried in vain.
 pub(crate) fn split_between_two(
     resource: &ResourceSnapshot,
     here: &DomuSnapshot,
     there: Option<&DomuSnapshot>,
-    migration: Option<&Migration>,
+    is_known_split_brain: bool,
 ) -> ResourceProblem {
     let name = resource.name();
     let ends = inspected_ends(here, there);
@@ -44,9 +42,7 @@ pub(crate) fn split_between_two(
         here,
         there,
         ends,
-        migration,
-        is_known_split_brain: migration
-            .is_some_and(|migration| migration.resources_tried_to_connect.contains(name)),
+        is_known_split_brain,
         connect_refusal: may_connect(&local_end, &peer_end, ConnectIntent::KeepBothSides).err(),
     };
     let mut advice = split.advice_to_resolve();
@@ -75,10 +71,7 @@ struct SplitOfTwo<'a> {
     /// `here`, and `there` if it was inspected.
     ends: Vec<&'a DomuSnapshot>,
 
-    /// The migration from `here` to `there`, if one is being cleaned up.
-    migration: Option<&'a Migration>,
-    /// The cleanup of that migration has tried a plain connect, and the resource is StandAlone
-    /// again.
+    /// The cleanup of a migration has tried a plain connect, and the resource is StandAlone again.
     is_known_split_brain: bool,
     /// Why a plain connect is unsafe: DRBD could overwrite one end by itself, because of an
     /// `after-sb` policy or because that end has no quorum. `None`: it is safe.
@@ -129,16 +122,17 @@ impl<'a> SplitOfTwo<'a> {
             return self.advice_without_other_end();
         };
         let mut choices = [(self.here, there), (there, self.here)].into_iter();
-        let lossless = choices
-            .find_map(|(loser, keeper)| Some((loser, self.why_nothing_is_lost(loser, keeper)?)));
-        if let Some((loser, why)) = lossless {
+        if let Some((loser, _)) = choices.find(|(end, other)| loses_nothing(name, end, other)) {
             // Without a quorum of its own, a plain connect could overwrite the keeper.
             let refusal = self.connect_refusal.as_ref();
             let mut advice = match refusal.filter(|refusal| !refusal.is_by_policy()) {
                 Some(_) => Vec::new(),
                 None => self.plain_connect(),
             };
-            advice.push(Advice::Do(why));
+            advice.push(Advice::Do(msg!(
+                "No data will be lost: {} has written nothing since the two were last equal.",
+                loser.host
+            )));
             advice.extend(self.advice_to_discard(&[loser]));
             return unique(advice);
         }
@@ -154,41 +148,6 @@ impl<'a> SplitOfTwo<'a> {
         }
         let advice = advice_to_connect(self.name, &self.ends);
         guard_connect_advice(advice, self.connect_refusal.as_ref())
-    }
-
-    /// A sentence that says why `loser` loses nothing when it gets the data of `keeper`, if that is
-    /// so. A host that has the domU would lose its domain.
-    fn why_nothing_is_lost(&self, loser: &DomuSnapshot, keeper: &DomuSnapshot) -> Option<Message> {
-        if has_live_domain(loser) || loser.host == keeper.host {
-            None
-        } else if loser.host == self.here.host && self.is_source_without_changes() {
-            Some(msg!(
-                "No data will be lost: {} was suspended on {} all the time.",
-                loser.domu,
-                loser.host
-            ))
-        } else if has_written_nothing(self.name, loser, keeper) {
-            Some(msg!(
-                "No data will be lost: {} has written nothing since the two were last equal.",
-                loser.host
-            ))
-        } else {
-            None
-        }
-    }
-
-    /// Whether the course of the migration shows that its source, `here`, has no changes of its
-    /// own. The domU has gone on at the target with all writes, and has stayed suspended on the
-    /// source ever since.
-    fn is_source_without_changes(&self) -> bool {
-        let (Some(migration), Some(there)) = (self.migration, self.there) else {
-            return false;
-        };
-        let stayed_suspended = migration.was_suspended && !migration.has_tried_resume;
-        self.is_known_split_brain
-            && has_live_domain(there)
-            && stayed_suspended
-            && target_had_all_writes(self.name, self.here, there)
     }
 
     /// The advice for two ends that may both have changes, so that the operator has to choose.
@@ -296,10 +255,13 @@ fn has_unrelated_data(name: &ResourceName, one: &DomuSnapshot, other: &DomuSnaps
     replicas.is_some_and(|(one, other)| one.replica.is_unrelated_to(&other.replica))
 }
 
-/// Whether `end` has written nothing alone, and the disk of `other` is UpToDate.
-fn has_written_nothing(name: &ResourceName, end: &DomuSnapshot, other: &DomuSnapshot) -> bool {
+/// Whether `end` has written nothing alone, and can get the UpToDate data of `other`. A host that has
+/// the domU would lose its domain.
+fn loses_nothing(name: &ResourceName, end: &DomuSnapshot, other: &DomuSnapshot) -> bool {
     let is_up_to_date = |resource: &ResourceSnapshot| resource.replica.is_up_to_date();
-    other.replica(name).is_some_and(is_up_to_date)
+    end.host != other.host
+        && !has_live_domain(end)
+        && other.replica(name).is_some_and(is_up_to_date)
         && kib_written_alone(end, name, &other.host) == Some(0)
         && !has_unrelated_data(name, end, other)
 }
@@ -325,15 +287,6 @@ fn describe_writes_of_both(
 /// How many KiB a host has written without `peer`.
 fn kib_written_alone(end: &DomuSnapshot, name: &ResourceName, peer: &HostName) -> Option<u64> {
     end.replica(name)?.kib_written_without(peer)
-}
-
-/// Whether the target of a migration, `there`, had all writes of the source when the domU went on.
-///
-/// Usually DRBD ensures that, because it refuses to promote the target without a connection. That
-/// does not help if the target was promoted while the domU still ran on the source. Nor does it
-/// hold with DRBD 8.3, where a migration cannot set the fencing that causes the refusal.
-fn target_had_all_writes(name: &ResourceName, here: &DomuSnapshot, there: &DomuSnapshot) -> bool {
-    !is_promoted_early(here, there, name) && here.drbd_version != Some(DrbdVersion::V83)
 }
 
 /// Whether `end` has a domain that a migration has left behind, and that has written nothing.

@@ -95,8 +95,8 @@ fn own_resource_problem(
     if let Some(shared) = as_shared_split(name, &inspected_ends(here, there)) {
         return Some(shared);
     }
-    let no_migration = None;
-    let between_ends = || split_between_two(resource, here, there, no_migration);
+    let is_known_split_brain = false;
+    let between_ends = || split_between_two(resource, here, there, is_known_split_brain);
     match (there, &resource.replica.peers[..]) {
         (Some(there), _) if is_either_standalone(name, here, there) => Some(between_ends()),
         (Some(there), _) => disconnected_third_problem(name, here, there),

@@ -2,7 +2,6 @@
 
 use super::*;
 use crate::core::drbd::{ConfiguredPeer, Disk, Role};
-use crate::core::migration::Migration;
 use crate::core::migration::testing::*;
 use crate::core::report::message::ToMessage;
 use crate::core::report::xen::Toolstack;
@@ -128,30 +127,6 @@ fn what_an_unreachable_peer_has_is_discarded_there() {
 }
 
 #[test]
-fn what_was_suspended_all_the_time_has_no_changes() {
-    let (mut here, mut there) = two();
-    std::mem::swap(&mut here.domains, &mut there.domains);
-    let recovered = Migration {
-        resources_tried_to_connect: vec!["r0".parse().unwrap()],
-        was_suspended: true,
-        ..migration()
-    };
-    let printed = |here: &DomuSnapshot, migration: &Migration| {
-        let split = split_between_two(&here.replicas[0], here, Some(&there), Some(migration));
-        lines(&split)
-    };
-    let fix = "No data will be lost: web was suspended on dom0-a all the time.".to_string();
-    assert!(printed(&here, &recovered).contains(&fix));
-    let unknown = Migration {
-        was_suspended: false,
-        ..recovered.clone()
-    };
-    assert!(!printed(&here, &unknown).contains(&fix));
-    here.toolstack = Toolstack::Xm;
-    assert!(!printed(&here, &recovered).contains(&fix), "promoted early");
-}
-
-#[test]
 fn a_host_that_has_written_nothing_can_take_the_data_of_the_other() {
     let printed = |written: u64, disk: Disk| {
         let (mut here, mut there) = two();
@@ -211,6 +186,6 @@ fn the_cleanup_treats_a_resource_below_other_guests_as_shared() {
     there.guests_while_disconnected = [(name.clone(), vec![])].into();
     let shared = as_shared_split(&name, &[&here, &there]);
     assert_eq!(disconnected_third_problem(&name, &here, &there), shared);
-    let between = split_between_two(&here.replicas[0], &here, Some(&there), None);
+    let between = split_between_two(&here.replicas[0], &here, Some(&there), false);
     assert_eq!(Some(between), shared);
 }
