@@ -42,7 +42,7 @@ pub(crate) fn targets_and_options(
 ) -> Result<(Vec<HostName>, CheckedOptions), Objection> {
     let system = context.system;
     let mut route =
-        find(system, here, domu).ok_or_else(|| no_entry_objection(context, here, domu))?;
+        find(system, here, domu).ok_or_else(|| no_route_objection(context, here, domu))?;
     let options = route
         .options(here.toolstack, context.migrate_flags.transfer())
         .map_err(|bad| {
@@ -57,30 +57,13 @@ pub(crate) fn targets_and_options(
     Ok((route.hosts, options))
 }
 
-/// The objection for a domU without a route: it belongs to another host, or its table entry is
-/// faulty or missing.
-fn no_entry_objection(context: Context<'_>, here: &HostState, domu: &DomuName) -> Objection {
-    // If the domU is on another host, the advice is to type the command there, not to add an entry.
-    // An objection has room for one piece of advice, so it gets the last of the note.
-    if !here.has_domain(domu)
-        && here.table.faulty_line(domu).is_none()
-        && let Some(mut note) = fleet::redirect_to_right_host(context, domu).map(|it| it.to_note())
-        && let Some(advice) = note.advice.pop()
-    {
-        return Objection::new(Check::Domu, note.what, advice);
-    }
-    let path = migrate_tab::PATH;
-    let (what, advice) = match here.table.faulty_line(domu) {
-        Some(line) => (
-            msg!("the entry of {} has an error ({}:{})", domu, path, line),
-            OwnCommand::Check.as_see(),
-        ),
-        None => (
-            msg!("{} has no entry in {}", domu, path),
-            migrate::advice_to_add_entry(context.system, here, domu),
-        ),
-    };
-    Objection::new(Check::Domu, what, advice)
+/// The objection for a domU without a route, which is what `migrate` says of that domU alone. An
+/// objection has room for one piece of advice.
+fn no_route_objection(context: Context<'_>, here: &HostState, domu: &DomuName) -> Objection {
+    let note = migrate::no_route_failure(context, here, domu).finding.note;
+    let advice = note.advice.into_iter().next();
+    let advice = advice.unwrap_or_else(|| OwnCommand::Check.as_see());
+    Objection::new(Check::Domu, note.what, advice)
 }
 
 /// The objection to a target `to` that is not among the `hosts` of the domU's route. Its advice

@@ -8,7 +8,7 @@
 
 mod no_route;
 
-pub(crate) use no_route::{advice_to_add_entry, no_entry_failure};
+pub(crate) use no_route::{no_entry_failure, no_route_failure};
 
 use crate::core::batch::planner::{PlanRules, Planner};
 use crate::core::batch::{BlockedDomu, Drawbacks, PlannedMigration, emptied_target_warning};
@@ -33,7 +33,6 @@ use crate::migration::session::{BothSnapshots, Session};
 use crate::migration::{checks, events, placement, send};
 use crate::msg;
 use crate::system::To;
-use no_route::no_route_failure;
 
 /// Migrates the domU to `to`, or else to the first host of its route that accepts it.
 pub(crate) fn run(context: Context<'_>, domu: &DomuName, to: Option<&HostName>) -> CommandResult {

@@ -18,7 +18,7 @@ use crate::msg;
 use crate::system::System;
 
 /// The failure for a domU that has no route, with the most specific reason that can be found.
-pub(super) fn no_route_failure(
+pub(crate) fn no_route_failure(
     context: Context<'_>,
     host_state: &HostState,
     domu: &DomuName,
@@ -83,11 +83,7 @@ pub(crate) fn no_entry_failure(
 }
 
 /// How to get an entry for the domU. `init` writes one only for a domU that runs here.
-pub(crate) fn advice_to_add_entry(
-    system: &dyn System,
-    host_state: &HostState,
-    domu: &DomuName,
-) -> Advice {
+fn advice_to_add_entry(system: &dyn System, host_state: &HostState, domu: &DomuName) -> Advice {
     if host_state.has_domain(domu) {
         return OwnCommand::InitWrite.as_fix_if(msg!("its home is here"));
     }
