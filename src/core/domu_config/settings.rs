@@ -68,12 +68,6 @@ impl Settings {
         self.0.get("type").map(String::as_str)
     }
 
-    /// Whether a disk of an `xl` config has this target, which is the first field of its value.
-    pub(crate) fn has_disk(&self, target: &str) -> bool {
-        let mut disks = self.0.iter().filter(|(key, _)| key.starts_with("disk "));
-        disks.any(|(_, value)| value.split(',').next() == Some(target))
-    }
-
     /// Whether a network card is on this bridge, or may be because it names none.
     pub(crate) fn may_use_bridge(&self, bridge: &str) -> bool {
         // The second word of a key is the number of its card. An `xm` config has only the key `vif`

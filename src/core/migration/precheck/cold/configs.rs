@@ -121,13 +121,13 @@ fn shared_identity(disk: &DiskSnapshot) -> Option<&str> {
 /// does not let it write to. `host` is the source or the target. Each disk is named as a message
 /// shows it: a shared one by its path, any other by its resource.
 fn disks_missing_in_config(source: &DomuSnapshot, host: &DomuSnapshot) -> Vec<String> {
-    let disks = config_disks(host);
+    let disks = config_disks(host).unwrap_or_default();
     let mut missing = Vec::new();
     for used in &source.disks {
         match used.kind() {
             DiskKind::OwnResource(resource) => {
                 // Several disks may be volumes of one resource, which is named only once.
-                if let Some(name) = name_if_resource_is_missing(used, resource, disks, host)
+                if let Some(name) = name_if_resource_is_missing(used, resource, disks)
                     && !missing.contains(&name)
                 {
                     missing.push(name);
@@ -139,7 +139,7 @@ fn disks_missing_in_config(source: &DomuSnapshot, host: &DomuSnapshot) -> Vec<St
                     has_enough_access(disk, used)
                         && (disk.target == used.target || disk.stack == used.stack)
                 };
-                if !disks.is_some_and(|disks| disks.iter().any(is_same)) {
+                if !disks.iter().any(is_same) {
                     missing.push(used.target.clone());
                 }
             }
@@ -149,21 +149,13 @@ fn disks_missing_in_config(source: &DomuSnapshot, host: &DomuSnapshot) -> Vec<St
     missing
 }
 
-/// How a message names the `resource` of the disk `used`, if the config on `host` lacks it or has
-/// it only for reading. `disks` are those of that config, if they were reported.
+/// How a message names the `resource` of the disk `used`, if the `disks` of a config lack it or
+/// have it only for reading.
 fn name_if_resource_is_missing(
     used: &DiskSnapshot,
     resource: &ResourceName,
-    disks: Option<&[DiskSnapshot]>,
-    host: &DomuSnapshot,
+    disks: &[DiskSnapshot],
 ) -> Option<String> {
-    let Some(disks) = disks else {
-        // The config's settings have the disk's path.
-        let config = host.config.found();
-        let settings = config.and_then(|config| config.settings.as_ref());
-        let has_path = settings.is_some_and(|settings| settings.has_disk(&used.target));
-        return (!has_path).then(|| resource.to_string());
-    };
     let usable = disks.iter().filter(|disk| has_enough_access(disk, used));
     if own_resources_of(usable).contains(&resource) {
         None
