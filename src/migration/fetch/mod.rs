@@ -15,7 +15,6 @@ mod request;
 use crate::core::fleet::{Domu, Problem};
 use crate::core::migration::{Migration, arrival};
 use crate::core::report::advice::Advice;
-use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::report::xen::Toolstack;
 use crate::core::snapshot::DomuSnapshot;
@@ -209,10 +208,5 @@ fn handle_no_arrival(
             return Err(Failure::new(Exit::Undecided, text).with_advice(later));
         }
     };
-    let advice = if is_peer_unchanged {
-        Advice::See(format!("{} --dry-run", OwnCommand::Reverse(domu)))
-    } else {
-        Advice::recover(domu)
-    };
-    Err(Failure::new(exit, text).with_advice(advice))
+    Err(Failure::new(exit, text).with_advice(Advice::recover(domu)))
 }

@@ -153,13 +153,8 @@ pub(crate) fn not_running_failure(here: &DomuSnapshot, there: &DomuSnapshot) -> 
             .advice_to_bring_here(OwnCommand::Start(domu).as_fix())
             .as_seen_from(us),
         // This host has only forwarded the domU, and is not its home, so starting it here is a
-        // failover. No host is dead. The reason is printed as it is, hence its quotes.
-        Some(_) => OwnCommand::Failover {
-            domu,
-            dead: &[],
-            reason: Some("'stopped on both hosts'"),
-        }
-        .as_fix(),
+        // failover.
+        Some(_) => Advice::failover_after_end_on(host, domu),
         // The state file does not have it on another host, so the usual advice holds.
         None => here.how_to_start().as_seen_from(us),
     })

@@ -142,15 +142,8 @@ fn connection_problem(
         .iter()
         .find(|v| !v.client && v.disk != Disk::UpToDate)?;
     let what = msg!("{}/{} is {} on {}", name, v.number, v.disk, peer_name);
-    Some((what, advice_for_bad_disk(&v.disk)))
-}
-
-/// Only the other hosts show why a connected disk stays Outdated.
-fn advice_for_bad_disk(disk: &Disk) -> Advice {
-    match disk {
-        Disk::Outdated => OwnCommand::StatusOfFleet.as_see(),
-        _ => Advice::Do(msg!("Restore that disk.")),
-    }
+    // Only the other hosts show why a connected disk stays in that state.
+    Some((what, OwnCommand::StatusOfFleet.as_see()))
 }
 
 /// The problem of a replica on which DRBD does not serve the guest.
@@ -199,7 +192,7 @@ fn own_disk_problem(resource: &ResourceSnapshot, host: &HostName) -> Option<Disk
             host
         )),
         Disk::Diskless | Disk::Failed => Advice::attach_disk(name).on(host),
-        _ => advice_for_bad_disk(&volume.disk),
+        _ => OwnCommand::StatusOfFleet.as_see(),
     };
     let what = msg!("{}/{} is {} on {}", name, volume.number, volume.disk, host);
     Some((what, advice))
