@@ -37,7 +37,7 @@ pub struct PlacementRequest {
     pub from: HostName,
     /// The memory that is copied, in MiB.
     pub copied_mib: u64,
-    /// The domU gets only the memory that the others leave.
+    /// The domU gets only the memory that the others leave, including the earlier ones of its kind.
     pub has_low_priority: bool,
     /// The hosts that it may migrate to, in the order of its entry.
     pub target_options: Vec<TargetOption>,
@@ -140,9 +140,9 @@ impl PlacementRequest {
     }
 
     /// One that cannot arrive anywhere in time must not take the memory of one that can.
-    fn comes_last(&self) -> bool {
+    fn is_late_everywhere(&self) -> bool {
         let is_late = |index: usize| self.target_options[index].drawbacks.is_too_slow;
-        self.has_low_priority || self.usable_options().into_iter().all(is_late)
+        self.usable_options().into_iter().all(is_late)
     }
 }
 
@@ -234,7 +234,8 @@ fn choose_options(requests: &[PlacementRequest], targets: &[Target]) -> Vec<Opti
     let mut ordered = Vec::from_iter(requests.iter().enumerate());
     ordered.sort_by_cached_key(|(_, request)| {
         let difficulty = packing::hardest_first(&request.memory_demand());
-        (request.comes_last(), difficulty)
+        let rank = (!request.has_low_priority).then(|| (request.is_late_everywhere(), difficulty));
+        (request.has_low_priority, rank)
     });
     let demands = Vec::from_iter(ordered.iter().map(|(_, request)| request.memory_demand()));
     let free: Vec<u64> = targets
@@ -407,6 +408,16 @@ mod tests {
             a.rejected_hosts[0].1.english(),
             "1000 MiB are free on beta, 600 of them for others"
         );
+    }
+
+    #[test]
+    fn a_larger_domu_of_low_priority_does_not_displace_an_earlier_one() {
+        let mut requests = [request("a", 300, &["beta"]), request("b", 900, &["beta"])];
+        for request in &mut requests {
+            request.has_low_priority = true;
+        }
+        let plan = BatchPlan::make(&requests, &[target("beta", 1000)]);
+        assert_eq!(moves(&plan), ["a beta"]);
     }
 
     #[test]
