@@ -1,7 +1,6 @@
 //! `rebalance --dry-run`: foresees whether the domUs that are away could migrate home.
 //!
-//! Each migration is first checked by itself. Those that pass are then planned together, as for
-//! `migrate ALL`, because a home needs enough memory for all of its domUs.
+//! The migrations are checked in their order, each with the memory that the earlier ones leave.
 
 use crate::core::batch::planner::Planner;
 use crate::core::batch::{BlockedDomu, TargetOption};
@@ -25,9 +24,7 @@ pub(super) struct Visitor {
     pub home: HostName,
 }
 
-/// Prints what speaks against migrating these domUs home. Returns the exit codes of all checks,
-/// which the caller combines into one. A domU that passes by itself and is blocked in the common
-/// plan adds two codes, one for each check.
+/// Prints what speaks against migrating these domUs home, and returns an exit code for each.
 pub(super) fn check_migrations_home(
     context: Context<'_>,
     us: &HostName,
@@ -50,10 +47,10 @@ pub(super) fn check_migrations_home(
         }
     }
 
-    // Check each migration by itself, in their order. A host can have visitors while its own domUs
-    // are away. The visitors leave first, so their memory is free for the domUs that come home.
+    // A host can have visitors while its own domUs are away. The visitors leave first, so their
+    // memory is free for the domUs that come home.
     for (visitor, source, home) in inspected {
-        match planner.add_if_possible_alone(&source, vec![home]) {
+        match planner.add_if_it_fits(&source, vec![home]) {
             Ok(()) => {
                 exits.push(Exit::Done);
                 planner.count_memory_as_freed(&source);
@@ -62,16 +59,6 @@ pub(super) fn check_migrations_home(
                 print_objections(context, us, visitor, &blocked);
                 exits.push(Exit::Refused);
             }
-        }
-    }
-
-    // Plan them together.
-    let plan = planner.plan();
-    for visitor in visitors {
-        let all_blocked = plan.blocked_domus.iter();
-        for blocked in all_blocked.filter(|blocked| blocked.domu == visitor.domu) {
-            print_objections(context, us, visitor, blocked);
-            exits.push(Exit::Refused);
         }
     }
     exits
