@@ -1,9 +1,8 @@
 //! Connects the replicas that took no part in an interrupted migration (DRBD 9).
 //!
-//! A migration sets `allow-two-primaries` on its two hosts, and DRBD passes that on to the third
-//! replicas. If one of the two hosts then reboots, it has the options of drbd.conf again. They
-//! differ from those of a third replica, so DRBD refuses that connection on both sides. `recover`
-//! therefore restores the options on the third host, and connects it again.
+//! A third replica goes StandAlone if it connects while both hosts of the migration are Primary. So
+//! it does if it has kept `allow-two-primaries` from them, which happens if drbd.conf does not tell
+//! which connection leads to the partner. `recover` restores its options, and connects it again.
 
 use crate::core::action::{Action, Step};
 use crate::core::drbd::links::DrbdLink;
