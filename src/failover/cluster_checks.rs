@@ -5,7 +5,7 @@
 
 use crate::core::cluster::status::{ClusterStatus, NodeState};
 use crate::core::cluster::unattended::DisksWithoutPeers;
-use crate::core::failover::{FailoverPlan, FailoverRefusal};
+use crate::core::failover::{FailoverPlan, needs_consent};
 use crate::core::fleet::Fleet;
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;
@@ -166,14 +166,14 @@ pub(super) fn check_start(
     drbd: &DrbdState,
     snapshot: &DomuSnapshot,
     plan: &mut FailoverPlan,
-) -> Result<Option<Message>, FailoverRefusal> {
+) -> Result<Option<Message>, Note> {
     // This host may have been fenced itself, and a third replica could start the domU too.
     let standbys = before_joining::connected_hosts(drbd, &Vec::from_iter(snapshot.resources()));
     if !standbys.is_empty()
         && let Some(host) = before_joining::end_own_fence(system, &snapshot.host, &standbys)
     {
         let see = OwnCommand::Ping(host.as_str()).as_see();
-        return Err(Note::new(DiskDoubt::FenceMayStand(host).describe(), [see]).into());
+        return Err(Note::new(DiskDoubt::FenceMayStand(host).describe(), [see]));
     }
 
     let resources = &plan.dead_peer_resources;
@@ -182,7 +182,7 @@ pub(super) fn check_start(
         && !resources.is_empty()
         && let Some(note) = heard_by_cluster(system, &plan.dead_hosts)
     {
-        return Err(note.into());
+        return Err(note);
     }
     let mut shared = snapshot.shared_replicas.iter();
     let disks = DisksWithoutPeers {
@@ -200,7 +200,7 @@ pub(super) fn check_start(
             plan.needs_consent_for.push(why.clone());
             Ok(Some(msg!("WARNING: {}.", why)))
         }
-        ClusterVerdict::NeedsPerson(why) => Err(FailoverRefusal::NeedsConsent(why)),
+        ClusterVerdict::NeedsPerson(why) => Err(needs_consent(domu, &job.dead, why)),
     }
 }
 

@@ -3,14 +3,14 @@
 
 use super::{cluster_checks, silence};
 use crate::core::failover::{
-    self, FailoverDecision, FailoverFacts, FailoverPlan, FailoverRefusal, LocalFacts,
+    self, FailoverDecision, FailoverFacts, FailoverPlan, LocalFacts, refusal,
 };
 use crate::core::fleet::{DiskOnHost, Domu, Fleet};
 use crate::core::inventory::InventoryScope;
 use crate::core::login::key_lines::KeyRights;
 use crate::core::report::advice::Note;
 use crate::core::report::command::OwnCommand;
-use crate::core::report::exit::CommandResult;
+use crate::core::report::exit::{CommandResult, Exit, Failure};
 use crate::core::report::message::Message;
 use crate::core::report::names::HostName;
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
@@ -129,7 +129,6 @@ pub(super) fn check_failover<'a>(
     let boot_state = autostart_files::boot_state(system, context.console);
     let mut gate = procedure::check(wanted, &boot_state, inquiry)?;
     let snapshot = gate.snapshot(system);
-    let refused = |refusal: FailoverRefusal| refusal.failure(&planned.domu, &job.dead);
     let mut fleet = ask_hosts(context, &gate, &snapshot, job)?;
     // The answers may have told of old data, which the gate has to judge.
     let known = gate.host_state.left_behind(system);
@@ -140,10 +139,10 @@ pub(super) fn check_failover<'a>(
         inquiry.host_state = &host_state;
         gate = procedure::check(wanted, &boot_state, inquiry)?;
     }
-    let mut plan = make_plan(system, &gate, &mut fleet, job).map_err(refused)?;
+    let mut plan = make_plan(system, &gate, &mut fleet, job)?;
     let drbd = &gate.host_state.drbd;
-    let cluster_warning =
-        cluster_checks::check_start(system, job, drbd, &snapshot, &mut plan).map_err(refused)?;
+    let cluster_warning = cluster_checks::check_start(system, job, drbd, &snapshot, &mut plan)
+        .map_err(|why| refusal(&planned.domu, why))?;
     let mut checked = CheckedFailover {
         gate,
         snapshot,
@@ -184,8 +183,9 @@ fn make_plan(
     gate: &StartCheck<'_>,
     fleet: &mut Fleet,
     job: &Job,
-) -> Result<FailoverPlan, FailoverRefusal> {
-    let local = local_facts(system, gate, job);
+) -> CommandResult<FailoverPlan> {
+    let (domu, local) = (&gate.wanted.planned.domu, local_facts(system, gate, job));
+    let refused = |why| refusal(domu, why);
     fleet.take_for_probed(&job.silent);
     add_blank_hosts_left_behind(system, gate, fleet);
     // The decision may first ask for witnesses, and is then made again with their answers. The loop
@@ -196,18 +196,25 @@ fn make_plan(
         silence::share_responses(system, fleet, &job.dead);
         let decision = failover::decide(&FailoverFacts {
             fleet,
-            domu: &fleet.domu(&gate.wanted.planned.domu),
+            domu: &fleet.domu(domu),
             local: &local,
             named_dead: &job.dead,
         });
-        match decision? {
+        match decision.map_err(refused)? {
             FailoverDecision::Start(plan) => {
                 if !plan.dead_peer_resources.is_empty() && !job.is_unattended() {
-                    check_is_not_retired(system, fleet)?;
+                    check_is_not_retired(system, fleet).map_err(refused)?;
                 }
                 return Ok(plan);
             }
             FailoverDecision::AskWitnesses(dead) => fleet::ask_witnesses(system, fleet, &dead),
+            FailoverDecision::AskForDeadHost => {
+                let what = msg!("which host is dead? Add: --dead HOST");
+                return Err(Failure::new(
+                    Exit::Usage,
+                    msg!("{}\nNo changes made.", what),
+                ));
+            }
         }
     }
 }

@@ -7,7 +7,7 @@ use crate::core::cluster::status::NodeState;
 use crate::core::failover::check_host_is_down;
 use crate::core::fleet::Fleet;
 use crate::core::inventory::Inventory;
-use crate::core::report::advice::Advice;
+use crate::core::report::advice::Note;
 use crate::core::report::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::report::names::{HostName, add_missing, join};
 use crate::failover::cluster_checks;
@@ -153,11 +153,10 @@ fn check_are_down(context: Context<'_>, fleet: &Fleet, dead: &[HostName]) -> Com
     }
     // A host that seems dead from here may only be cut off, so the other hosts have tried it too.
     for host in dead {
-        if let Err(why) = fleet.check_is_supported(host) {
-            let failure = Failure::new(Exit::Refused, msg!("{} is up. No changes made.", host));
-            return Err(failure.with_advice(Advice::Do(why)));
+        if let Err(why) = check_host_is_down(fleet, host) {
+            let text = msg!("{}. No changes made.", why.what);
+            return Err(Failure::of_note(Exit::Refused, Note::new(text, why.advice)));
         }
-        check_host_is_down(fleet, host).map_err(|refusal| refusal.failure_of_all(host))?;
     }
     Ok(())
 }

@@ -14,13 +14,15 @@
 //! [`DeadHosts::check_no_sign_of_life`] looks for such signs from this host, and [`DeadHosts::check_witnesses`] in
 //! what the other hosts can reach.
 
-use super::{FailoverFacts, FailoverRefusal};
+use super::FailoverFacts;
+use super::refusal::{failover_again, not_named_dead};
 use crate::core::drbd::ResourceConfig;
 use crate::core::drbd::links::DrbdLink;
 use crate::core::fleet::{AskedFor, DiskOnHost, Fleet, NoAnswerKind};
 use crate::core::inventory::Reachability;
 use crate::core::replication::absent_host::{NewerData, RunsGuest};
-use crate::core::report::advice::{Advice, Note};
+use crate::core::report::advice::{Advice, Note, retry_if_just_died};
+use crate::core::report::command::OwnCommand;
 use crate::core::report::message::Message;
 use crate::core::report::names::{HostName, ResourceName, add_missing, join};
 use crate::msg;
@@ -75,12 +77,10 @@ impl<'a> DeadHosts<'a> {
 
     /// Refuses if a host that must be dead may be up, by what this host sees. Returns the replicas on
     /// living hosts that have to be outdated first.
-    pub(super) fn check_no_sign_of_life(
-        &self,
-    ) -> Result<Vec<(ResourceName, HostName)>, FailoverRefusal> {
-        let fleet = self.facts.fleet;
+    pub(super) fn check_no_sign_of_life(&self) -> Result<Vec<(ResourceName, HostName)>, Note> {
+        let (fleet, named_dead) = (self.facts.fleet, self.facts.named_dead);
         // A `--dead` that names a live host is refused, even if no disk has to be forced.
-        for host in self.facts.named_dead {
+        for host in named_dead {
             check_no_answer_or_connection(fleet, host)?;
         }
         // If all peers are connected, DRBD itself shows that none of them is Primary.
@@ -96,10 +96,8 @@ impl<'a> DeadHosts<'a> {
         // Every missing host may be running the domU, so each must be declared dead.
         let mut missing = self.missing_hosts.iter();
         if let Some(host) = missing.find(|host| !self.declared_hosts.contains(host)) {
-            return Err(FailoverRefusal::NotNamedDead {
-                host: host.clone(),
-                silent: self.missing_hosts.clone(),
-            });
+            let domu = &self.facts.domu.name;
+            return Err(not_named_dead(domu, named_dead, host, &self.missing_hosts));
         }
         for disk in &self.forced_disks {
             check_lost_peers_have_names(disk)?;
@@ -110,7 +108,7 @@ impl<'a> DeadHosts<'a> {
 
     /// Judges the hosts that answer although DRBD is not connected to them. Returns the replicas that
     /// have to be outdated first.
-    fn check_cut_off_hosts(&self) -> Result<Vec<(ResourceName, HostName)>, FailoverRefusal> {
+    fn check_cut_off_hosts(&self) -> Result<Vec<(ResourceName, HostName)>, Note> {
         let (domu, permit) = (self.facts.domu, self.facts.local.permit.as_ref());
         let mut to_outdate = Vec::new();
         for cut_off in domu.cut_off_hosts(domu.here(), AskedFor::Start) {
@@ -127,11 +125,11 @@ impl<'a> DeadHosts<'a> {
                 continue;
             } else if !verdict.allows_start() || (needs_bid && !may_bid) {
                 let disk_there = cut_off.there.disk(name);
-                let is_up = disk_there.is_some_and(|it| it.replica.is_up());
-                return Err(FailoverRefusal::CutOff {
-                    why: domu.objection_to(&cut_off),
-                    down_on: (!is_up).then(|| host.clone()),
-                });
+                let mut why = domu.objection_to(&cut_off);
+                if !disk_there.is_some_and(|it| it.replica.is_up()) {
+                    why.advice.push(self.facts.again_if_off(host));
+                }
+                return Err(why);
             } else if needs_bid {
                 to_outdate.push((name.clone(), host.clone()));
             }
@@ -141,7 +139,7 @@ impl<'a> DeadHosts<'a> {
 
     /// Refuses if a host that must be dead reacts. One that refuses the connection or the login, or
     /// gives an invalid answer, is up.
-    fn check_none_responds(&self) -> Result<(), FailoverRefusal> {
+    fn check_none_responds(&self) -> Result<(), Note> {
         for (host, no_answer) in self.facts.fleet.unanswered_hosts() {
             // A host that is connected for all forced disks need not be dead: DRBD shows its role.
             let mut disks = self.forced_disks.iter();
@@ -151,10 +149,15 @@ impl<'a> DeadHosts<'a> {
             // is not in its table entry, its state entry or `--dead`.
             let must_be_dead = !is_connected && self.facts.may_have_domu(host);
             if no_answer.may_have_responded() && must_be_dead {
-                return Err(FailoverRefusal::HostMayBeUp(
-                    host.clone(),
-                    no_answer.clone(),
-                ));
+                let what = msg!(
+                    "{} responds, {} may be running there:\n    {}",
+                    host,
+                    self.facts.domu.name,
+                    no_answer.in_one_line()
+                );
+                let ping = OwnCommand::Ping(host.as_str()).as_see();
+                let look = no_answer.advice.clone().unwrap_or(ping);
+                return Err(Note::new(what, [look, self.facts.again_if_off(host)]));
             }
         }
         Ok(())
@@ -163,7 +166,7 @@ impl<'a> DeadHosts<'a> {
     /// Refuses if the peer of a `floating` resource may never have been asked. drbd.conf has only
     /// addresses for such a resource, so the declared names cannot be compared with it. At least
     /// one of them must be a host that exists, or a mistyped name would pass for a dead host.
-    fn check_floating_peer_was_asked(&self, disk: &DiskOnHost<'_>) -> Result<(), FailoverRefusal> {
+    fn check_floating_peer_was_asked(&self, disk: &DiskOnHost<'_>) -> Result<(), Note> {
         let is_floating = disk.configured.is_some_and(ResourceConfig::is_floating);
         let exists = |host: &HostName| is_existing_host(self.facts.fleet, host);
         if is_floating && !self.declared_hosts.iter().any(exists) {
@@ -172,7 +175,7 @@ impl<'a> DeadHosts<'a> {
                 disk.name()
             );
             let advice = msg!("Name it with --dead HOST, by a name that ssh can resolve.");
-            return Err(Note::new(what, [Advice::Do(advice)]).into());
+            return Err(Note::new(what, [Advice::Do(advice)]));
         }
         Ok(())
     }
@@ -189,23 +192,22 @@ impl<'a> DeadHosts<'a> {
     ///
     /// A witness that is up but cannot tell is a reason to refuse, too, unless `--dead` has named
     /// all declared hosts. In that case its doubt is returned as a warning.
-    pub(crate) fn check_witnesses(&self) -> Result<Vec<Message>, FailoverRefusal> {
+    pub(crate) fn check_witnesses(&self) -> Result<Vec<Message>, Note> {
         if self.forced_disks.is_empty() {
             return Ok(Vec::new());
         }
         for host in &self.declared_hosts {
             check_no_witness_reaches(self.facts.fleet, host)?;
         }
-        let is_named = |host: &HostName| self.facts.named_dead.contains(host);
-        let are_all_named = self.declared_hosts.iter().all(is_named);
+        let (named, dead) = (self.facts.named_dead, &self.declared_hosts);
+        let are_all_named = dead.iter().all(|host| named.contains(host));
         let mut warnings = Vec::new();
-        for (witness, doubt) in witness_doubts(self.facts.fleet, &self.declared_hosts) {
+        for (witness, doubt) in witness_doubts(self.facts.fleet, dead) {
             if !are_all_named {
-                return Err(FailoverRefusal::WitnessUnsure {
-                    witness: witness.clone(),
-                    doubt,
-                    dead: self.declared_hosts.clone(),
-                });
+                let ping = OwnCommand::Ping(witness.as_str()).as_see();
+                let condition = msg!("{} is switched off", join(dead, ", "));
+                let again = failover_again(&self.facts.domu.name, named, dead, condition);
+                return Err(Note::new(doubt, [ping, again]));
             }
             add_missing(&mut warnings, [doubt]);
         }
@@ -216,7 +218,7 @@ impl<'a> DeadHosts<'a> {
 /// Refuses if the disk has lost several connections, and drbd.conf names no host for one of them.
 /// That host could be neither asked nor matched with a declared one. A single lost connection needs
 /// no name: there is only one peer that the failover can be about.
-fn check_lost_peers_have_names(disk: &DiskOnHost<'_>) -> Result<(), FailoverRefusal> {
+fn check_lost_peers_have_names(disk: &DiskOnHost<'_>) -> Result<(), Note> {
     // A link without `peer` is only in drbd.conf, and not a connection of the kernel.
     let mut lost = Vec::from_iter(&disk.links);
     lost.retain(|link| link.peer.is_some() && !link.is_connected());
@@ -228,7 +230,7 @@ fn check_lost_peers_have_names(disk: &DiskOnHost<'_>) -> Result<(), FailoverRefu
             disk.name(),
             link.display_name()
         );
-        return Err(Note::from(what).into());
+        return Err(what.into());
     }
     Ok(())
 }
@@ -278,41 +280,39 @@ pub(crate) fn witness_doubts<'a>(
 
 /// Refuses `failover ALL` if the host is up. That command names the host, so [`witness_doubts`] are
 /// only warnings.
-pub(crate) fn check_host_is_down(fleet: &Fleet, dead: &HostName) -> Result<(), FailoverRefusal> {
-    check_no_answer_or_connection(fleet, dead)?;
+pub(crate) fn check_host_is_down(fleet: &Fleet, dead: &HostName) -> Result<(), Note> {
+    if let Err(why) = fleet.check_is_supported(dead) {
+        return Err(Note::new(msg!("{} is up", dead), [Advice::Do(why)]));
+    }
+    if fleet.has_answered(dead) {
+        return Err(msg!("{} is up", dead).into());
+    }
     check_no_witness_reaches(fleet, dead)?;
     // A host may have answered just before its DRBD noticed the death, and have probed just after.
     // The domUs in that answer would not seem to be down.
     let mut inventories = fleet.inventories().into_iter();
-    match inventories.find_map(|it| it.resource_connected_to(dead)) {
-        Some(name) => Err(FailoverRefusal::StillConnected(dead.clone(), name.clone())),
-        None => Ok(()),
+    if let Some(name) = inventories.find_map(|it| it.resource_connected_to(dead)) {
+        let what = msg!("DRBD is still connected to {} ({})", dead, name);
+        return Err(Note::new(what, [retry_if_just_died(dead.as_str())]));
     }
+    Ok(())
 }
 
 /// Refuses if the host has answered, or DRBD is connected to it. Any DRBD connection counts, also
 /// that of another domU: the replication network may be up while that of ssh is down.
-fn check_no_answer_or_connection(fleet: &Fleet, host: &HostName) -> Result<(), FailoverRefusal> {
-    check_is_supported(fleet, host)?;
+fn check_no_answer_or_connection(fleet: &Fleet, host: &HostName) -> Result<(), Note> {
+    fleet.check_is_supported(host)?;
     if fleet.has_answered(host) {
-        return Err(Note::from(msg!("{} is up: it answers", host)).into());
+        return Err(msg!("{} is up: it answers", host).into());
     }
-    match fleet.here.resource_connected_to(host) {
-        Some(name) => Err(FailoverRefusal::StillConnected(host.clone(), name.clone())),
-        None => Ok(()),
+    if let Some(name) = fleet.here.resource_connected_to(host) {
+        let what = msg!("{} is up: DRBD is connected to it ({})", host, name);
+        return Err(Note::new(what, [retry_if_just_died(host.as_str())]));
     }
+    Ok(())
 }
 
-/// Refuses if the host is up, but of a version that cannot tell what it runs.
-pub(super) fn check_is_supported(fleet: &Fleet, host: &HostName) -> Result<(), FailoverRefusal> {
-    let checked = fleet.check_is_supported(host);
-    checked.map_err(|why| FailoverRefusal::NotPermitted(why.into()))
-}
-
-pub(super) fn check_no_witness_reaches(
-    fleet: &Fleet,
-    host: &HostName,
-) -> Result<(), FailoverRefusal> {
+pub(super) fn check_no_witness_reaches(fleet: &Fleet, host: &HostName) -> Result<(), Note> {
     let Some((witness, how)) = fleet.witness_that_reaches(host) else {
         return Ok(());
     };
@@ -323,6 +323,5 @@ pub(super) fn check_no_witness_reaches(
         "If {} has just been switched off, try again in half a minute.",
         host
     );
-    let note = Note::new(what, [Advice::Do(look), Advice::Do(retry)]);
-    Err(FailoverRefusal::ReachedByWitness(note))
+    Err(Note::new(what, [Advice::Do(look), Advice::Do(retry)]))
 }

@@ -6,12 +6,13 @@
 //! The data of a disk here is the newest ([`is_newest`]), may be the newest (it is UpToDate or
 //! Consistent), or is older.
 
-use super::FailoverRefusal;
 use crate::core::drbd::Protocol;
 use crate::core::drbd::links::DrbdLink;
 use crate::core::fleet::{DiskOnHost, DomuOnHost, Fleet};
+use crate::core::report::advice::{Advice, Note, retry_if_just_died};
+use crate::core::report::command::OwnCommand;
 use crate::core::report::message::{Message, ToMessage};
-use crate::core::report::names::ResourceName;
+use crate::core::report::names::{DomuName, ResourceName};
 use crate::core::start::{Decision, DiskDoubt, Permit};
 use crate::msg;
 
@@ -30,11 +31,12 @@ pub struct LocalFacts {
 
 /// Returns the gate's permit, or refuses if the domU must not start here even if its host is dead.
 pub(super) fn permit<'a>(
+    domu: &DomuName,
     here: &DomuOnHost<'_>,
     local: &'a LocalFacts,
-) -> Result<&'a Permit, FailoverRefusal> {
+) -> Result<&'a Permit, Note> {
     let permit = local.permit.as_ref();
-    permit.map_err(|decision| refusal_for(decision, here))
+    permit.map_err(|decision| refusal_for(decision, domu, here))
 }
 
 /// Whether the disk here has the newest data, as far as this host can tell.
@@ -52,24 +54,27 @@ fn has_old_data(disk: &DiskOnHost<'_>, local: &LocalFacts) -> bool {
 }
 
 /// Turns the gate's decision against a start into the refusal of the failover.
-fn refusal_for(decision: &Decision, here: &DomuOnHost<'_>) -> FailoverRefusal {
+fn refusal_for(decision: &Decision, domu: &DomuName, here: &DomuOnHost<'_>) -> Note {
     match decision {
         // The domU has a domain here that does not run, or has another name from a migration.
-        Decision::Exists(found) if !found.is_healthy => {
-            FailoverRefusal::DomainHere(found.evidence.to_message())
-        }
+        Decision::Exists(found) if !found.is_healthy => Note::new(
+            found.evidence.to_message(),
+            [OwnCommand::Recover(domu).as_fix()],
+        ),
         // The gate leaves the domU to another host. `is_healthy`: a disk is Primary there, and not
         // here as well. A domU that is only on shared resources is left out, because for it
         // `LeftAlone` comes from another host's answer, and not from a role.
         Decision::LeftAlone(found) if found.is_healthy && !here.is_only_on_shared_resources() => {
             let primary = here.links().find(|link| link.is_primary());
-            FailoverRefusal::PeerIsPrimary {
-                evidence: found.evidence.to_message(),
-                peer: primary.map_or("the peer".to_string(), DrbdLink::display_name),
-            }
+            let peer = primary.map_or("the peer".to_string(), DrbdLink::display_name);
+            let otherwise = Advice::Do(msg!("Otherwise it is up, and running {}.", domu));
+            Note::new(
+                found.evidence.to_message(),
+                [retry_if_just_died(&peer), otherwise],
+            )
         }
         // In all other cases, the refusal only repeats the gate's reason.
-        decision => FailoverRefusal::NotPermitted(decision.evidence()),
+        decision => decision.evidence(),
     }
 }
 

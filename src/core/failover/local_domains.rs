@@ -1,8 +1,8 @@
 //! What a failover does about the domains that the domU already has on this host.
 
-use super::FailoverRefusal;
 use crate::core::fleet::{DomuOnHost, is_useless_migration_domain};
-use crate::core::report::advice::Advice;
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::command::OwnCommand;
 use crate::core::report::names::HostName;
 use crate::core::snapshot::DomuSnapshot;
 
@@ -16,14 +16,17 @@ pub enum LocalDomains {
 }
 
 /// Judges the domU's domains on this host. Refuses if one is in the way of a failover.
-pub(crate) fn check_local_domains(here: &DomuSnapshot) -> Result<LocalDomains, FailoverRefusal> {
+pub(crate) fn check_local_domains(here: &DomuSnapshot) -> Result<LocalDomains, Note> {
     match (&here.domains[..], &here.state_entry) {
         ([], _) => Ok(LocalDomains::NoneThatCounts),
         ([_], _) if here.running_domain().is_some() => Ok(LocalDomains::AlreadyRunning),
         ([only], Some(entry)) if is_useless_migration_domain(&only.domain, entry) => {
             Ok(LocalDomains::NoneThatCounts)
         }
-        _ => Err(FailoverRefusal::DomainHere(here.describe_domains())),
+        _ => {
+            let recover = OwnCommand::Recover(&here.domu).as_fix();
+            Err(Note::new(here.describe_domains(), [recover]))
+        }
     }
 }
 

@@ -35,12 +35,13 @@ pub(crate) use last_probe::{LastProbe, is_recent_probe};
 pub use local_domains::LocalDomains;
 pub(crate) use local_domains::{advice_if_dead, check_local_domains};
 pub(crate) use plan::{Intent, Plan, may_be_orphan};
-pub(crate) use refusal::FailoverRefusal;
+pub(crate) use refusal::{needs_consent, not_named_dead, refusal};
 
 use crate::core::drbd::Replica;
 use crate::core::fleet::{DiskOnHost, Domu, DomuOnHost, Fleet};
+use crate::core::report::advice::Note;
 use crate::core::report::message::Message;
-use crate::core::report::names::{HostName, ResourceName};
+use crate::core::report::names::{DomuName, HostName, ResourceName};
 use crate::core::start::claim::Proof;
 use crate::core::start::{Permit, StartCause};
 use crate::core::stored::state_file::MigrationState;
@@ -66,6 +67,8 @@ pub struct FailoverFacts<'a> {
 pub enum FailoverDecision {
     /// Ask the hosts that answer whether they can reach these hosts, and decide again.
     AskWitnesses(Vec<HostName>),
+    /// Nothing says which host has to be dead, so the operator has to.
+    AskForDeadHost,
     Start(FailoverPlan),
 }
 
@@ -91,18 +94,20 @@ pub struct FailoverPlan {
 
 /// Decides the failover of one domU: refuses it, has the witnesses asked first, or returns its
 /// plan.
-pub fn decide(facts: &FailoverFacts<'_>) -> Result<FailoverDecision, FailoverRefusal> {
+pub fn decide(facts: &FailoverFacts<'_>) -> Result<FailoverDecision, Note> {
     let here = facts.domu.here();
 
     // No host that answers may have the domU, use its disks, or work on it.
     other_hosts::check(facts)?;
     // The gate must permit the start.
-    let permit = disks::permit(here, facts.local)?.clone();
+    let permit = disks::permit(&facts.domu.name, here, facts.local)?.clone();
     let dead_peer_resources = resources_with_dead_peers(&permit);
 
     // The home needs a host to name in its state file. Any other host gives way to the home.
     let returns_from = if here.is_home() {
-        let host = facts.last_host().ok_or(FailoverRefusal::NoDeadHost)?;
+        let Some(host) = facts.last_host() else {
+            return Ok(FailoverDecision::AskForDeadHost);
+        };
         Some(host.clone())
     } else {
         check_not_left_to_home(facts)?;
@@ -121,12 +126,12 @@ pub fn decide(facts: &FailoverFacts<'_>) -> Result<FailoverDecision, FailoverRef
     let is_only_a_start = dead_hosts.is_empty()
         || (permit.cause() == StartCause::Failover && facts.was_last_at_home());
     if is_only_a_start && let Some((host, _)) = facts.fleet.unsupported_hosts().next() {
-        dead_hosts::check_is_supported(facts.fleet, host)?;
+        facts.fleet.check_is_supported(host)?;
     }
 
     // Another survivor may have writes that this host lacks. No consent gives them up.
     if let Some(why) = facts.domu.objection_by_missed_writes(here.host) {
-        return Err(why.into());
+        return Err(why);
     }
 
     // The warnings, in the order in which they are printed.
@@ -139,7 +144,7 @@ pub fn decide(facts: &FailoverFacts<'_>) -> Result<FailoverDecision, FailoverRef
     let mut holders = names.filter_map(|name| fleet.here.holder_of_old_copy(name));
     let holder = holders.find(|host| !fleet.has_answered(host));
     for host in namesake.into_iter().chain(holder) {
-        dead_hosts::check_is_supported(fleet, host)?;
+        fleet.check_is_supported(host)?;
         if dead_hosts::is_unprobed(fleet, host) {
             return Ok(FailoverDecision::AskWitnesses(vec![host.clone()]));
         }
@@ -202,7 +207,7 @@ fn resources_with_dead_peers(permit: &Permit) -> Vec<ResourceName> {
 
 /// On a host that is not the domU's home: refuses if the home is up and can start the domU itself.
 /// The failover then belongs on the home, because only the home can correct its state file.
-fn check_not_left_to_home(facts: &FailoverFacts<'_>) -> Result<(), FailoverRefusal> {
+fn check_not_left_to_home(facts: &FailoverFacts<'_>) -> Result<(), Note> {
     let (fleet, here) = (facts.fleet, facts.domu.here());
     // No home is known, or it has not answered.
     let Some(home) = here.home().filter(|home| fleet.has_answered(home)) else {
@@ -233,7 +238,10 @@ fn check_not_left_to_home(facts: &FailoverFacts<'_>) -> Result<(), FailoverRefus
     {
         return Ok(());
     }
-    Err(FailoverRefusal::HomeIsUp(home.clone()))
+    // "Its host" is the one on which the domU has last run.
+    let condition = msg!("its host is dead");
+    let again = refusal::failover_again(&facts.domu.name, facts.named_dead, &[], condition);
+    Err(Note::new(msg!("its home {} is up", home), [again.on(home)]))
 }
 
 /// Refuses if DRBD has changed since the plan was made. Asking the hosts takes time. If a
@@ -241,18 +249,19 @@ fn check_not_left_to_home(facts: &FailoverFacts<'_>) -> Result<(), FailoverRefus
 ///
 /// `before` and `now` are the domU on this host, as it was for the plan and as it is now.
 pub fn check_unchanged(
+    domu: &DomuName,
     plan: &FailoverPlan,
     before: &DomuOnHost<'_>,
     now: &DomuOnHost<'_>,
     local: &LocalFacts,
-) -> Result<(), FailoverRefusal> {
+) -> Result<(), Note> {
     let were_old = consent::disks_that_may_be_old(before, local);
     let mut are_old = consent::disks_that_may_be_old(now, local).into_iter();
-    if *disks::permit(now, local)? != plan.permit
+    if *disks::permit(domu, now, local)? != plan.permit
         || connections(before) != connections(now)
         || are_old.any(|name| !were_old.contains(&name))
     {
-        return Err(FailoverRefusal::DrbdChanged);
+        return Err(drbd_changed());
     }
     Ok(())
 }
@@ -260,18 +269,19 @@ pub fn check_unchanged(
 /// Refuses if the plan needs more than the one that the operator has `confirmed`. Another host may
 /// have gone silent while the operator was being asked. The remedy is to try again, so this shares
 /// its refusal with [`check_unchanged`].
-pub(crate) fn check_confirmed(
-    plan: &FailoverPlan,
-    confirmed: &FailoverPlan,
-) -> Result<(), FailoverRefusal> {
+pub(crate) fn check_confirmed(plan: &FailoverPlan, confirmed: &FailoverPlan) -> Result<(), Note> {
     let (mut dead, mut reasons) = (plan.dead_hosts.iter(), plan.needs_consent_for.iter());
     if dead.all(|host| confirmed.dead_hosts.contains(host))
         && reasons.all(|it| confirmed.needs_consent_for.contains(it))
     {
         Ok(())
     } else {
-        Err(FailoverRefusal::DrbdChanged)
+        Err(drbd_changed())
     }
+}
+
+fn drbd_changed() -> Note {
+    msg!("DRBD has changed while the other hosts were asked; try again").into()
 }
 
 /// The DRBD connections that are up, each as its resource and the name of its peer.

@@ -3,7 +3,7 @@
 //!
 //! `here` is the domU on this host, which is to take it over, and `there` is the domU on another.
 
-use super::{FailoverFacts, FailoverRefusal, LocalFacts};
+use super::{FailoverFacts, LocalFacts};
 use crate::core::drbd::links::DrbdLink;
 use crate::core::fleet::{Activity, DiskOnHost, Domu, DomuOnHost};
 use crate::core::report::advice::{Advice, Note};
@@ -17,7 +17,7 @@ use crate::msg;
 
 /// Refuses if another host has a domain of the domU, uses its disks, has an unfinished migration of
 /// it, or cannot tell.
-pub(super) fn check(facts: &FailoverFacts<'_>) -> Result<(), FailoverRefusal> {
+pub(super) fn check(facts: &FailoverFacts<'_>) -> Result<(), Note> {
     let (domu, here) = (&facts.domu.name, facts.domu.here());
     // The first of the hosts is this one.
     let others = &facts.domu.hosts[1..];
@@ -44,7 +44,7 @@ pub(super) fn check(facts: &FailoverFacts<'_>) -> Result<(), FailoverRefusal> {
             let reverse = OwnCommand::Reverse(domu).as_fix_if(msg!("it should run here"));
             here.is_home().then_some(reverse)
         };
-        return Err(FailoverRefusal::DomainElsewhere(Note::new(what, advice)));
+        return Err(Note::new(what, advice));
     }
     for there in others {
         check_host(facts, there)?;
@@ -55,14 +55,15 @@ pub(super) fn check(facts: &FailoverFacts<'_>) -> Result<(), FailoverRefusal> {
             && !facts.fleet.has_answered(host)
         {
             let see = OwnCommand::Ping(host.as_str()).as_see();
-            return Err(Note::new(doubt.describe(), [see]).into());
+            return Err(Note::new(doubt.describe(), [see]));
         }
     }
     Ok(())
 }
 
 /// Checks another host that has no domain of the domU.
-fn check_host(facts: &FailoverFacts<'_>, there: &DomuOnHost<'_>) -> Result<(), FailoverRefusal> {
+fn check_host(facts: &FailoverFacts<'_>, there: &DomuOnHost<'_>) -> Result<(), Note> {
+    let (domu, host) = (&facts.domu.name, there.host);
     for disk in there.disks.iter() {
         // Other guests may use a shared or read-only disk, so its role says nothing of this domU.
         if !disk.is_shared() && !is_read_only(facts.local, disk.name()) {
@@ -74,24 +75,26 @@ fn check_host(facts: &FailoverFacts<'_>, there: &DomuOnHost<'_>) -> Result<(), F
         && entry.state.is_in_flight()
         && !cannot_finish_migration(facts, there, entry)
     {
-        let what = msg!(
-            "the state file of {} says: {}",
-            there.host,
-            entry.describe()
-        );
-        let recover = OwnCommand::Recover(&facts.domu.name).as_fix();
-        let note = Note::new(what, [recover.on(there.host)]);
-        return Err(FailoverRefusal::UnfinishedMigrationElsewhere(note));
+        let what = msg!("the state file of {} says: {}", host, entry.describe());
+        let recover = OwnCommand::Recover(domu).as_fix();
+        return Err(Note::new(what, [recover.on(host)]));
     }
     // Each failover locks the domU before it asks, so of two at once, at least one sees the other.
     // DRBD would choose between them only while their hosts are connected.
     if there.activity == Activity::Working {
-        return Err(FailoverRefusal::BusyElsewhere(there.host.clone()));
+        let what = msg!("another command is working on {} on {}", domu, host);
+        return Err(Note::new(what, [Advice::Do(msg!("Try again later."))]));
     }
     // What the host could not read may hide the domU, unless the host has nothing to do with it.
-    if !there.read_errors.is_empty() && facts.may_have_domu(there.host) {
-        let (host, errors) = (there.host.clone(), there.read_errors.join("; "));
-        return Err(FailoverRefusal::ReadErrorsElsewhere(host, errors));
+    if !there.read_errors.is_empty() && facts.may_have_domu(host) {
+        let errors = there.read_errors.join("; ");
+        let what = msg!(
+            "{} is up, but cannot see everything there: {}",
+            host,
+            errors
+        );
+        let mend = Advice::Do(msg!("Fix that on {}, or switch that host off.", host));
+        return Err(Note::new(what, [mend, facts.again_if_off(host)]));
     }
     Ok(())
 }
@@ -124,7 +127,7 @@ fn check_is_not_replaced(
     facts: &FailoverFacts<'_>,
     there: &DomuOnHost<'_>,
     disk_there: &DiskOnHost<'_>,
-) -> Result<(), FailoverRefusal> {
+) -> Result<(), Note> {
     let (fleet, name) = (facts.fleet, disk_there.name());
     let inventory = fleet.inventory_of(there.host);
     if inventory.is_some_and(|it| it.has_replaced(&fleet.here, name)) {
@@ -133,7 +136,7 @@ fn check_is_not_replaced(
             name,
             there.host
         );
-        return Err(Note::new(what, [OwnCommand::Disks.as_see()]).into());
+        return Err(Note::new(what, [OwnCommand::Disks.as_see()]));
     }
     Ok(())
 }
@@ -143,7 +146,7 @@ fn check_disk(
     domu: &Domu<'_>,
     there: &DomuOnHost<'_>,
     disk_there: &DiskOnHost<'_>,
-) -> Result<(), FailoverRefusal> {
+) -> Result<(), Note> {
     let (here, host, name) = (domu.here(), there.host, disk_there.name());
     let disk_here = here.disk(name);
     if disk_here.is_some_and(|disk| !disk.may_be_on(there.host)) {
@@ -153,8 +156,7 @@ fn check_disk(
     if disk_there.is_primary() {
         let what = msg!("{} is up, and {} is Primary there", host, name);
         let advice = msg!("On {}, this shows what uses it: fuser -v /dev/drbd*", host);
-        let note = Note::new(what, [Advice::Do(advice)]);
-        return Err(FailoverRefusal::PrimaryElsewhere(note));
+        return Err(Note::new(what, [Advice::Do(advice)]));
     }
     // With three replicas, that host may be connected to a Primary that this one is not.
     for link in disk_there.links.iter().filter(|link| link.is_primary()) {
@@ -166,7 +168,7 @@ fn check_disk(
                 link.display_name(),
                 domu.name
             );
-            return Err(FailoverRefusal::WitnessSeesPrimary(what.into()));
+            return Err(what.into());
         }
     }
     Ok(())

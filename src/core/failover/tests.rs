@@ -8,7 +8,6 @@ use crate::core::placement::Placement;
 use crate::core::snapshot::DomainNameKind;
 use crate::core::start::{PeerAnswers, StartCause, StartFacts, may_start};
 use crate::core::stored::state_file::MigrationState;
-use FailoverRefusal as Refusal;
 use std::assert_matches;
 
 /// What the host that decides makes of its own DRBD.
@@ -45,11 +44,7 @@ fn local(fleet: &Fleet) -> LocalFacts {
     local_for(fleet, StartCause::Failover, &[])
 }
 
-fn decide_with(
-    fleet: &Fleet,
-    dead: &[&str],
-    local: &LocalFacts,
-) -> Result<FailoverDecision, Refusal> {
+fn decide_with(fleet: &Fleet, dead: &[&str], local: &LocalFacts) -> Result<FailoverDecision, Note> {
     let named_dead: Vec<HostName> = dead.iter().map(|name| host(name)).collect();
     decide(&FailoverFacts {
         fleet,
@@ -59,8 +54,12 @@ fn decide_with(
     })
 }
 
-fn refusal(fleet: &Fleet, dead: &[&str]) -> Refusal {
-    decide_with(fleet, dead, &local(fleet)).unwrap_err()
+/// Asserts that the failover is refused with these words, and returns the refusal.
+#[track_caller]
+fn assert_refused(fleet: &Fleet, dead: &[&str], words: &str) -> Note {
+    let why = decide_with(fleet, dead, &local(fleet)).unwrap_err();
+    assert!(why.what.english().contains(words), "{why:?}");
+    why
 }
 
 fn plan(fleet: &Fleet, dead: &[&str]) -> FailoverPlan {
@@ -107,40 +106,36 @@ fn a_domu_that_has_stopped_on_a_connected_host_needs_no_force() {
 #[test]
 fn a_host_that_answers_is_not_dead() {
     let fleet = beta_has_died().asked("alpha", &[]);
-    assert_matches!(refusal(&fleet, &["beta"]), Refusal::DomainElsewhere { .. });
+    assert_refused(&fleet, &["beta"], "beta is up, and web is");
 
     let cut = TestHosts::pair().cut("alpha", "beta");
-    let refused = |hosts: &TestHosts| refusal(&hosts.asked("alpha", &[]), &[]);
-    assert_matches!(refused(&cut), Refusal::CutOff { down_on: None, .. });
-    assert_matches!(
-        refused(&cut.clone().primary("beta")),
-        Refusal::PrimaryElsewhere(..)
-    );
+    let refused = |hosts: &TestHosts, words| assert_refused(&hosts.asked("alpha", &[]), &[], words);
+    let is_off_advised = |why: Note| {
+        msg!("{}", why)
+            .english()
+            .contains("If beta is switched off")
+    };
+    assert!(!is_off_advised(refused(&cut, "r0 is not connected to it")));
+    refused(&cut.clone().primary("beta"), "r0 is Primary there");
     let leaving = cut
         .clone()
         .state_entry("beta", MigrationState::Leaving, "alpha");
-    assert_matches!(refused(&leaving), Refusal::UnfinishedMigrationElsewhere(..));
+    refused(&leaving, "the state file of beta says");
     let mut changed = cut;
     changed.on("beta").replicas.clear();
-    assert_matches!(
-        refused(&changed),
-        Refusal::CutOff {
-            down_on: Some(_),
-            ..
-        }
-    );
+    assert!(is_off_advised(refused(&changed, "r0 is down there")));
     changed
         .on("beta")
         .read_errors
         .push("DRBD's roles".to_string());
-    assert_matches!(refused(&changed), Refusal::ReadErrorsElsewhere(..));
+    refused(&changed, "cannot see everything there");
 }
 
 #[test]
 fn a_host_that_refuses_the_login_is_up_whatever_the_operator_says() {
     let mut fleet = beta_has_died().asked("alpha", &["beta"]);
     fleet.others[0].answer = Err(no_answer(NoAnswerKind::Responded));
-    assert_matches!(refusal(&fleet, &["beta"]), Refusal::HostMayBeUp(..));
+    assert_refused(&fleet, &["beta"], "beta responds");
 }
 
 #[test]
@@ -148,7 +143,7 @@ fn a_host_that_could_not_be_called_must_be_named() {
     for kind in [NoAnswerKind::NoAddress, NoAnswerKind::NoNetwork] {
         let mut fleet = beta_has_died().asked("alpha", &["beta"]);
         fleet.others[0].answer = Err(no_answer(kind));
-        assert_matches!(refusal(&fleet, &[]), Refusal::NotNamedDead { .. });
+        assert_refused(&fleet, &[], "may be running on beta");
         assert_eq!(plan(&fleet, &["beta"]).dead_hosts, [host("beta")]);
     }
 }
@@ -164,7 +159,7 @@ fn the_connection_of_another_resource_shows_that_a_host_is_up() {
     alpha.replicas.push(replica);
     alpha.configured.push(file);
     let fleet = hosts.asked("alpha", &["beta"]);
-    assert_matches!(refusal(&fleet, &[]), Refusal::StillConnected(..));
+    assert_refused(&fleet, &[], "DRBD is connected to it (r1)");
     assert!(check_host_is_down(&fleet, &host("beta")).is_err());
 }
 
@@ -172,7 +167,7 @@ fn the_connection_of_another_resource_shows_that_a_host_is_up() {
 fn every_silent_host_with_a_disk_must_be_called_dead() {
     let hosts = TestHosts::trio().away_on("beta").isolate("alpha");
     let fleet = hosts.asked("alpha", &["beta", "gamma"]);
-    let advice = refusal(&fleet, &[]).note(&web(), &[]).advice;
+    let advice = assert_refused(&fleet, &[], "is unreachable").advice;
     assert_eq!(
         msg!("{}", advice[0]).english(),
         "If beta, gamma are all dead: xen-migrate failover web --dead beta --dead gamma --reason '...'"
@@ -195,10 +190,10 @@ fn a_third_host_is_heard_before_anything_is_forced() {
     assert_eq!(plan(&silent, &[]).dead_hosts, [host("beta")]);
 
     let alive = testified(fleet.clone(), Reachability::Alive("it answers".to_string()));
-    assert_matches!(refusal(&alive, &["beta"]), Refusal::ReachedByWitness { .. });
+    assert_refused(&alive, &["beta"], "gamma can reach it");
 
     let unsure = testified(fleet, Reachability::Unknown("no network".to_string()));
-    assert_matches!(refusal(&unsure, &[]), Refusal::WitnessUnsure { .. });
+    assert_refused(&unsure, &[], "beta may be up: no network");
     assert_eq!(
         plan(&unsure, &["beta"]).warnings[0],
         msg!("beta may be up: no network")
@@ -209,17 +204,14 @@ fn a_third_host_is_heard_before_anything_is_forced() {
 fn a_primary_that_only_a_third_host_sees_refuses_it() {
     let hosts = TestHosts::trio().away_on("beta").cut("alpha", "beta");
     let fleet = hosts.asked("alpha", &["beta"]);
-    assert_matches!(
-        refusal(&fleet, &["beta"]),
-        Refusal::WitnessSeesPrimary { .. }
-    );
+    assert_refused(&fleet, &["beta"], "gamma sees r0 Primary");
 }
 
 #[test]
 fn a_primary_that_an_interrupted_failover_has_left_here_does_not() {
     let hosts = TestHosts::trio().isolate("beta").primary("alpha");
     let fleet = testified(hosts.asked("alpha", &["beta"]), Reachability::Silent);
-    assert_matches!(refusal(&fleet, &[]), Refusal::NotPermitted(why) if why.what.english().contains("in use"));
+    assert_refused(&fleet, &[], "in use");
     let promoted = local_for(&fleet, StartCause::Failover, &["r0".parse().unwrap()]);
     assert_matches!(
         decide_with(&fleet, &[], &promoted),
@@ -232,7 +224,7 @@ fn of_two_failovers_at_once_at_least_one_sees_the_other() {
     let mut hosts = TestHosts::trio().isolate("beta");
     hosts.on("gamma").busy_domus.push(web());
     let fleet = hosts.asked("alpha", &["beta"]);
-    assert_eq!(refusal(&fleet, &[]), Refusal::BusyElsewhere(host("gamma")));
+    assert_refused(&fleet, &[], "another command is working on web on gamma");
 }
 
 #[test]
@@ -242,7 +234,7 @@ fn a_guest_is_left_to_its_home_while_that_is_up() {
             .isolate("gamma")
             .state_entry("beta", MigrationState::Passed, "gamma");
     let fleet = hosts.asked("beta", &["gamma"]);
-    assert_eq!(refusal(&fleet, &[]), Refusal::HomeIsUp(host("alpha")));
+    assert_refused(&fleet, &[], "its home alpha is up");
 }
 
 #[test]
@@ -260,8 +252,7 @@ fn old_data_needs_consent_and_an_unusable_disk_is_never_started() {
     let may_be_old = msg!("the data of DRBD r0 here may be old");
     assert_eq!(plan(&outdated, &[]).needs_consent_for, [may_be_old]);
     assert_eq!(plan(&with_disk(Disk::UpToDate), &[]).needs_consent_for, []);
-    assert_matches!(refusal(&with_disk(Disk::Inconsistent), &[]),
-        Refusal::NotPermitted(why) if why.what.english().contains("no usable disk"));
+    assert_refused(&with_disk(Disk::Inconsistent), &[], "no usable disk");
 }
 
 #[test]
@@ -271,7 +262,7 @@ fn writes_that_only_another_survivor_has_are_never_given_up() {
     let fleet = testified(hosts.asked("alpha", &["beta"]), Reachability::Silent);
     for cause in [StartCause::Failover, StartCause::FailoverAll] {
         assert_matches!(decide_with(&fleet, &[], &local_for(&fleet, cause, &[])),
-            Err(Refusal::NotPermitted(why)) if why.what.english().contains("gamma may have writes"));
+            Err(why) if why.what.english().contains("gamma may have writes"));
     }
 }
 
@@ -298,10 +289,13 @@ fn a_connection_that_comes_up_after_the_decision_refuses_the_start() {
     let fleet = beta_has_died().asked("alpha", &["beta"]);
     let (plan, local) = (plan(&fleet, &[]), local(&fleet));
     let (before, connected) = (DomuOnHost::of(&before), DomuOnHost::of(&connected));
-    assert_eq!(check_unchanged(&plan, &before, &before, &local), Ok(()));
     assert_eq!(
-        check_unchanged(&plan, &before, &connected, &local),
-        Err(Refusal::DrbdChanged)
+        check_unchanged(&web(), &plan, &before, &before, &local),
+        Ok(())
+    );
+    assert_eq!(
+        check_unchanged(&web(), &plan, &before, &connected, &local),
+        Err(drbd_changed())
     );
 }
 
@@ -313,13 +307,10 @@ fn a_host_that_went_silent_after_the_question_is_not_confirmed() {
     doubtful
         .needs_consent_for
         .push(Message::plain("a new doubt"));
-    assert_eq!(check_confirmed(&doubtful, &plan), Err(Refusal::DrbdChanged));
+    assert_eq!(check_confirmed(&doubtful, &plan), Err(drbd_changed()));
     let of_another = FailoverPlan {
         dead_hosts: vec![host("gamma")],
         ..plan.clone()
     };
-    assert_eq!(
-        check_confirmed(&plan, &of_another),
-        Err(Refusal::DrbdChanged)
-    );
+    assert_eq!(check_confirmed(&plan, &of_another), Err(drbd_changed()));
 }

@@ -18,7 +18,8 @@ use super::queue::{QueuePlace, QueuedStart};
 use super::silence::SilenceCheck;
 use super::{cluster_checks, tell_cluster};
 use crate::core::failover::{
-    FailoverPlan, FailoverRefusal, LocalDomains, check_confirmed, check_local_domains,
+    FailoverPlan, LocalDomains, check_confirmed, check_local_domains, needs_consent,
+    not_named_dead, refusal,
 };
 use crate::core::fleet::{DomuOnHost, Fleet};
 use crate::core::report::advice::Advice;
@@ -85,7 +86,7 @@ pub(super) fn attempt(
     place: Option<&QueuePlace<'_>>,
 ) -> CommandResult<End> {
     let (system, cause) = (context.system, job.start_cause());
-    let refused = |refusal: FailoverRefusal| refusal.failure(domu, &job.dead);
+    let refused = |why| refusal(domu, why);
     if !cause.is_for_cluster() {
         cluster_checks::refuse_if_clustered(system, domu)?;
     }
@@ -110,10 +111,10 @@ pub(super) fn attempt(
     }
     let checked = facts::check_failover(context, &host_state, &config, job)?;
     if job.fenced_by == FencedBy::Nobody
-        && let Some(host) = checked.hosts_relied_on().first().cloned()
+        && let Some(host) = checked.hosts_relied_on().first()
     {
-        let silent = checked.plan.dead_hosts.clone();
-        return Err(FailoverRefusal::NotNamedDead { host, silent }.failure(domu, &[]));
+        let why = not_named_dead(domu, &[], host, &checked.plan.dead_hosts);
+        return Err(refused(why));
     }
     // The wait in the queue can be long, so the dead hosts are checked to stay silent meanwhile.
     let silence_check = || SilenceCheck::from_plan(system, job, &checked);
@@ -126,7 +127,7 @@ pub(super) fn attempt(
         if let Some(why) = checked.plan.needs_consent_for.first()
             && !job.possible_consent(context).covers(domu)
         {
-            return Err(refused(FailoverRefusal::NeedsConsent(why.clone())));
+            return Err(refused(needs_consent(domu, &job.dead, why.clone())));
         }
         if job.is_dry_run {
             context.out(success_text(job, domu, &us));

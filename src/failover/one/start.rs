@@ -7,7 +7,7 @@
 use super::{FailoverStart, unfinished};
 use crate::core::action::Action;
 use crate::core::autostart::boot_state::REBOOT_GRACE_SECONDS;
-use crate::core::failover::{FailoverPlan, FailoverRefusal, check_unchanged};
+use crate::core::failover::{FailoverPlan, check_unchanged, refusal};
 use crate::core::fleet::DomuOnHost;
 use crate::core::report::advice::Note;
 use crate::core::report::exit::{CommandResult, Failure, failed};
@@ -38,7 +38,7 @@ impl FailoverStart<'_> {
         let (context, job, checked) = (self.context, self.job, self.checked);
         let (system, domu) = (context.system, &self.session.domu);
         let (wanted, before, plan) = (checked.gate.wanted, &checked.snapshot, &checked.plan);
-        let refused = |why| FailoverRefusal::NotPermitted(Note::from(why)).failure(domu, &job.dead);
+        let refused = |why| refusal(domu, Note::from(why));
 
         // Wait: for a reboot elsewhere, for the turn in the queue, and for the lock for starts.
         wait_for_possible_reboot(context, before, plan)?;
@@ -64,8 +64,7 @@ impl FailoverStart<'_> {
         let current = check.snapshot(system);
         let local = facts::local_facts(system, &check, job);
         let (before, current) = (DomuOnHost::of(before), DomuOnHost::of(&current));
-        check_unchanged(plan, &before, &current, &local)
-            .map_err(|refusal| refusal.failure(domu, &job.dead))?;
+        check_unchanged(domu, plan, &before, &current, &local).map_err(|why| refusal(domu, why))?;
         if let Some(QueuedStart { silence_check, .. }) = &queued {
             let drbd = &check.host_state.drbd;
             silence_check.check_drbd(system, drbd).map_err(refused)?;

@@ -65,7 +65,7 @@ impl Decisions {
             let now = Fleet::local(inventory(away_on, here, now));
             let local = local_facts(&now.here);
             let (before, now) = (before.domu(&WEB), now.domu(&WEB));
-            failover::check_unchanged(&plan, before.here(), now.here(), &local).ok()?;
+            failover::check_unchanged(&WEB, &plan, before.here(), now.here(), &local).ok()?;
             Some(!plan.dead_peer_resources.is_empty())
         })
     }
@@ -100,7 +100,7 @@ fn decide(away_on: Option<usize>, here: usize, findings: Findings) -> Verdict {
         named_dead: &named_dead,
     });
     match decision {
-        Err(_) => Verdict::Refused,
+        Err(_) | Ok(FailoverDecision::AskForDeadHost) => Verdict::Refused,
         Ok(FailoverDecision::AskWitnesses(_)) => Verdict::AskWitnesses,
         Ok(FailoverDecision::Start(plan)) => Verdict::Start {
             dead: HOSTS.map(|host| plan.dead_hosts.contains(&name(host))),
