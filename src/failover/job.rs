@@ -197,6 +197,7 @@ impl Job {
     pub(super) fn intent(&self, context: Context<'_>) -> Intent<'_> {
         Intent {
             dead: &self.dead,
+            failed: self.failed_hosts(),
             except: &self.except,
             consent: self.possible_consent(context),
             is_unattended: self.is_unattended(),

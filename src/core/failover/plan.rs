@@ -15,9 +15,11 @@ use crate::core::standby::selection::SkipReason;
 pub(crate) struct Intent<'a> {
     /// The first is the host that was named. The others are those of `--dead`.
     pub dead: &'a [HostName],
+    /// Those of `dead` whose domUs are to start.
+    pub failed: &'a [HostName],
     pub except: &'a [DomuName],
     pub consent: &'a Consent,
-    /// The cluster asks. It has a failover for each death, so only the first of `dead` has failed.
+    /// The cluster asks, and no person.
     pub is_unattended: bool,
     /// This host starts what it can, and no other is told to.
     pub is_only_here: bool,
@@ -54,14 +56,6 @@ pub(crate) struct Plan<'a> {
 }
 
 impl Intent<'_> {
-    fn failed(&self) -> &[HostName] {
-        if self.is_unattended {
-            &self.dead[..1]
-        } else {
-            self.dead
-        }
-    }
-
     /// Shares these domUs out, without the starts that were `tried`.
     pub(crate) fn share_out(
         &self,
@@ -96,7 +90,7 @@ impl<'a> Plan<'a> {
         is_clustered: impl Fn(&DomuName) -> bool,
         if_dead: impl Fn(&HostName) -> Advice,
     ) -> Plan<'a> {
-        let (dead, failed) = (intent.dead, intent.failed());
+        let (dead, failed) = (intent.dead, intent.failed);
         let mut plan = Plan::default();
         let mut domus = fleet.domus();
         // Pacemaker fences hosts itself, so its domUs need no declaration.
@@ -188,7 +182,7 @@ impl<'a> Plan<'a> {
     /// Each death has its own failover, and starts a domU only once.
     fn leave_out_earlier_deaths(&mut self, domus: Vec<&Domu<'_>>, intent: &Intent<'_>) {
         let mut open = Vec::new();
-        for domu in domus.into_iter().filter(|it| it.is_orphan(intent.failed())) {
+        for domu in domus.into_iter().filter(|it| it.is_orphan(intent.failed)) {
             let is_off = self.orphans.counts_as_stopped_on_purpose(&domu.name);
             if !is_off && is_down_again(domu, intent.dead) {
                 self.down_again.push(domu.name.clone());
