@@ -2,12 +2,13 @@
 
 use crate::core::report::command::OwnCommand;
 use crate::core::report::message::Message;
-use crate::core::report::names::{DomuName, HostName, join, unique};
+use crate::core::report::names::{DomuName, HostName, unique};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::DiskDoubt;
 use crate::core::stored::state_file::{MigrationState, StateEntry};
 use crate::failover::facts::CheckedFailover;
 use crate::failover::job::Job;
+use crate::failover::report;
 use crate::host::context::Context;
 use crate::host::store::config_copies;
 use crate::msg;
@@ -15,18 +16,11 @@ use crate::system::To;
 
 /// The one question of the failover of a domU.
 pub(super) fn question(checked: &CheckedFailover<'_>) -> Message {
-    let (domu, plan) = (&checked.snapshot.domu, &checked.plan);
-    let dead = join(checked.hosts_relied_on(), ", ");
-    match (!dead.is_empty(), plan.needs_consent_for.is_empty()) {
-        (true, true) if plan.dead_hosts.len() == 1 => msg!("Is {} switched off? [y/N]", dead),
-        (true, true) => msg!("Are all of these switched off: {}? [y/N]", dead),
-        (true, false) => msg!(
-            "Is {} dead, and shall {} be started on old or doubtful data? [y/N]",
-            dead,
-            domu
-        ),
-        (false, true) => msg!("Go ahead? [y/N]"),
-        (false, false) => msg!("Shall {} be started on old or doubtful data? [y/N]", domu),
+    let is_on_old_data = !checked.plan.needs_consent_for.is_empty();
+    match checked.hosts_relied_on() {
+        [] => report::question(msg!("Go ahead"), is_on_old_data),
+        [host] if !is_on_old_data => msg!("Is {} switched off? [y/N]", host),
+        dead => report::question_of_death(dead, is_on_old_data),
     }
 }
 
