@@ -10,7 +10,6 @@
 //! | what one host has of a domU | [`DomuOnHost`] | `on_host/` |
 //! | what all hosts have of it | [`Domu`] | `domu.rs` |
 //! | which domUs there are | [`Fleet::domus`] | `listing/` |
-//! | which domains are no guests | [`is_service_domain`] | `service_domains.rs` |
 //! | whether another guest has its name | [`Domu::namesakes`] | `namesakes.rs` |
 //! | where it is | [`Location`] | `location.rs` |
 //! | which hosts may have it, unseen | [`Domu::possible_unseen_hosts`] | `unseen_hosts.rs` |
@@ -79,7 +78,6 @@ mod rehearsal;
 mod rehoming;
 mod resync;
 mod room;
-mod service_domains;
 mod severity;
 mod standby;
 mod state_column;
@@ -117,7 +115,6 @@ pub(crate) use resync::{
     ResyncProgress, is_resyncing, resync_progress, stalled_resyncs, still_resyncs,
 };
 pub(crate) use room::{HostRoom, MemoryUse, PlannedGuest};
-pub(crate) use service_domains::{ServiceFacts, is_service_domain};
 pub(crate) use state_column::DomuState;
 pub(crate) use stuck_resync::{Remedy, Standstill, may_have_standstill, standstills};
 pub(crate) use trail::{Trail, TrailSources, third_primary};
