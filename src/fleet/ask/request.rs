@@ -6,7 +6,7 @@ use crate::core::report::names::{DomuName, HostName};
 
 /// What is asked of each host.
 pub(crate) struct FleetRequest {
-    /// One request is sent for each scope, and the answers are merged.
+    /// One request is sent for each scope. Only `check` has several: see [`Inventory::merged_with`].
     pub scopes: Vec<InventoryScope>,
     pub without_key: WithoutKey,
     /// The hosts that have already failed to answer this command. They are not waited for again.
