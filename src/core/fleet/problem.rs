@@ -306,6 +306,8 @@ pub(crate) enum InCheck {
     OwnFault(&'static str),
     /// The checks of a migration would only show its consequences, so they are left out.
     LastFault(&'static str),
+    /// A migration objects to it only if it concerns the target, and that fault is enough.
+    WarnUnlessFault(&'static str),
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -468,11 +470,11 @@ impl Problem {
             Self::PeerDiskFailed { resource, .. } => Other.with(&[]).attaches(resource),
             Self::ResyncStuck { .. } => Other.with(&[Recover, Hang, SameEverywhere]),
             Self::ResyncStalled(..) => Other.with(&[Hang]),
+            Self::OutOfSync(_) => Other.with(&[]).check(WarnUnlessFault("drbd")),
             Self::ReadError(_) => Other.with(&[]).always(Unknown),
             Self::NoXlMonitor
             | Self::ConfigHasDiskOf(..)
             | Self::PeerBehind(_)
-            | Self::OutOfSync(_)
             | Self::UnreadableConfig { .. } => Other.with(&[]),
 
             Self::StartedElsewhere => AwayFromHome.with(&[SameEverywhere]),

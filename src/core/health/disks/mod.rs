@@ -6,7 +6,6 @@
 //! * [`fencing`]: fencing that is missing, or that would freeze a domU or prevent a failover.
 //! * [`after_sb`]: the policies for a split brain.
 //! * [`agreement`]: addresses, algorithms and secrets that differ between two hosts.
-//! * [`out_of_sync`]: blocks that differ between two disks that are both UpToDate.
 //! * [`sectors`]: replicas on disks with different sector sizes.
 //!
 //! Most advice ends with `drbdadm adjust`, which also connects. [`safe_advice`] guards it.
@@ -18,7 +17,6 @@ mod agreement;
 mod drbd_conf;
 mod fencing;
 mod in_force;
-mod out_of_sync;
 mod safe_advice;
 mod sectors;
 
@@ -39,7 +37,6 @@ pub(crate) fn check_drbd_options(facts: &HostFacts<'_>, findings: &mut Findings)
                 compare(here, peer, findings);
             }
         }
-        out_of_sync::check_third_hosts(here, &facts.domus, findings);
     }
 }
 

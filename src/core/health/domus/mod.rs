@@ -15,7 +15,7 @@ mod partners;
 mod way_back;
 
 use crate::core::config::migrate_tab;
-use crate::core::fleet::{Domu, InCheck, Location, running_twice_warning};
+use crate::core::fleet::{Domu, DomuProblem, InCheck, Location, running_twice_warning};
 use crate::core::health::{CheckedDomu, Findings, HostFacts};
 use crate::core::lifecycle::configs;
 use crate::core::placement::{Home, HostRecords, Placement};
@@ -57,7 +57,8 @@ impl DomuCheck<'_> {
     /// Checks its problems, its config, and then its next migration.
     fn run(&self, findings: &mut Findings) {
         let (domu, here) = (&self.checked.domu, self.here);
-        if self.report_problems(findings).is_break() {
+        let problems = self.on_all_hosts.problems();
+        if self.report_problems(&problems, findings).is_break() {
             return;
         }
         let running = self.on_all_hosts.current_host().and_then(|it| it.snapshot);
@@ -75,14 +76,28 @@ impl DomuCheck<'_> {
                 findings.warn(domu, "config", note.what, note.advice);
             }
         }
+        let before = findings.0.len();
         self.check_next_migration(findings);
+        if findings.0[before..].iter().any(Finding::is_fault) {
+            return;
+        }
+        for found in &problems {
+            if let Some(InCheck::WarnUnlessFault(code)) = found.problem.in_check() {
+                let note = found.note(&here.host);
+                findings.warn(domu, code, note.what, note.advice);
+            }
+        }
     }
 
     /// Reports those of the domU's problems that `check` shows as well as `status`. `Break`: one of
     /// them makes all further checks of the domU pointless.
-    fn report_problems(&self, findings: &mut Findings) -> ControlFlow<()> {
+    fn report_problems(
+        &self,
+        problems: &[DomuProblem],
+        findings: &mut Findings,
+    ) -> ControlFlow<()> {
         let (domu, us) = (&self.checked.domu, &self.here.host);
-        for problem in self.on_all_hosts.problems() {
+        for problem in problems {
             let note = problem.note(us);
             match problem.problem.in_check() {
                 Some(InCheck::Warn(code)) => findings.warn(domu, code, note.what, note.advice),
@@ -94,7 +109,7 @@ impl DomuCheck<'_> {
                     findings.fault(domu, code, note.what, note.advice);
                     return ControlFlow::Break(());
                 }
-                Some(InCheck::OwnFault(_)) | None => {}
+                Some(InCheck::OwnFault(_) | InCheck::WarnUnlessFault(_)) | None => {}
             }
         }
         ControlFlow::Continue(())
