@@ -1,11 +1,10 @@
 //! The part of `check` that uses the model of the whole fleet: domUs that hang, failovers that
-//! would not work, hosts that have lost files, and domUs that depend on this host.
+//! would not work, and the cluster.
 
 use std::collections::HashSet;
 
 use crate::core::fleet::Fleet;
 use crate::core::health::{Findings, HostFacts};
-use crate::core::inventory::ProblemKind;
 use crate::core::report::advice::Note;
 use crate::core::report::finding::Subject;
 use crate::core::report::names::DomuName;
@@ -66,18 +65,6 @@ pub(super) fn report_low_memory(
         findings.ok(about, check, msg!("accepted: {}", note.what));
     } else {
         findings.warn(about, check, note.what, note.advice);
-    }
-}
-
-/// Warns of each host that cannot read its record, and so could start no domU.
-pub(super) fn check_records(facts: &HostFacts<'_>, findings: &mut Findings) {
-    for dom0 in facts.answered_hosts() {
-        for problem in &dom0.inventory.problems {
-            if problem.kind == ProblemKind::RecordLost {
-                let note = problem.finding(dom0.host, dom0.us).note;
-                findings.warn(dom0.host, "failover", note.what, note.advice);
-            }
-        }
     }
 }
 

@@ -22,7 +22,7 @@ pub(crate) mod power;
 use crate::core::batch::deadline::MigrationSpeeds;
 use crate::core::config::file_error::Fault;
 use crate::core::fleet::{HostAnswer, Rehearsal};
-use crate::core::inventory::{Health, Inventory};
+use crate::core::inventory::{Health, HostProblem, Inventory};
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::finding::{Finding, Severity, Subject};
 use crate::core::report::message::Message;
@@ -130,7 +130,6 @@ pub(crate) fn findings(facts: &HostFacts<'_>) -> Findings {
     for answer in facts.peer_answers {
         host::check_peer(facts, answer, &mut findings);
     }
-    fleet::check_records(facts, &mut findings);
     disks::check_drbd_options(facts, &mut findings);
     domus::check_domus(facts, &mut findings);
     evacuation::check_deadline(facts, &mut findings);
@@ -206,6 +205,18 @@ impl Findings {
     ) {
         let note = Note::new(what, advice);
         self.0.push(Finding::critical(about, code, note));
+    }
+
+    /// A problem of `host` that `status` reports too, as a warning for a reader on `us`.
+    pub(crate) fn warn_of(
+        &mut self,
+        problem: &HostProblem,
+        code: &'static str,
+        host: &HostName,
+        us: &HostName,
+    ) {
+        let note = problem.finding(host, us).note;
+        self.0.push(Finding::warning(host, code, note));
     }
 
     /// The number of warnings and faults.

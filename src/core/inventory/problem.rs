@@ -166,7 +166,7 @@ impl HostProblem {
     }
 
     /// Like `advice`, with the alternatives that `host` has no field to send.
-    pub(crate) fn all_advice(&self, host: &HostName) -> Vec<Advice> {
+    fn all_advice(&self, host: &HostName) -> Vec<Advice> {
         match (&self.resource, self.kind) {
             (Some(name), ProblemKind::FailedDisk) => Advice::for_failed_disk(name, host),
             // The `recover` in `fix` only explains the problem.

@@ -55,7 +55,7 @@ pub(super) fn check(
             && let Some(problem) = failed_disk_problem(replica, configured)
             && (!replica.peers_are_up_to_date() || is_unchecked(&replica.resource))
         {
-            findings.warn(us, "drbd", problem.what.clone(), problem.all_advice(us));
+            findings.warn_of(&problem, "drbd", us, us);
         }
     }
     let managed = fleet::known_domus(context, &host_state);
@@ -156,8 +156,7 @@ fn lost_files(fleet: &Fleet, findings: &mut Findings) {
             .iter()
             .filter(|problem| problem.is_fixed_by_init());
         for problem in reported_by_host.chain(&found_by_comparing) {
-            let note = problem.finding(&inventory.host, this_host).note;
-            findings.warn(&inventory.host, "table", note.what, note.advice);
+            findings.warn_of(problem, "table", &inventory.host, this_host);
         }
     }
 }

@@ -1,7 +1,7 @@
 //! The checks of one host by itself, which are the same for this host and for each peer.
 
 use crate::core::health::{CheckedHost, Findings, hotplug};
-use crate::core::inventory::{Health, HostProblem};
+use crate::core::inventory::{Health, HostProblem, ProblemKind};
 use crate::core::login;
 use crate::core::report::advice::Advice;
 use crate::core::report::command::OwnCommand;
@@ -11,7 +11,7 @@ use crate::msg;
 
 /// Reports what is wrong with a host.
 pub(super) fn check(dom0: &CheckedHost<'_>, findings: &mut Findings) {
-    let (host, health) = (dom0.host, dom0.health);
+    let (host, health, us) = (dom0.host, dom0.health, dom0.us);
     // No domU is migrated to a host that is in maintenance.
     if let Some(description) = &dom0.inventory.maintenance {
         let end_it = dom0.advice(OwnCommand::EndMaintenance.as_fix_if(msg!("it is over")));
@@ -20,21 +20,24 @@ pub(super) fn check(dom0: &CheckedHost<'_>, findings: &mut Findings) {
     check_services(dom0, findings);
     check_etc_is_writable(dom0, findings);
     check_name_in_drbd_conf(host, health, findings);
+    for problem in &dom0.inventory.problems {
+        if problem.kind == ProblemKind::RecordLost {
+            findings.warn_of(problem, "failover", host, us);
+        }
+    }
     for damaged in &health.damaged_files {
-        warn_of(dom0, "damaged", &damaged.problem, findings);
+        findings.warn_of(&damaged.problem, "damaged", host, us);
     }
     for problem in &health.carrier_problems {
         findings.warn(host, "carrier", problem.clone(), []);
     }
     for problem in &health.config_problems {
-        let advice = problem.advice().map(|it| dom0.advice(it));
-        findings.warn(host, "config", problem.what.clone(), advice);
+        findings.warn_of(problem, "config", host, us);
     }
     // The qemu of such a domU belongs to a login session, so a shutdown of the host kills it before
     // the domU can migrate.
     for domu in &health.in_login_session {
-        let problem = HostProblem::of_login_session(domu);
-        warn_of(dom0, "login", &problem, findings);
+        findings.warn_of(&HostProblem::of_login_session(domu), "login", host, us);
     }
     check_one_key_for_each_peer(host, health, findings);
     check_nested_groups(host, health, findings);
@@ -150,18 +153,4 @@ fn check_nested_groups(host: &HostName, health: &Health, findings: &mut Findings
         ));
         findings.warn(host, "lvm", what, [advice]);
     }
-}
-
-/// A problem of `status` as a warning of `check`.
-fn warn_of(
-    dom0: &CheckedHost<'_>,
-    check: &'static str,
-    problem: &HostProblem,
-    findings: &mut Findings,
-) {
-    let advice = match problem.advice() {
-        Some(advice) => dom0.advice(advice),
-        None => OwnCommand::StatusOfFleet.as_see(),
-    };
-    findings.warn(dom0.host, check, problem.what.clone(), [advice]);
 }
