@@ -11,14 +11,11 @@ use std::collections::BTreeMap;
 
 use super::snapshots::snapshots_in;
 use crate::core::batch::planner::PlanRules;
-use crate::core::drbd::Replica;
-use crate::core::drbd::links::DrbdLink;
 use crate::core::fleet::{Dependent, Fleet, failed_disk_problem};
 use crate::core::report::advice::Advice;
-use crate::core::report::exit::CommandResult;
 use crate::core::report::finding::Subject;
 use crate::core::report::names::{HostName, ResourceName, unique};
-use crate::fleet::{self, LocalStatus};
+use crate::fleet;
 use crate::host::context::Context;
 use crate::host::observe::inspect::HostState;
 use crate::host::store::switch_checks::SwitchChecks;
@@ -31,16 +28,16 @@ use crate::system::System;
 pub(super) fn check(
     context: Context<'_>,
     facts: &HostFacts<'_>,
-    host_state: HostState,
+    host_state: &HostState,
     whole_fleet: Option<&Fleet>,
     findings: &mut Findings,
-) -> CommandResult<()> {
+) {
     let checked = snapshots_in(facts.here);
     // Whether a resource belongs to no checked domU, as on a standby.
     let is_unchecked =
         |name: &ResourceName| checked.iter().all(|it| it.any_replica(name).is_none());
     if let Some(fleet) = whole_fleet {
-        dependents(facts, &host_state, fleet, findings);
+        dependents(facts, host_state, fleet, findings);
         lost_files(fleet, findings);
         for gap in fleet.gaps_here(&[], is_unchecked) {
             findings.warn(Subject::Drbd, "drbd", gap.what, gap.advice);
@@ -48,9 +45,13 @@ pub(super) fn check(
         power_switches(context, fleet, findings);
         cluster(context.system, fleet, findings);
     }
-    // The check of a domU names only the failed disk of its peer, if both have failed.
     let us = &host_state.host;
     for replica in &host_state.drbd.replicas {
+        if replica.is_standalone() && is_unchecked(&replica.resource) {
+            let what = msg!("{} is StandAlone", replica.resource);
+            findings.warn(Subject::Drbd, "drbd", what, [Advice::compare_sides()]);
+        }
+        // The check of a domU names only the failed disk of its peer, if both have failed.
         if let Some(configured) = host_state.drbd.configured_resource(&replica.resource)
             && let Some(problem) = failed_disk_problem(replica, configured)
             && (!replica.peers_are_up_to_date() || is_unchecked(&replica.resource))
@@ -58,12 +59,11 @@ pub(super) fn check(
             findings.warn_of(&problem, "drbd", us, us);
         }
     }
-    let managed = fleet::known_domus(context, &host_state);
-    for domain in fleet::unmanaged_domains(context.system, &host_state, &managed) {
+    let managed = fleet::known_domus(context, host_state);
+    for domain in fleet::unmanaged_domains(context.system, host_state, &managed) {
         let what = msg!("left out: {}", domain.why);
         findings.ok(Subject::DomainOrResource(domain.name), LEFT_OUT, what);
     }
-    stray_replicas(context, facts, host_state, findings)
 }
 
 /// Asks every switch of power-tab.txt, unless a peer has passed the command: no migration key may
@@ -114,34 +114,6 @@ fn cluster(system: &dyn System, fleet: &Fleet, findings: &mut Findings) {
         fleet.to_mut().here.cluster = Some(report);
     }
     check_cluster(&fleet, findings);
-}
-
-/// The problems of replicas whose domUs were not checked, as on a host that is only their
-/// standby. They are looked for only if some replica here is StandAlone.
-fn stray_replicas(
-    context: Context<'_>,
-    facts: &HostFacts<'_>,
-    host_state: HostState,
-    findings: &mut Findings,
-) -> CommandResult<()> {
-    if !host_state.drbd.replicas.iter().any(Replica::is_standalone) {
-        return Ok(());
-    }
-    let status = LocalStatus::from_host_state(context, host_state, &[])?;
-    // The replicas that belong to no domU that `status` would list here.
-    for problem in status.stray_replica_problems(context.system) {
-        let note = problem.note_for(&status.host_state.host);
-        findings.warn(Subject::Drbd, "drbd", note.what, note.advice);
-    }
-    // Those of the domUs that `status` would list, but `check` has left out.
-    for domu in status.domus() {
-        let is_disconnected = domu.here().links().any(DrbdLink::is_standalone);
-        if is_disconnected && facts.domus.iter().all(|it| it.domu != domu.name) {
-            let what = msg!("DRBD is StandAlone");
-            findings.warn(&domu.name, "drbd", what, [Advice::compare_sides()]);
-        }
-    }
-    Ok(())
 }
 
 /// The table entries and configs that a host has lost, as when its machine was replaced.

@@ -89,7 +89,7 @@ pub(crate) fn run_checks(
     let mut findings = health::findings(&facts);
     if checks_all {
         let fleet = whole_fleet.as_ref();
-        beyond_domus::check(context, &facts, host_state, fleet, &mut findings)?;
+        beyond_domus::check(context, &facts, &host_state, fleet, &mut findings);
     }
     // A wrong setting does not prevent a migration by hand.
     for error in settings::errors(context.system) {
