@@ -58,7 +58,7 @@ fn can_promote_when_cut_off(configured: &ResourceConfig) -> bool {
 
 /// Warns of shared resources whose two Primaries would both go on writing if their link failed.
 fn check_shared_resources_have_stonith(dom0: &CheckedHost<'_>, findings: &mut Findings) {
-    let Some(names) = dom0.shared_names_where(|resource| {
+    let Some(names) = names_where(dom0.shared_resources(), |resource| {
         resource.replica.is_connected() && would_both_go_on_writing(&resource.configured)
     }) else {
         return;
@@ -86,7 +86,7 @@ fn would_both_go_on_writing(configured: &ResourceConfig) -> bool {
 /// two Primaries that lose each other both wait.
 fn check_handler_of_shared_resources(dom0: &CheckedHost<'_>, findings: &mut Findings) {
     let with_our_handler = &dom0.health.with_our_handler;
-    let Some(names) = dom0.shared_names_where(|resource| {
+    let Some(names) = names_where(dom0.shared_resources(), |resource| {
         is_connected_with_stonith(resource) && with_our_handler.contains(&resource.replica.resource)
     }) else {
         return;

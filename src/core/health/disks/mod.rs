@@ -90,23 +90,14 @@ impl<'a> CheckedHost<'a> {
         }
         own
     }
-
-    /// Like [`names_where`] for the shared resources, but with each name only once.
-    fn shared_names_where(&self, matches: impl Fn(&ResourceSnapshot) -> bool) -> Option<String> {
-        let matching = self
-            .shared_resources()
-            .filter(|&resource| matches(resource));
-        let names = unique(matching.map(|resource| &resource.replica.resource));
-        (!names.is_empty()).then(|| join(names, " "))
-    }
 }
 
-/// The names of the resources that match, separated by spaces. `None`: none does.
+/// The names of the resources that match, each once, separated by spaces. `None`: none does.
 fn names_where<'a>(
     resources: impl IntoIterator<Item = &'a ResourceSnapshot>,
     matches: impl Fn(&ResourceSnapshot) -> bool,
 ) -> Option<String> {
     let matching = resources.into_iter().filter(|&resource| matches(resource));
-    let names = join(matching.map(|resource| &resource.replica.resource), " ");
-    (!names.is_empty()).then_some(names)
+    let names = unique(matching.map(|resource| &resource.replica.resource));
+    (!names.is_empty()).then(|| join(names, " "))
 }

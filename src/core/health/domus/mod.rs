@@ -22,8 +22,8 @@ use crate::core::placement::{Home, HostRecords, Placement};
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;
 use crate::core::report::finding::{Finding, Subject};
-use crate::core::report::names::{DomuName, HostName};
-use crate::core::report::similar;
+use crate::core::report::names::HostName;
+use crate::core::report::similar::did_you_mean;
 use crate::core::snapshot::{DomuSnapshot, network};
 use crate::core::storage::own_resource_advice;
 use crate::msg;
@@ -140,7 +140,7 @@ impl DomuCheck<'_> {
         {
             let path = migrate_tab::PATH;
             let what = msg!("{}:{}: no domU or config named \"{}\"", path, line, domu);
-            let advice = suggest_similar_name(self.facts, domu);
+            let advice = did_you_mean(domu.as_str(), &self.facts.known_domu_names);
             findings.fault(Subject::File("table"), "table", what, advice);
             return;
         }
@@ -204,17 +204,6 @@ impl DomuCheck<'_> {
         let mut hosts = self.on_all_hosts.hosts.iter();
         hosts.find(|on| on.running_domain().is_some())?.snapshot
     }
-}
-
-/// Suggests the known domU that a mistyped name may mean.
-fn suggest_similar_name(facts: &HostFacts<'_>, domu: &DomuName) -> Option<Advice> {
-    let others: Vec<&DomuName> = facts
-        .known_domu_names
-        .iter()
-        .filter(|name| *name != domu)
-        .collect();
-    let meant = similar::most_similar(domu.as_str(), &others);
-    meant.map(|name| Advice::Do(msg!("Did you mean \"{}\"?", name)))
 }
 
 impl HostFacts<'_> {
