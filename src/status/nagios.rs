@@ -10,7 +10,7 @@ use crate::core::config::file_error::printable;
 use crate::core::fleet::{DomuState, DrbdHealth};
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::exit::{Exit, Failure};
-use crate::core::report::finding::{Finding, Severity, Subject};
+use crate::core::report::finding::{Finding, Severity};
 use crate::core::report::message::{Message, ToMessage};
 use crate::core::report::names::join;
 use crate::host::context::Context;
@@ -44,36 +44,13 @@ pub(crate) fn status(context: Context<'_>, args: &StatusArgs) -> PluginOutput {
     };
     let mut report = ProblemReport::default();
     let result = super::inspect(context, args, &mut report);
-    let mut alerts = status_alerts(&report);
+    let mut alerts = report.with_alarms(|_| true);
     alerts.extend(result.err().map(alert_of));
     PluginOutput {
         ok_summary: format!("{}, no problems", count_of_domus(report.domus.len())),
         alerts,
         performance_data: status_counts(&report),
     }
-}
-
-/// The alerts of a report: its alarms, and then its problems.
-fn status_alerts(report: &ProblemReport) -> Vec<Finding> {
-    let is_unreachable = |alarm: &Finding| {
-        let domu = alarm.subject.domu();
-        domu.and_then(|domu| report.state_of(domu.as_str())) == Some(&DomuState::Unreachable)
-    };
-    let (unreachable, others): (Vec<_>, Vec<_>) =
-        report.alarms().into_iter().partition(is_unreachable);
-    let mut alerts = Vec::new();
-    // The domUs whose hosts do not answer all have the same text, so they share one alert.
-    if let Some(first) = unreachable.first() {
-        let domus = unreachable.iter().filter_map(|alarm| alarm.subject.domu());
-        let subject = Subject::Domus(domus.cloned().collect());
-        alerts.push(Finding {
-            subject,
-            ..first.clone()
-        });
-    }
-    alerts.extend(others);
-    alerts.extend(report.by_cause(|_| true));
-    alerts
 }
 
 /// The performance data of `status`.
@@ -243,6 +220,7 @@ fn sanitized_line(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::core::report::finding::Subject;
 
     #[test]
     fn the_option_is_found_in_each_of_its_forms() {

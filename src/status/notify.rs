@@ -92,8 +92,7 @@ pub(super) fn notify(
         unresolved.push(key.clone());
     }
     let is_news = |problem: &Finding| new_keys.contains(&key_of(problem));
-    let mut news = Vec::from_iter(report.by_cause(is_news).iter().map(text_of));
-    news.extend(alarms.iter().filter(|alarm| is_news(alarm)).map(text_of));
+    let mut news = Vec::from_iter(report.with_alarms(is_news).iter().map(text_of));
 
     if args.resolved {
         // Look at the problems that were reported before and are not found now.

@@ -73,12 +73,8 @@ impl ProblemReport {
 
     /// Adds problems that have no cause in common with others.
     pub(super) fn extend(&mut self, findings: impl IntoIterator<Item = Finding>) {
-        for finding in findings {
-            self.problems.push(CausedProblem {
-                finding,
-                cause: None,
-            });
-        }
+        self.problems
+            .extend(findings.into_iter().map(CausedProblem::from));
     }
 
     pub(super) fn findings(&self) -> impl Iterator<Item = &Finding> + Clone {
@@ -132,13 +128,12 @@ impl ProblemReport {
         Some(ends)
     }
 
-    /// The problems that `is_wanted` accepts. Those with one cause are joined.
-    pub(super) fn by_cause(&self, is_wanted: impl Fn(&Finding) -> bool) -> Vec<Finding> {
-        let wanted = self.problems.iter().filter(|it| is_wanted(&it.finding));
-        match &self.reader {
-            Some(reader) => join_by_cause(wanted, reader),
-            None => wanted.map(|problem| problem.finding.clone()).collect(),
-        }
+    /// For monitoring: the alarms and problems that `is_wanted` accepts, joined by their causes.
+    pub(super) fn with_alarms(&self, is_wanted: impl Fn(&Finding) -> bool) -> Vec<Finding> {
+        let alarms = Vec::from_iter(self.alarms().into_iter().map(CausedProblem::from));
+        let all = alarms.iter().chain(&self.problems);
+        let wanted = all.filter(|it| is_wanted(&it.finding));
+        join_by_cause(wanted, self.reader.as_ref())
     }
 
     /// Whether the domU does what it should, on disks that are replicated.
@@ -259,7 +254,7 @@ impl ProblemReport {
             return;
         }
         console.say(To::Err, "");
-        let mut problems = self.by_cause(|_| true);
+        let mut problems = join_by_cause(self.problems.iter(), self.reader.as_ref());
         // Until a rename is finished, the advice for any other problem may be refused.
         let is_rename = |it: &Finding| it.code == ProblemKind::Rename.code();
         problems.sort_by_cached_key(|it| Reverse((is_rename(it), self.urgency(it))));

@@ -38,6 +38,13 @@ pub(crate) struct CausedProblem {
     pub cause: Option<(Cause, Option<ResourceName>)>,
 }
 
+impl From<Finding> for CausedProblem {
+    fn from(finding: Finding) -> CausedProblem {
+        let cause = None;
+        CausedProblem { finding, cause }
+    }
+}
+
 impl Domu<'_> {
     /// The cause of a problem that is seen on `on`, and the resource that it concerns.
     pub(super) fn cause_of(
@@ -78,7 +85,7 @@ impl Domu<'_> {
 /// domUs that read the same count as one cause, too. `reader` is the host that prints them.
 pub(crate) fn join_by_cause<'a>(
     problems: impl Iterator<Item = &'a CausedProblem>,
-    reader: &HostName,
+    reader: Option<&HostName>,
 ) -> Vec<Finding> {
     /// What the problems of a group have in common.
     #[derive(PartialEq, Eq, Hash)]
@@ -104,7 +111,7 @@ pub(crate) fn join_by_cause<'a>(
     groups.iter().map(|group| joined(group, reader)).collect()
 }
 
-fn joined(group: &[&CausedProblem], reader: &HostName) -> Finding {
+fn joined(group: &[&CausedProblem], reader: Option<&HostName>) -> Finding {
     let first = group[0];
     let mut joined = first.finding.clone();
     if group.len() == 1 {
@@ -129,7 +136,9 @@ fn joined(group: &[&CausedProblem], reader: &HostName) -> Finding {
         (None, None) => joined.subject = Subject::Domus(domus),
     }
     joined.severity = severity;
-    joined.note = joined.note.for_reader(reader);
+    if let Some(reader) = reader {
+        joined.note = joined.note.for_reader(reader);
+    }
     joined
 }
 
