@@ -18,7 +18,6 @@ use crate::msg;
 use crate::status::dead_hosts::{self, DeadHostJson};
 use crate::status::report::ProblemReport;
 use serde::Serialize;
-use std::collections::HashSet;
 
 /// The output of `status --json`.
 #[derive(Serialize)]
@@ -96,15 +95,11 @@ pub(in crate::status) fn print_local(
 ) -> Result<(), Failure> {
     let (here, table) = (&status.fleet.here, &status.host_state.table);
     let faults = table_faults(context.system, &status.host_state, None);
-    let faulty_lines: HashSet<u32> = faults.iter().map(|fault| fault.line).collect();
     let report = StatusJson {
         version: 1,
         host: &here.host,
         toolstack: here.toolstack.program(),
-        domus: domus
-            .iter()
-            .map(|domu| local_domu(status, domu, &faulty_lines))
-            .collect(),
+        domus: domus.iter().map(|domu| local_domu(status, domu)).collect(),
         diagnostics: DiagnosticsJson::of(all_problems, &here.host),
         faults: file_error::render_all(&faults, migrate_tab::PATH, &table.text),
         read_errors: &here.read_errors,
@@ -116,20 +111,11 @@ pub(in crate::status) fn print_local(
     print(context, &report)
 }
 
-/// `faulty_lines` are the numbers of the lines in the table that have an error.
-fn local_domu<'a>(
-    status: &LocalStatus,
-    domu: &'a Domu<'a>,
-    faulty_lines: &HashSet<u32>,
-) -> LocalDomuJson<'a> {
+fn local_domu<'a>(status: &LocalStatus, domu: &'a Domu<'a>) -> LocalDomuJson<'a> {
     let here = domu.here();
     let (state, host) = local_state_and_host(status, domu);
     let mut notes = problem_notes(domu);
-    notes.extend(
-        local_facts(status, domu, faulty_lines)
-            .into_iter()
-            .map(Note::from),
-    );
+    notes.extend(local_facts(status, domu).into_iter().map(Note::from));
     LocalDomuJson {
         domu: &domu.name,
         host,
@@ -170,8 +156,8 @@ fn local_state_and_host<'a>(
 }
 
 /// The notes about a domU beside its problems: who has locked it, which disks are not replicated,
-/// where its home is, and whether its entry in the table is faulty or missing.
-fn local_facts(status: &LocalStatus, domu: &Domu<'_>, faulty_lines: &HashSet<u32>) -> Vec<Message> {
+/// where its home is, and whether its entry in the table is missing.
+fn local_facts(status: &LocalStatus, domu: &Domu<'_>) -> Vec<Message> {
     let here = domu.here();
     let mut facts = Vec::new();
     if let Some(snapshot) = here.snapshot {
@@ -185,28 +171,13 @@ fn local_facts(status: &LocalStatus, domu: &Domu<'_>, faulty_lines: &HashSet<u32
     if here.has_state(MigrationState::Visiting) && here.running_domain().is_some() {
         facts.extend(here.home().map(|home| msg!("its home is {}", home)));
     }
-    facts.extend(table_entry_fact(status, domu, faulty_lines));
-    facts
-}
-
-/// The note for a domU whose entry in the table has an error, or that needs an entry and has none.
-fn table_entry_fact(
-    status: &LocalStatus,
-    domu: &Domu<'_>,
-    faulty_lines: &HashSet<u32>,
-) -> Option<Message> {
-    let (here, table) = (domu.here(), &status.host_state.table);
-    let path = migrate_tab::PATH;
-    // The parser may have rejected the domU's line. A line that it has accepted can be among the
-    // `faulty_lines` too, because `table_faults` checks the entries further.
-    let accepted_line = table.entry(&domu.name).map(|entry| entry.line);
-    if let Some(line) = table.faulty_line(&domu.name).or(accepted_line) {
-        let is_faulty = faulty_lines.contains(&line);
-        return is_faulty.then(|| msg!("{} line {}: error, entry ignored", path, line));
-    }
     // A domU with a state entry, such as a visitor, needs no entry in the table.
     let needs_entry = here.state_entry.is_none() && here.domain().is_some();
-    needs_entry.then(|| msg!("no entry in {}", path))
+    let table = &status.host_state.table;
+    if needs_entry && table.entry(&domu.name).is_none() && table.faulty_line(&domu.name).is_none() {
+        facts.push(msg!("no entry in {}", migrate_tab::PATH));
+    }
+    facts
 }
 
 fn resource_json<'a>(disk: &DiskOnHost<'a>) -> ResourceJson<'a> {
