@@ -13,7 +13,6 @@ use crate::core::fleet::{
 };
 use crate::core::report::advice::{self, Advice, Note};
 use crate::core::report::command::OwnCommand;
-use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, HostName, join};
 use crate::core::standby::selection::SkipReason;
 use crate::host::observe::conflicts::ExternallyManagedDomus;
@@ -22,9 +21,6 @@ use crate::msg;
 use crate::system::System;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
-
-/// The most hosts that get a line each for the orphans that can start there.
-const MAX_LINES_OF_HOSTS: usize = 4;
 
 /// What it takes to advise on the hosts that do not answer.
 pub(super) struct MissingHosts<'a> {
@@ -247,15 +243,6 @@ impl<'a> MissingHosts<'a> {
                     domus
                 ));
             }
-        }
-        // In a large fleet nearly every domU has another standby.
-        if lines.len() > MAX_LINES_OF_HOSTS
-            && orphans.iter().all(|it| it.maybe_old_disk_state.is_none())
-        {
-            let starts = orphans
-                .iter()
-                .filter_map(|it| Some(msg!("{} on {}", it.domu, it.start_on.as_ref()?)));
-            lines = vec![msg!("Can start: {}", Message::join(starts, ", "))];
         }
         if let Some(domus) = orphan_names(&without_room, |_| true) {
             lines.push(msg!("No room for: {}", domus));
