@@ -2,7 +2,7 @@
 
 use super::disk_diagnosis::ChoiceOfSide;
 use super::problem::LinkFix;
-use super::{Domu, DomuOnHost, Problem, Trait};
+use super::{Domu, DomuOnHost, Problem, Trait, how_to_bring_up};
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;
 use crate::core::report::finding::{Finding, Subject};
@@ -158,14 +158,11 @@ impl Cause {
                 (host.into(), Note::new(what, advice))
             }
             Cause::DrbdDown(host) => {
-                let up = Advice::Fix(format!("drbdadm up {arguments}"));
-                let advice = [
-                    up.on(host),
-                    Advice::bring_up_on_new_disks(resources).on(host),
-                    Advice::rebuild_disks(resources, host),
-                ];
                 let what = msg!("DRBD is down for these domUs: {}", names);
-                (host.into(), Note::new(what, advice))
+                (
+                    host.into(),
+                    Note::new(what, how_to_bring_up(resources, host)),
+                )
             }
             Cause::LostLink([one, other]) => {
                 let what = msg!(

@@ -109,6 +109,7 @@ pub use orphans::Orphan;
 pub(crate) use orphans::{AskedFor, Consent, Orphans, PlanLimits, RoomPlan};
 pub use problem::Problem;
 pub(crate) use problem::{DomuProblem, InCheck, Trait};
+pub(crate) use problem_note::how_to_bring_up;
 pub(crate) use recovery::EntryCorrection;
 pub(crate) use rehearsal::Rehearsal;
 pub(crate) use resync::{

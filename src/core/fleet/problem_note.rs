@@ -219,12 +219,10 @@ impl Domu<'_> {
             Problem::NoUplink { lost, .. } => Note::new(lost.describe(on.host), [lost.advice()]),
 
             // Its disks: their roles, options and users.
-            Problem::DrbdDown(name) => {
-                let up = Advice::Fix(format!("drbdadm up {name}"));
-                let rebuild = Advice::rebuild_disks(&[name], on.host);
-                let advice = [up, Advice::bring_up_on_new_disks(&[name]), rebuild];
-                Note::new(msg!("DRBD {} is down", name), advice)
-            }
+            Problem::DrbdDown(name) => Note::new(
+                msg!("DRBD {} is down", name),
+                how_to_bring_up(&[name], on.host),
+            ),
             Problem::AddressMissing(name, address, command) => Note::new(
                 msg!(
                     "DRBD {} is down, and its address {} is missing",
@@ -577,6 +575,16 @@ impl LinkFix {
             LinkFix::Nothing => None,
         }
     }
+}
+
+/// The ways to bring up resources that are down on `host`. A disk that has been replaced has no
+/// metadata yet, and needs `create-md` first.
+pub(crate) fn how_to_bring_up(resources: &[&ResourceName], host: &HostName) -> [Advice; 3] {
+    [
+        Advice::Fix(format!("drbdadm up {}", join(resources, " "))).on(host),
+        Advice::bring_up_on_new_disks(resources).on(host),
+        Advice::rebuild_disks(resources, host),
+    ]
 }
 
 /// Lets the operator say on `host` whether the domU should run or be off.

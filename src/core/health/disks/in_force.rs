@@ -5,6 +5,7 @@
 
 use super::names_where;
 use super::safe_advice::{if_safe_to_connect, may_connect_all};
+use crate::core::fleet::how_to_bring_up;
 use crate::core::health::{CheckedHost, Findings};
 use crate::core::report::advice::Advice;
 use crate::core::report::names::{ResourceName, join, unique};
@@ -65,34 +66,18 @@ pub(super) fn are_as_in_drbd_conf(dom0: &CheckedHost<'_>) -> bool {
 
 /// Reports the resources that are down, with the advice to bring them up.
 pub(super) fn check_resources_are_up(dom0: &CheckedHost<'_>, findings: &mut Findings) {
-    let replicas = dom0
-        .health
-        .resources
-        .iter()
-        .map(|resource| &resource.replica);
-    let down: Vec<&ResourceName> = replicas
-        .filter(|replica| !replica.is_up())
-        .map(|replica| &replica.resource)
-        .collect();
+    let resources = dom0.health.resources.iter();
+    let down = resources.filter(|resource| !resource.replica.is_up());
+    let down = unique(down.map(|resource| &resource.replica.resource));
     if down.is_empty() {
         return;
     }
-    let names = join(&down, " ");
-    let bring_up = dom0.fix(format!("drbdadm up {names}"));
+    let ways = how_to_bring_up(&down, dom0.host).map(|it| it.as_seen_from(dom0.us));
     let advice = match may_connect_all(dom0) {
-        Ok(()) => {
-            // A disk that has been replaced has no metadata yet, and needs `create-md` first.
-            let down = unique(down);
-            let on_new_disks = dom0.advice(Advice::bring_up_on_new_disks(&down));
-            vec![
-                bring_up,
-                on_new_disks,
-                Advice::rebuild_disks(&down, dom0.host),
-            ]
-        }
+        Ok(()) => ways.to_vec(),
         // The advice for new disks is left out, because it runs `drbdadm up` too.
-        Err(refusal) => vec![refusal.advice_instead_of(bring_up)],
+        Err(refusal) => vec![refusal.advice_instead_of(ways[0].clone())],
     };
-    let what = msg!("DRBD is down for {}", names);
+    let what = msg!("DRBD is down for {}", join(&down, " "));
     findings.fault(dom0.host, "drbd", what, advice);
 }
