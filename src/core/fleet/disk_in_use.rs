@@ -5,7 +5,7 @@
 //! to the other hosts of the resource, whether they are up or not.
 
 use super::problem::{DomuProblem, PeerName, Problem};
-use super::{AnswerStatus, DiskOnHost, Domu, DomuOnHost};
+use super::{DiskOnHost, Domu, DomuOnHost, Fleet};
 use crate::core::drbd::links::DrbdLink;
 use crate::core::drbd::{Disk, Replication};
 use crate::core::report::names::HostName;
@@ -157,17 +157,13 @@ fn hosts_to_declare_dead(domu: &Domu<'_>, disk: &DiskOnHost<'_>) -> Option<Vec<H
     Some(hosts)
 }
 
-/// Whether anything that is known shows that the host is up.
+/// Whether the host is known to be up, or must be taken to be for lack of a key.
 fn shows_sign_of_life(domu: &Domu<'_>, host: &HostName) -> bool {
-    match (domu.answer_status(host), domu.fleet) {
-        (AnswerStatus::Answered | AnswerStatus::ReachedBy(_), _) => true,
-        // A host without an answer may still have responded, or be connected by DRBD.
-        (AnswerStatus::Unanswered, Some(fleet)) => !fleet.may_be_dead(host),
-        // Of a host that was not asked, only the connection of another resource can tell.
-        (AnswerStatus::NotAsked, Some(fleet)) => fleet.here.resource_connected_to(host).is_some(),
-        // Without a fleet, there is nothing else to go by.
-        (AnswerStatus::Unanswered | AnswerStatus::NotAsked, None) => false,
-    }
+    let is_up = |fleet: &Fleet| {
+        let mut up = fleet.up_without_answer();
+        fleet.sign_of_life(host).is_some() || up.any(|(other, _)| other == host)
+    };
+    domu.has_answered(host) || domu.fleet.is_some_and(is_up)
 }
 
 impl Domu<'_> {

@@ -2,7 +2,7 @@
 
 use super::DependencyFacts;
 use crate::core::drbd::links::DrbdLink;
-use crate::core::fleet::{AnswerStatus, NoAnswerKind};
+use crate::core::fleet::NoAnswerKind;
 use crate::core::inventory::Inventory;
 
 /// What has come of asking a link's host for its inventory.
@@ -12,10 +12,8 @@ pub(super) enum HostReaction {
     Answered,
     /// The request has failed, but not by silence: the host has refused the login, for example.
     Failed,
-    /// Nothing came back.
-    Silent,
-    /// No request to it was planned.
-    NotAsked,
+    /// Nothing came back, or no request to it was planned.
+    NotHeard,
     /// It was to be asked, but there is no migration key.
     NoKey,
     /// The hosts were asked, but drbd.conf names no host or several for this link. So it is not
@@ -26,17 +24,17 @@ pub(super) enum HostReaction {
 impl DependencyFacts<'_> {
     pub(super) fn reaction_of(&self, link: &DrbdLink<'_>) -> HostReaction {
         let Some(fleet) = self.fleet else {
-            return HostReaction::NotAsked;
+            return HostReaction::NotHeard;
         };
         let Some(host) = link.host() else {
             return HostReaction::NoDefiniteHost;
         };
         match fleet.no_answer(host) {
-            Some(no_answer) if no_answer.is_silence() => HostReaction::Silent,
+            Some(no_answer) if no_answer.is_silence() => HostReaction::NotHeard,
             Some(no_answer) if no_answer.kind == NoAnswerKind::NoKey => HostReaction::NoKey,
             Some(_) => HostReaction::Failed,
-            None if fleet.answer_status(host) == AnswerStatus::NotAsked => HostReaction::NotAsked,
-            None => HostReaction::Answered,
+            None if fleet.has_answered(host) => HostReaction::Answered,
+            None => HostReaction::NotHeard,
         }
     }
 

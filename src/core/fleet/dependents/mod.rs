@@ -200,10 +200,9 @@ impl DependencyFacts<'_> {
             // The host is up, and may run the domU.
             HostReaction::Answered | HostReaction::Failed => Certainty::HostNotInspected,
             // Nothing shows that the host is up.
-            HostReaction::Silent
-            | HostReaction::NotAsked
-            | HostReaction::NoKey
-            | HostReaction::NoDefiniteHost => Certainty::HostMayBeDown,
+            HostReaction::NotHeard | HostReaction::NoKey | HostReaction::NoDefiniteHost => {
+                Certainty::HostMayBeDown
+            }
         };
         Some(Dependent {
             name: self.name_to_report(resource, link),

@@ -58,8 +58,7 @@ impl DependencyFacts<'_> {
         let not_confirmed = Note::from(msg!("cannot check whether {} can stand in", name));
         // Without a word from the user, nothing confirms that it reaches the third host as this one
         // does. So no third host stands in before the hosts were asked.
-        let user_reaction = self.reaction_of(remote_use.user_link);
-        if matches!(user_reaction, HostReaction::Silent | HostReaction::NotAsked) {
+        if self.reaction_of(remote_use.user_link) == HostReaction::NotHeard {
             return Some(not_confirmed);
         }
         // A tiebreaker need not be a Dom0, nor have an sshd, so no answer is expected of it.
@@ -69,9 +68,7 @@ impl DependencyFacts<'_> {
         match self.reaction_of(third) {
             // Even a host that refuses the login, or gives an error, may be half way through its
             // shutdown.
-            HostReaction::Silent | HostReaction::NotAsked | HostReaction::Failed => {
-                Some(not_confirmed)
-            }
+            HostReaction::NotHeard | HostReaction::Failed => Some(not_confirmed),
             // This only makes the dependency less certain: see `ThirdHostsOfUse::without_key`.
             HostReaction::NoKey => None,
             // No answer says that it may go down.
