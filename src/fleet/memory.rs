@@ -119,12 +119,11 @@ pub(crate) fn remember_answers(
     us: &HostName,
     inventories: &[&Inventory],
 ) -> RememberedFleet {
-    for inventory in inventories.iter().filter(|it| it.read_errors.is_empty()) {
-        roles::note_news_from(system, &inventory.host);
-    }
+    let complete = inventories.iter().filter(|it| it.read_errors.is_empty());
+    roles::note_news_from(system, &Vec::from_iter(complete.clone().map(|it| &it.host)));
     remembered_fleet::update(system, us, |remembered| {
         merge_records(remembered, inventories);
-        for inventory in inventories.iter().filter(|it| it.read_errors.is_empty()) {
+        for inventory in complete.clone() {
             SeenHost::of(inventory).note_in(remembered);
         }
     })

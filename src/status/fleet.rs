@@ -20,6 +20,7 @@ use crate::host::context::Context;
 use crate::host::remember::inspect_host;
 use crate::msg;
 use crate::system::To;
+use std::borrow::Cow;
 use std::collections::HashSet;
 
 /// Asks all hosts, and prints their domUs and problems as a table or as JSON. The problems are also
@@ -30,38 +31,63 @@ pub(super) fn run(
     report: &mut ProblemReport,
 ) -> CommandResult {
     let named = super::named_domus(&args.domus)?;
-    let mut fleet = ask_and_confirm(context, &named)?;
-    ask_witnesses_for_guests(context.system, &mut fleet);
-    let mut all_domus = fleet.domus_including(&named);
+    let ask = || -> CommandResult<Fleet> {
+        let mut fleet = ask_all(context, &named)?;
+        ask_witnesses_for_guests(context.system, &mut fleet);
+        Ok(fleet)
+    };
+    let first = ask()?;
+    let domus = first.domus_including(&named);
+    // The second answers replace the first only if no host has fallen silent in between. Otherwise
+    // what that host has shown would be lost.
+    let mut answered = first.inventories().into_iter();
+    if needs_confirming(&first, &domus)
+        && let Ok(second) = ask()
+        && answered.all(|inventory| second.has_answered(&inventory.host))
+    {
+        let domus = second.domus_including(&named);
+        return show(context, args, &named, &second, domus, report);
+    }
+    show(context, args, &named, &first, domus, report)
+}
+
+fn show(
+    context: Context<'_>,
+    args: &StatusArgs,
+    named: &[DomuName],
+    fleet: &Fleet,
+    mut all_domus: Vec<Domu<'_>>,
+    report: &mut ProblemReport,
+) -> CommandResult {
     // Every host is to print the same.
     all_domus.sort_by(|one, other| one.name.cmp(&other.name));
-    let missing = MissingHosts::new(context.system, &fleet, &all_domus);
+    let missing = MissingHosts::new(context.system, fleet, &all_domus);
     // Also find what would stay down if one of the hosts died now.
-    let mut rehearsal = rehearsal::rehearse(context.system, &fleet, &all_domus);
+    let mut rehearsal = rehearsal::rehearse(context.system, fleet, &all_domus);
 
     let only = args.host.as_ref();
-    let mut domus = all_domus.clone();
+    let mut domus = Cow::Borrowed(&all_domus[..]);
     if let Some(host) = only {
-        crate::fleet::check_host_name(&fleet, host)?;
-        domus.retain(|domu| runs_or_lives_on(domu, host));
+        crate::fleet::check_host_name(fleet, host)?;
+        domus.to_mut().retain(|domu| runs_or_lives_on(domu, host));
         rehearsal.keep_only(&Vec::from_iter(domus.iter().map(|domu| domu.name.clone())));
     }
-    *report = problems(&fleet, &domus, &missing, only);
-    rehearsal::add_to_report(report, &rehearsal, &fleet);
+    *report = problems(fleet, &domus, &missing, only);
+    rehearsal::add_to_report(report, &rehearsal, fleet);
     let is_shown = |host: &HostName| is_selected(host, only);
     let unlisted = fleet.unlisted_down_guests(&all_domus, is_shown);
     report.add_unlisted_down_guests(&unlisted);
     report.extend(fleet.down_replica_problems(&unlisted));
-    let unknown = fleet.unknown_domus(&named);
+    let unknown = fleet.unknown_domus(named);
     if !fleet.have_all_answered() {
         for name in &unknown {
-            let note = Note::from(may_be_on_unanswered_host(&fleet, name));
+            let note = Note::from(may_be_on_unanswered_host(fleet, name));
             let problem = Finding::new(Subject::Program, "not-seen", Severity::Unknown, note);
             report.extend([problem]);
         }
     }
     if named.is_empty() {
-        add_hosts_not_included(report, &fleet, &all_domus, only);
+        add_hosts_not_included(report, fleet, &all_domus, only);
         report.extend(fleet.unclaimed_disk_problems(&unlisted, is_shown));
         report.extend(fleet.unknown_guest_problems(&all_domus, is_shown));
         let is_about_shown_host = |problem: &Finding| match &problem.subject {
@@ -74,14 +100,14 @@ pub(super) fn run(
     report.add_unexplained_alarms();
     if args.json {
         let risks = rehearsal::risks_as_json(&rehearsal, &fleet.here.host);
-        json::print_fleet(context, &fleet, &domus, &missing, risks, Some(report))?;
+        json::print_fleet(context, fleet, &domus, &missing, risks, Some(report))?;
     } else {
         let shown = domus
             .iter()
             .filter(|domu| !args.problems || !report.is_well(domu));
         let line = |domu| StatusLine::in_fleet(domu, &rehearsal);
         let lines: Vec<_> = shown.map(line).collect();
-        let mut inventories = sorted_inventories(&fleet);
+        let mut inventories = sorted_inventories(fleet);
         inventories.retain(|inventory| is_shown(&inventory.host));
         table::begin_screen(context, args);
         // If only unknown domUs were named, an empty table would say that there are none at all.
@@ -95,11 +121,11 @@ pub(super) fn run(
         }
         super::dead_hosts::print(context, &inventories);
         if !named.is_empty() {
-            print_hosts_not_included(context, &fleet);
+            print_hosts_not_included(context, fleet);
         }
         report.print(context);
         if named.is_empty() && args.host.is_none() {
-            super::summary::print(context, args, &fleet, report);
+            super::summary::print(context, args, fleet, report);
         }
     }
     let runs_twice = |domu: &Domu<'_>| matches!(domu.location, Location::RunningTwice(_));
@@ -130,28 +156,13 @@ fn is_selected(host: &HostName, only: Option<&HostName>) -> bool {
     only.is_none_or(|only| only == host)
 }
 
-/// Asks all hosts, and asks them a second time if the answers look alarming.
-fn ask_and_confirm(context: Context<'_>, named: &[DomuName]) -> CommandResult<Fleet> {
-    let first = ask_all(context, named)?;
-    // The second answers replace the first only if no host has fallen silent in between. Otherwise
-    // what that host has shown would be lost.
-    let mut answered = first.inventories().into_iter();
-    if needs_confirming(&first, named)
-        && let Ok(second) = ask_all(context, named)
-        && answered.all(|inventory| second.has_answered(&inventory.host))
-    {
-        return Ok(second);
-    }
-    Ok(first)
-}
-
 /// Whether the hosts have to be asked again before an alarm is raised. They are not seen in the
 /// same moment, so a domU that migrates meanwhile seems to run on both, or on neither.
 ///
 /// If a host is silent, asking again means waiting for it again. That is done only for a domU that
 /// seems to run twice.
-fn needs_confirming(fleet: &Fleet, named: &[DomuName]) -> bool {
-    fleet.domus_including(named).iter().any(|domu| {
+fn needs_confirming(fleet: &Fleet, domus: &[Domu<'_>]) -> bool {
+    domus.iter().any(|domu| {
         matches!(domu.location, Location::RunningTwice(_))
             || (fleet.have_all_answered() && domu.is_critical())
     })

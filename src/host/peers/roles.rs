@@ -67,15 +67,15 @@ fn save_roles(
     });
 }
 
-/// Drops what was kept of a host that is back, now that it has told of its guests itself.
-pub(crate) fn note_news_from(system: &dyn System, host: &HostName) {
+/// Drops what was kept of hosts that are back, now that they have told of their guests themselves.
+pub(crate) fn note_news_from(system: &dyn System, hosts: &[&HostName]) {
     let _ = record::note(system, |record| {
         let records = &mut record.last_primaries;
-        records.retain(|_, last| !last.has_let_go() || last.host != *host);
+        records.retain(|_, last| !last.has_let_go() || !hosts.contains(&&last.host));
     });
     let _ = boot_record::update(system, |record| {
         let all = &mut record.watched_peers;
-        all.retain(|it| it.lost_at.is_none() || it.host != *host);
+        all.retain(|it| it.lost_at.is_none() || !hosts.contains(&&it.host));
     });
 }
 

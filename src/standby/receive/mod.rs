@@ -71,7 +71,7 @@ pub(crate) fn receive_list(
     let receipt = standby.take_list(&transfer)?;
     memory::remember_this_host(system, &host_state, &transfer.fleet);
     roles::note(system, &host_state);
-    roles::note_news_from(system, peer);
+    roles::note_news_from(system, &[peer]);
     Ok(Some(receipt))
 }
 
