@@ -48,8 +48,8 @@ pub(super) fn check(
     let us = &host_state.host;
     for replica in &host_state.drbd.replicas {
         if replica.is_standalone() && is_unchecked(&replica.resource) {
-            let what = msg!("{} is StandAlone", replica.resource);
-            findings.warn(Subject::Drbd, "drbd", what, [Advice::compare_sides()]);
+            let what = msg!("DRBD {} is StandAlone", replica.resource);
+            findings.warn(us, "drbd", what, [Advice::compare_sides()]);
         }
         // The check of a domU names only the failed disk of its peer, if both have failed.
         if let Some(configured) = host_state.drbd.configured_resource(&replica.resource)

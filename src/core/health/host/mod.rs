@@ -125,6 +125,10 @@ fn versions(dom0: &CheckedHost<'_>) -> Message {
         dom0.inventory.version,
         dom0.inventory.toolstack,
         dom0.health.xen,
-        dom0.health.drbd_module_version.as_deref().unwrap_or("?")
+        drbd_version(dom0)
     )
+}
+
+fn drbd_version<'a>(dom0: &CheckedHost<'a>) -> &'a str {
+    dom0.health.drbd_module_version.as_deref().unwrap_or("?")
 }

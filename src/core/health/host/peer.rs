@@ -1,11 +1,10 @@
 //! The checks of one peer: that it answers under its name and can connect back, and that its clock
 //! and its software match those of this host.
 
-use super::{setup, versions};
-use crate::core::drbd::DrbdVersion;
+use super::{drbd_version, setup, versions};
 use crate::core::fleet::{HostAnswer, NoAnswer};
 use crate::core::health::{CheckedHost, Findings, HostFacts, KeyState, UNREACHABLE};
-use crate::core::inventory::{Health, Inventory};
+use crate::core::inventory::Inventory;
 use crate::core::login;
 use crate::core::report::advice::Advice;
 use crate::core::report::command::OwnCommand;
@@ -159,7 +158,7 @@ fn check_same_software(here: &CheckedHost<'_>, peer: &CheckedHost<'_>, findings:
         findings.warn(host, "versions", what, [install_same_version("Xen")]);
     }
     if peer.health.major_version != here.health.major_version {
-        let (theirs, ours) = (drbd_version(peer.health), drbd_version(here.health));
+        let (theirs, ours) = (drbd_version(peer), drbd_version(here));
         let what = msg!("DRBD {}, here {}", theirs, ours);
         findings.warn(host, "versions", what, [install_same_version("DRBD")]);
     }
@@ -167,15 +166,4 @@ fn check_same_software(here: &CheckedHost<'_>, peer: &CheckedHost<'_>, findings:
 
 fn install_same_version(what: &str) -> Advice {
     Advice::Do(msg!("Install the same version of {} on both hosts.", what))
-}
-
-/// The version of DRBD's module, or else its major version.
-fn drbd_version(health: &Health) -> &str {
-    match (health.drbd_module_version.as_deref(), health.major_version) {
-        (Some(version), _) => version,
-        (None, Some(DrbdVersion::V83)) => "8.3",
-        (None, Some(DrbdVersion::V84)) => "8.4",
-        (None, Some(DrbdVersion::V9)) => "9",
-        (None, None) => "none",
-    }
 }
