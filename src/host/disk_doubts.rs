@@ -14,7 +14,6 @@ use crate::core::storage::{
     DiskKind, DiskSnapshot, MappingFault, all_resources_of, own_resources_of,
 };
 use crate::core::stored::stale_generations::{OldGeneration, StaleGenerations};
-use crate::host::merged_volumes;
 use crate::host::observe::inspect::{DrbdState, HostState};
 use crate::host::observe::lvm::MappingCheck;
 use crate::host::old_copies;
@@ -22,8 +21,7 @@ use crate::host::snapshots;
 use crate::host::stale_generations::Disks;
 use crate::host::stale_generations::own_notes::left_with;
 use crate::host::store::autostart_files::PlannedStart;
-use crate::host::store::record;
-use crate::host::store::{dead_hosts, growing_disks};
+use crate::host::store::{dead_hosts, record};
 use crate::msg;
 use crate::system::System;
 
@@ -176,10 +174,16 @@ pub(super) fn unverified_disks(
     others: &[DomuSnapshot],
 ) -> Vec<DiskDoubt> {
     let (drbd, names) = (&host_state.drbd, own_resources_of(&planned.disks));
-    let resources = names
-        .into_iter()
-        .filter_map(|name| drbd.resource_without_options(name));
-    Vec::from_iter(resources.flat_map(|here| unverified_disk(system, drbd, &here, others)))
+    let mut doubts = Vec::new();
+    for name in names {
+        if drbd.is_old_by_merge(system, &host_state.host, name) {
+            doubts.push(DiskDoubt::Merged(name.clone()));
+        }
+        if let Some(here) = drbd.resource_without_options(name) {
+            doubts.extend(unverified_disk(system, drbd, &here, others));
+        }
+    }
+    doubts
 }
 
 /// The same for one resource, with the snapshots of the `others` that were asked.
@@ -191,9 +195,8 @@ pub(crate) fn unverified_disk(
 ) -> Vec<DiskDoubt> {
     let name = &here.replica.resource;
     let mut theirs = others.iter().filter_map(|there| there.replica(name));
-    let is_owed = growing_disks::owed_verify(system, name).is_some()
-        || merged_volumes::unverified(system, drbd).contains(name)
-        || theirs.any(|it| it.owed_verify.is_some() || it.is_merged);
+    let is_owed =
+        drbd.owed_verify(system, name).is_some() || theirs.any(|it| it.owed_verify.is_some());
     let last_writer = || record::known(system).last_writers.get(name).cloned();
     DiskDoubt::unverified(here, is_owed, last_writer)
 }

@@ -1,17 +1,19 @@
 //! Finds a replica that `lvconvert --merge` has taken back in time. It is an alarm, and keeps the
-//! domU on its host, until the timer has compared all of the replicas. That goes on only when what it
-//! has found is repaired.
+//! domU on its host, until the timer has compared all of the replicas and what it has found is
+//! repaired. Where the timer cannot compare them, as on DRBD 8.3, the operator's word ends it.
 
-use crate::core::drbd::DrbdVersion;
+use crate::core::drbd::Replica;
 use crate::core::inventory::{HostProblem, ProblemKind};
-use crate::core::report::names::ResourceName;
-use crate::core::snapshot::snapshot_was_merged;
+use crate::core::report::advice::Advice;
+use crate::core::report::names::{HostName, ResourceName};
+use crate::core::snapshot::{OwedVerify, snapshot_was_merged};
 use crate::core::storage::lvm::VolumeName;
 use crate::core::storage::lvm_archive::{SeenMerges, group_and_number, merged_volumes};
 use crate::host::act::routine_verify;
+use crate::host::act::services::{delete_or_log, exists};
 use crate::host::observe::inspect::DrbdState;
-use crate::host::store::record;
-
+use crate::host::store::{growing_disks, record};
+use crate::msg;
 use crate::system::System;
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -43,12 +45,23 @@ fn new_merges(system: &dyn System, drbd: &DrbdState) -> SeenMerges {
     found
 }
 
-/// Adds the earlier merges whose verify has not ended.
-fn with_earlier(system: &dyn System, mut merges: SeenMerges) -> SeenMerges {
+/// The operator makes this file to say that the replicas are equal again.
+fn all_clear_path(name: &ResourceName) -> String {
+    format!("/run/xen-migrate-equal-{name}")
+}
+
+/// Adds the earlier merges that still count.
+fn with_earlier(system: &dyn System, drbd: &DrbdState, mut merges: SeenMerges) -> SeenMerges {
     let record = record::known(system);
-    let earlier = record.merges.resources.iter();
-    let unverified = earlier.filter(|name| record.verifies.is_owed(name));
-    merges.resources.extend(unverified.cloned());
+    // A verify ends in spite of the differences in its last slice.
+    let has_marks = |replica: &Replica| replica.peers.iter().any(|it| it.out_of_sync_kib() > 0);
+    for name in &record.merges.resources {
+        let may_differ =
+            record.verifies.is_owed(name) || drbd.kernel_replica(name).is_none_or(has_marks);
+        if may_differ && !exists(system, &all_clear_path(name)) {
+            merges.resources.insert(name.clone());
+        }
+    }
     merges
 }
 
@@ -59,28 +72,60 @@ pub(crate) fn note(system: &dyn System, drbd: &DrbdState) {
     }
     let new = new_merges(system, drbd);
     for name in &new.resources {
+        // Such a file is about an earlier merge.
+        delete_or_log(system, &all_clear_path(name));
         routine_verify::owe(system, name);
     }
-    let merges = with_earlier(system, new);
+    let mut merges = with_earlier(system, drbd, new);
+    merges
+        .resources
+        .retain(|name| drbd.configured_resource(name).is_some());
     system.log_error(record::update(system, |it| it.merges.clone_from(&merges)));
 }
 
-/// The resources here whose domUs wait for the timer's verify. DRBD 8.3 gets none, so it has only the
-/// alarm.
-pub(crate) fn unverified(system: &dyn System, drbd: &DrbdState) -> BTreeSet<ResourceName> {
-    if drbd.major_version == Some(DrbdVersion::V83) {
-        return BTreeSet::new();
+impl DrbdState {
+    fn merged(&self, system: &dyn System) -> &BTreeSet<ResourceName> {
+        self.merged
+            .get_or_init(|| with_earlier(system, self, new_merges(system, self)).resources)
     }
-    with_earlier(system, new_merges(system, drbd)).resources
+
+    /// Why the replica here has to be compared with the others, if it has.
+    pub(crate) fn owed_verify(
+        &self,
+        system: &dyn System,
+        name: &ResourceName,
+    ) -> Option<OwedVerify> {
+        if self.merged(system).contains(name) {
+            return Some(OwedVerify::AfterMerge);
+        }
+        growing_disks::owed_verify(system, name).map(OwedVerify::AfterGrowing)
+    }
+
+    /// Whether a merge has left the replica on `us` with old data. If the guest has last run on this
+    /// one, no other is better: the merge may have been meant as its rollback.
+    pub(crate) fn is_old_by_merge(
+        &self,
+        system: &dyn System,
+        us: &HostName,
+        name: &ResourceName,
+    ) -> bool {
+        self.merged(system).contains(name)
+            && record::known(system).last_writers.get(name) != Some(us)
+    }
 }
 
 pub(crate) fn problems(system: &dyn System, drbd: &DrbdState) -> Vec<HostProblem> {
     let mut problems = Vec::new();
-    for name in with_earlier(system, new_merges(system, drbd)).resources {
-        let what = snapshot_was_merged(&name);
+    for name in drbd.merged(system) {
+        let condition = msg!("the timer cannot compare them, and you have made them equal");
+        let end = Advice::If(condition, format!("touch {}", all_clear_path(name)));
         problems.push(HostProblem {
             is_critical: true,
-            ..HostProblem::new(ProblemKind::VolumeMerged, what, None)
+            ..HostProblem::new(
+                ProblemKind::VolumeMerged,
+                snapshot_was_merged(name),
+                Some(end),
+            )
         });
     }
     problems

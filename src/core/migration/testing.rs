@@ -129,7 +129,6 @@ pub(crate) fn replica(role: Role, peer_role: Role) -> ResourceSnapshot {
         configured: configured("r0", &[]),
         owed_verify: None,
         is_growing: false,
-        is_merged: false,
         sector_size: None,
     }
 }

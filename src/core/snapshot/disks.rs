@@ -29,18 +29,27 @@ pub struct ResourceSnapshot {
     pub policies: Vec<SplitBrainPolicies>,
     /// Its section in drbd.conf.
     pub configured: ResourceConfig,
-    /// It was attached here while it grew. This command compares the replicas.
+    /// Why it may differ from the other replicas. Only a domU's own resources have this.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub owed_verify: Option<String>,
+    pub owed_verify: Option<OwedVerify>,
     /// `disk grow` has not ended, so another host may owe that comparison.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_growing: bool,
-    /// LVM has merged a snapshot into its volume here, and no verify has ended since.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub is_merged: bool,
     /// The smallest write that it takes here, in bytes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sector_size: Option<u32>,
+}
+
+/// Why a replica has to be compared with the others. Between hosts it is a command, which a peer
+/// with 0.9.0 prints as its advice.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum OwedVerify {
+    /// LVM has merged a snapshot into its volume. The timer compares the replicas.
+    #[serde(rename = "xen-migrate status --fleet")]
+    AfterMerge,
+    /// It was attached while it grew. This command compares the replicas.
+    #[serde(untagged)]
+    AfterGrowing(String),
 }
 
 pub(crate) fn verify_is_owed(resource: &ResourceName) -> Message {
@@ -52,7 +61,7 @@ pub(crate) fn verify_is_owed(resource: &ResourceName) -> Message {
 
 pub(crate) fn snapshot_was_merged(resource: &ResourceName) -> Message {
     msg!(
-        "a snapshot was merged below DRBD {}, so its replicas may differ. Its domU stays where it is until the timer has compared them, which needs verify-alg in drbd.conf.",
+        "a snapshot was merged below DRBD {}, so its replicas may differ. Its domU stays where it is until the timer has compared them, which needs verify-alg in drbd.conf, and DRBD 8.4 or 9.",
         resource
     )
 }

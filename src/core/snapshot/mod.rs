@@ -34,7 +34,7 @@ mod options;
 pub use config::{ConfigRequirements, ConfigSnapshot};
 pub(crate) use config::{config_disks, has_other_disks_in_copy};
 pub use disks::ResourceSnapshot;
-pub(crate) use disks::{hosts_with_disk, snapshot_was_merged, verify_is_owed};
+pub(crate) use disks::{OwedVerify, hosts_with_disk, snapshot_was_merged, verify_is_owed};
 pub(crate) use domains::domain_name_kind;
 pub use domains::{Crash, DomainNameKind, DomainSnapshot};
 pub(crate) use fetch::may_fetch_by_files;

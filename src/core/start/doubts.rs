@@ -58,6 +58,8 @@ pub enum DiskDoubt {
     LostNotes(Note),
     /// A rollback has begun to write the disk, and has not ended.
     HalfWritten(ResourceName),
+    /// LVM has merged a snapshot below DRBD here, and the domU is not known to have last run here.
+    Merged(ResourceName),
 }
 
 impl DiskDoubt {
@@ -75,7 +77,7 @@ impl DiskDoubt {
             DiskDoubt::Mapping { .. } => {
                 vec![failover_if(msg!("no other host has changed the volume"))]
             }
-            DiskDoubt::UnreadGeneration { .. } => {
+            DiskDoubt::UnreadGeneration { .. } | DiskDoubt::Merged(_) => {
                 vec![failover_if(msg!("its last writes may be lost"))]
             }
             DiskDoubt::OtherVolume(_) | DiskDoubt::DiskOfOther(_) => {
@@ -119,6 +121,10 @@ impl DiskDoubt {
             DiskDoubt::LostNotes(why) => why.what.clone(),
             DiskDoubt::OldData(old) => old.describe(),
             DiskDoubt::HalfWritten(name) => half_written(name),
+            DiskDoubt::Merged(name) => msg!(
+                "a merged snapshot has taken DRBD {} back in time here",
+                name
+            ),
             DiskDoubt::OldCopy(record) => record.note().what,
             DiskDoubt::MaybeOldCopy(why) => msg!(
                 "cannot tell whether its disk here is an old copy: {}",
@@ -297,6 +303,9 @@ impl DiskDoubt {
             DiskDoubt::FenceMayStand(_) | DiskDoubt::OldCopy(_) | DiskDoubt::HalfWritten(_) => {
                 false
             }
+            // A failover needs consent for it, and an ordinary start is refused as `Unverified`. But
+            // Pacemaker may have chosen this host beside a better one.
+            DiskDoubt::Merged(_) => cause.is_failover() || !cause.is_for_cluster(),
             DiskDoubt::MaybeOldCopy(_) => is_cold_arrival,
             // A failover judges it like a disk that DRBD calls old.
             DiskDoubt::OldData(_) => cause.is_failover() || is_cold_arrival,

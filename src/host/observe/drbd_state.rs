@@ -14,8 +14,8 @@ use crate::host::store::autostart_files::try_boot_state;
 use crate::host::store::growing_disks;
 use crate::host::store::owed_resyncs;
 use crate::system::{CallError, Output, System};
-use std::cell::LazyCell;
-use std::collections::BTreeMap;
+use std::cell::{LazyCell, OnceCell};
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -36,6 +36,8 @@ pub(crate) struct DrbdState {
     pub read_errors: Vec<String>,
     /// The way to the UUIDs. Only in a report on the whole host are they read ahead, and kept.
     pub metadata: Rc<ReadAhead>,
+    /// The resources below which LVM has merged a snapshot. They are read when first needed.
+    pub merged: Rc<OnceCell<BTreeSet<ResourceName>>>,
 }
 
 /// Reads drbd.conf and asks the kernel.
@@ -112,6 +114,7 @@ impl DrbdState {
     /// Fills in `replicas` from the kernel. A failure goes into `read_errors`.
     pub(crate) fn with_current_replicas(mut self, system: &dyn System) -> DrbdState {
         self.metadata = Rc::default();
+        self.merged = Rc::default();
         match self.replicas_in_kernel(system) {
             Ok(mut replicas) => {
                 let mut missing = self.find_missing_addresses(system, &mut replicas);
@@ -177,7 +180,6 @@ impl DrbdState {
         all_options: Option<&ShowOutput>,
     ) {
         let name = &resource.replica.resource;
-        resource.owed_verify = growing_disks::owed_verify(system, name);
         resource.is_growing = growing_disks::is_growing(system, name);
         let sizes = resource.configured.volumes.iter().flat_map(|volume| {
             // DRBD 9 gives the device the largest size of all its replicas.
@@ -208,7 +210,6 @@ impl DrbdState {
             policies: Vec::new(),
             owed_verify: None,
             is_growing: false,
-            is_merged: false,
             sector_size: None,
         })
     }

@@ -8,7 +8,6 @@ use crate::core::host_facts::asked::IfRequested;
 use crate::core::report::names::{DomuName, ResourceName, unique};
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot, domain_name_kind};
 use crate::core::storage::own_resources_of;
-use crate::host::merged_volumes;
 use crate::host::observe::generations;
 use crate::host::observe::inspect::HostState;
 use crate::host::observe::shared_resources::resources_below;
@@ -58,10 +57,9 @@ impl HostState {
         let with_changed_options = entry.flat_map(|entry| &entry.resources_to_restore);
         let of_disks = snapshot.disks.iter().filter_map(|it| it.resource.as_ref());
         let names = unique(of_disks.chain(with_changed_options).chain(known_resources)).into_iter();
-        let merged = merged_volumes::unverified(system, &self.drbd);
         let replicas = names.filter_map(|name| {
             let mut resource = self.drbd.resource_without_options(name)?;
-            resource.is_merged = merged.contains(name);
+            resource.owed_verify = self.drbd.owed_verify(system, name);
             self.drbd
                 .add_options(system, &mut resource, self.drbd_options.get());
             Some(resource)
@@ -104,7 +102,7 @@ impl HostState {
     fn add_absent_hosts(&self, system: &dyn System, snapshot: &mut DomuSnapshot) {
         let with_thirds: Vec<ResourceName> = snapshot
             .all_replicas()
-            .filter(|resource| resource.configured.peers.len() > 1)
+            .filter(|resource| has_third_host(resource))
             .map(|resource| resource.replica.resource.clone())
             .collect();
         if with_thirds.is_empty() {
@@ -146,4 +144,8 @@ impl HostState {
         }
         users
     }
+}
+
+fn has_third_host(resource: &ResourceSnapshot) -> bool {
+    resource.configured.peers.len() > 1
 }

@@ -71,6 +71,8 @@ pub(crate) fn take_inventory(
     let is_in_fleet =
         |host: &_| peers.contains(host) || record.fleet.other_hosts(us).contains(host);
     dead_hosts.retain(|dead| !dead.disks.is_empty() || is_in_fleet(&dead.host));
+    let known = host_state.left_behind(system);
+    let mut with_outdated_data = drbd.disks(system, us).with_old_data(known, needs_metadata);
     let (mut consistent_but_newest, mut unwatched) = (Vec::new(), Vec::new());
     for name in drbd.replicas.iter().map(|replica| &replica.resource) {
         if needs_metadata(name) && host_state.is_newest_despite_drbd(system, name) {
@@ -79,8 +81,10 @@ pub(crate) fn take_inventory(
         if needs_metadata(name) && cut_links::may_have_slept_through_writes(system, drbd, name) {
             unwatched.push(name.clone());
         }
+        if needs_metadata(name) && drbd.is_old_by_merge(system, us, name) {
+            with_outdated_data.push(name.clone());
+        }
     }
-    let known = host_state.left_behind(system);
     // The advice for a split brain must spare the guests that run here on a shared resource.
     let is_shared = |name: &_| configs.iter().any(|it| it.shared_resources.contains(name));
     let own_list = host_state.own_list(system);
@@ -113,7 +117,7 @@ pub(crate) fn take_inventory(
         marks: domu_records::marks(system),
         damaged_marks: BTreeMap::new(),
         taken_over: host_state.takeovers_in_force(system).clone(),
-        with_outdated_data: drbd.disks(system, us).with_old_data(known, needs_metadata),
+        with_outdated_data,
         left_behind: known.about(|name| filter.has_resource(name)),
         guests_while_disconnected: host_state.guests_while_disconnected(system, is_shared),
         bridges: host_state.bridges(system).clone(),

@@ -211,6 +211,10 @@ const CONDITIONS: &[(&str, Answering)] = &[
         "DRBD was disconnected by hand after the disk had failed",
         only_a_person,
     ),
+    (
+        "the timer cannot compare them, and you have made them equal",
+        only_a_person,
+    ),
     ("no other host has changed the volume", only_a_person),
     ("no other host lists it", only_a_person),
     ("no other host runs it", only_a_person),

@@ -14,7 +14,9 @@ use crate::core::report::advice::Advice;
 use crate::core::report::check::Check;
 use crate::core::report::command::OwnCommand;
 use crate::core::report::names::{HostName, ResourceName};
-use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot, snapshot_was_merged, verify_is_owed};
+use crate::core::snapshot::{
+    DomuSnapshot, OwedVerify, ResourceSnapshot, snapshot_was_merged, verify_is_owed,
+};
 use crate::msg;
 
 /// The problem of a target whose disk has failed. DRBD would let it work on the disk of the source,
@@ -61,15 +63,21 @@ pub(super) fn owed_verify_problem(
     on_target: Option<&ResourceSnapshot>,
 ) -> Option<DiskProblem> {
     let mut ends = [Some(on_source), on_target].into_iter().flatten();
-    if ends.clone().any(|end| end.is_merged) {
-        let what = snapshot_was_merged(on_source.name());
-        return Some((what, OwnCommand::StatusOfFleet.as_see()));
-    }
-    let command = ends.find_map(|end| end.owed_verify.clone())?;
-    // `on_source` shows no lost disk.
-    let replica = &source.replica(on_source.name())?.replica;
-    let resume = Advice::resume_disk_job(&command, replica.lacks_a_disk_somewhere());
-    Some((verify_is_owed(&replica.resource), resume))
+    let name = on_source.name();
+    Some(match ends.find_map(|end| end.owed_verify.as_ref())? {
+        OwedVerify::AfterMerge => (
+            snapshot_was_merged(name),
+            OwnCommand::StatusOfFleet.as_see(),
+        ),
+        OwedVerify::AfterGrowing(command) => {
+            // `on_source` shows no lost disk.
+            let lacks_a_disk = source.replica(name)?.replica.lacks_a_disk_somewhere();
+            (
+                verify_is_owed(name),
+                Advice::resume_disk_job(command, lacks_a_disk),
+            )
+        }
+    })
 }
 
 /// A running guest goes on writing in the sectors that it has found at its boot.
