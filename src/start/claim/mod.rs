@@ -195,12 +195,9 @@ impl<'a> Claim<'a> {
 
     /// What to record of a start that has succeeded: why it was allowed, and any warning.
     fn success_text(self) -> Message {
-        // A failover has printed its reasons before it asked.
-        let has_printed_evidence = self.permit.cause().is_failover();
-        let evidence = (!has_printed_evidence).then(|| self.permit.evidence().clone());
-        let texts = [evidence, self.warning].into_iter().flatten();
-        let texts = texts.filter(|text| !text.is_empty());
-        Message::join(texts, "; ")
+        let evidence = self.permit.evidence().clone();
+        let texts = [evidence].into_iter().chain(self.warning);
+        Message::join(texts.filter(|text| !text.is_empty()), "; ")
     }
 }
 

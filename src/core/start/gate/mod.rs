@@ -64,7 +64,7 @@ impl Permit {
         &self.shared_proofs
     }
 
-    /// The declarations of dead hosts on which the proofs rest ([`Proof::DeclaredDeadEarlier`]).
+    /// The declarations of dead hosts on which a [`Proof::DeclaredDeadEarlier`] rests.
     pub(crate) fn dead_peers(&self) -> &[DiskDeclaration] {
         &self.dead_peers
     }
@@ -254,14 +254,7 @@ fn prove_all(facts: &StartFacts<'_>, resources: &[&ResourceName]) -> Result<Perm
         match replicas::check_resource(facts, name) {
             Ok(proof) => {
                 proofs.push((name.clone(), proof));
-                let mut answers = facts.answers.snapshots.iter();
-                if let Some(blank) = answers.find(|it| it.lost_replicas.contains(name)) {
-                    evidence.push(msg!(
-                        "DRBD {} has gone on without {}, which is blank",
-                        name,
-                        blank.host
-                    ));
-                } else if let Some(replica) = facts.replica(name) {
+                if let Some(replica) = facts.replica(name) {
                     evidence.push(replicas::describe_proof(replica, proof));
                 }
             }
@@ -293,12 +286,6 @@ fn prove_all(facts: &StartFacts<'_>, resources: &[&ResourceName]) -> Result<Perm
     if !obstacles.is_empty() {
         return Err(Decision::Wait(join_obstacles(obstacles)));
     }
-    // The permit keeps only the declarations on which a proof rests.
-    let mut dead_peers = facts.dead_peers.to_vec();
-    dead_peers.retain(|dead| {
-        let relied_on = (dead.resource.clone(), Proof::DeclaredDeadEarlier);
-        proofs.contains(&relied_on) || shared_proofs.contains(&relied_on)
-    });
     let mut to_outdate = Vec::new();
     for (name, proof) in &proofs {
         if matches!(proof, Proof::DeclaredDeadEarlier | Proof::OutdatedOverSsh) {
@@ -311,7 +298,7 @@ fn prove_all(facts: &StartFacts<'_>, resources: &[&ResourceName]) -> Result<Perm
         cause: facts.cause,
         proofs,
         shared_proofs,
-        dead_peers,
+        dead_peers: facts.dead_peers.to_vec(),
         doubts: facts.doubts.to_vec(),
         evidence: Message::join(evidence, "; "),
     })

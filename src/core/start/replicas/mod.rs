@@ -164,33 +164,15 @@ impl<'a> ResourceFacts<'a> {
 
 /// The proof in words, to explain why a start was allowed.
 pub(super) fn describe_proof(replica: &Replica, proof: Proof) -> Message {
-    let name = &replica.resource;
+    let (name, missing) = (&replica.resource, missing_peers(replica));
     match proof {
         Proof::AllPeersSecondary => msg!("DRBD {} is Secondary on all hosts and UpToDate", name),
-        Proof::OutdatedPeers => msg!("DRBD {} is UpToDate here alone", name),
-        Proof::OutdatedOverSsh => msg!(
-            "DRBD {} has nothing newer on the hosts that only ssh reaches, and is outdated there first",
-            name
-        ),
-        Proof::Quorum => msg!(
-            "DRBD {} has quorum without {}",
-            name,
-            missing_peers(replica)
-        ),
-        Proof::DeadPeers => msg!("the missing peers of DRBD {} were called dead", name),
-        Proof::DeclaredDeadEarlier => msg!(
-            "the missing peers of DRBD {} were called dead, and have not been connected since",
-            name
-        ),
-        Proof::DisconnectedForMove => msg!(
-            "DRBD {} has been disconnected from {} since the guest ran",
-            name,
-            missing_peers(replica)
-        ),
-        Proof::PeersWithoutData => msg!(
-            "DRBD {} is Outdated or has no disk on {}",
-            name,
-            missing_peers(replica)
-        ),
+        Proof::Quorum => msg!("DRBD {} has quorum without {}", name, missing),
+        Proof::DeadPeers | Proof::DeclaredDeadEarlier | Proof::DisconnectedForMove => {
+            msg!("DRBD {} has gone on without {}", name, missing)
+        }
+        Proof::OutdatedPeers | Proof::OutdatedOverSsh | Proof::PeersWithoutData => {
+            msg!("DRBD {} has nothing newer on {}", name, missing)
+        }
     }
 }

@@ -142,7 +142,6 @@ pub(crate) fn describe_proof(replica: &Replica, proof: Proof) -> Message {
             "the shared resource {} is connected and UpToDate",
             replica.resource
         ),
-        Proof::DisconnectedForMove => msg!("it has just run here on {}", replica.resource),
         _ => replicas::describe_proof(replica, proof),
     }
 }
