@@ -47,15 +47,11 @@ pub fn check_after_promotion(
     if !is_still_proved(replica, configured, original_proof) {
         let peers = replica.peers.iter();
         let peers = peers.map(|p| format!("{} {} {}", p.name, p.connection, p.role));
-        let lost = match original_proof {
-            Proof::Quorum => msg!("its quorum"),
-            _ => msg!("its peer"),
-        };
+        let peers = join(peers, ", ");
         return Err(msg!(
-            "{} lost {} while it was promoted ({})",
+            "{} lost a peer while it was promoted ({})",
             name,
-            lost,
-            join(peers, ", ")
+            peers
         ));
     }
     if !replica.is_up_to_date() {

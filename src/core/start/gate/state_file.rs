@@ -44,11 +44,7 @@ pub(super) fn check_state_entry(
         }));
     }
     if matches!(entry.state, MigrationState::Away | MigrationState::Passed) {
-        return Err(Decision::Migrated(if facts.is_shared_only() {
-            shared::migrated_reason(facts, entry)
-        } else {
-            migrated_reason(facts, entry, exclusive)
-        }));
+        return Err(Decision::Migrated(migrated_reason(facts, entry, exclusive)));
     }
     Ok(())
 }
@@ -117,16 +113,22 @@ fn interrupted_migration_note(
 }
 
 /// The reason for [`Decision::Migrated`]. The state file has the domU on another host, and DRBD
-/// may show that it is stopped there. Then an admin has to act, so it is not `is_healthy`.
+/// or that host may show that it is stopped there. Then an admin has to act, so it is not
+/// `is_healthy`.
 fn migrated_reason(
     facts: &StartFacts<'_>,
     entry: &StateEntry,
     exclusive: &[&ResourceName],
 ) -> NoStartReason {
-    let is_stopped = exclusive.iter().all(|name| {
+    let is_unused = |name: &&ResourceName| {
         let replica = facts.replica(name);
         replica.is_some_and(|replica| is_unused_by_peers(facts, replica, &entry.host))
-    });
+    };
+    let is_stopped = if facts.is_shared_only() {
+        shared::is_stopped_on(facts, &entry.host)
+    } else {
+        exclusive.iter().all(is_unused)
+    };
     if is_stopped {
         NoStartReason::unhealthy(facts.stopped_away_note(entry))
     } else {
@@ -146,11 +148,10 @@ fn where_it_may_run(
     if let Some(primary) = all_links.iter().find(|link| link.is_primary()) {
         return msg!("on {}", primary.host().unwrap_or(host)).into();
     }
-    let is_any_resource_down = exclusive.iter().any(|name| facts.replica(name).is_none());
-    let is_cut_off = is_any_resource_down
-        || all_links
-            .iter()
-            .any(|link| !link.is_connected() && link.may_lead_to(host));
+    let is_lost = |link: &DrbdLink<'_>| !link.is_connected() && link.may_lead_to(host);
+    let is_cut_off = exclusive.iter().any(|name| facts.replica(name).is_none())
+        || all_links.iter().any(is_lost)
+        || (facts.is_shared_only() && shared::links_of_shared_resources(facts).iter().any(is_lost));
     if is_cut_off {
         // That host may be dead, so the domU's home offers a failover.
         let is_home = entry.state == MigrationState::Away;

@@ -51,29 +51,26 @@ impl ResourceFacts<'_> {
     /// promote.
     fn check_quorum_is_enough(self) -> Result<(), Note> {
         let (name, missing) = (self.name(), missing_peers(self.replica));
-        if !self.facts.trust_quorum {
-            // The advice is not `--trust-quorum`, because that holds for every host, and outlasts
-            // the return of this one.
-            let advice = Advice::failover_if_dead(&missing, self.facts.domu);
-            let what = msg!(
+        let what = if !self.facts.trust_quorum {
+            msg!(
                 "DRBD {} has quorum without {}, which may be running it",
                 name,
                 missing
-            );
-            return Err(Note::new(what, Some(advice)));
-        }
-        // A DRBD quorum can need more than a majority of the nodes (quorum-minimum-redundancy), so
-        // DRBD's `may_promote` counts as well.
-        if self.replica.may_promote != Some(true) {
-            let what = msg!(
+            )
+        } else if self.replica.may_promote != Some(true) {
+            // With `quorum-minimum-redundancy`, a quorum needs more than a majority of the nodes.
+            msg!(
                 "DRBD {} has quorum without {}, and may not promote",
                 name,
                 missing
-            );
-            let advice = Advice::failover_if_dead(missing, self.facts.domu);
-            return Err(Note::new(what, Some(advice)));
-        }
-        Ok(())
+            )
+        } else {
+            return Ok(());
+        };
+        // The advice is not `--trust-quorum`, because that holds for every host, and outlasts the
+        // return of this one.
+        let advice = Advice::failover_if_dead(missing, self.facts.domu);
+        Err(Note::new(what, [advice]))
     }
 
     /// The objection if the peers give no proof. It names one that is not connected or not Secondary,

@@ -4,6 +4,7 @@
 //! lock (`DiskUse::Locked`) counts too, because it may be starting.
 
 use crate::core::report::advice::{Advice, Note};
+use crate::core::report::message::{Message, ToMessage};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::{StartCause, StartFacts};
 use crate::core::storage::{DiskSnapshot, DiskUse, DiskUser};
@@ -18,33 +19,26 @@ pub(super) fn check_users(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Resul
         let see = Advice::See("xl list -l".to_string()).on(&there.host);
         return Err(Note::new(what, [see]));
     }
-    for user in &there.disk_users {
-        if let Some(disk) = disk_taken_by(facts, user) {
-            let what = match user.usage {
-                DiskUse::Locked => msg!(
-                    "{} may be starting on {} with {}",
-                    user.domu,
-                    there.host,
-                    disk.target
-                ),
-                _ => msg!("{} uses {} on {}", user.domu, disk.target, there.host),
-            };
-            return Err(Note::new(what, [advice_to_correct_copied_config()]));
-        }
-    }
-    Ok(())
+    objection(facts, &there.disk_users, there.host.to_message()).map_or(Ok(()), Err)
 }
 
 /// The objection if another domU on this host uses one of the disks. Xen notices that only for the
 /// very same device, and not at all for a disk that qemu serves.
 pub(crate) fn disk_used_by_local_domu(facts: &StartFacts<'_>) -> Option<Note> {
-    for user in facts.local_disk_users {
+    objection(facts, facts.local_disk_users, msg!("this host"))
+}
+
+/// The objection to the first of these `users` on `host` that takes a disk of the domU.
+fn objection(facts: &StartFacts<'_>, users: &[DiskUser], host: Message) -> Option<Note> {
+    for user in users {
         if let Some(disk) = disk_taken_by(facts, user) {
+            let (other, path) = (&user.domu, &disk.target);
             let what = match user.usage {
-                DiskUse::Locked => msg!("{} may be starting here with {}", user.domu, disk.target),
-                _ => msg!("{} uses {} here", user.domu, disk.target),
+                DiskUse::Locked => msg!("{} may be starting on {} with {}", other, host, path),
+                _ => msg!("{} uses {} on {}", other, path, host),
             };
-            return Some(Note::new(what, [advice_to_correct_copied_config()]));
+            let advice = msg!("If one config was made from the other, correct its disk.");
+            return Some(Note::new(what, [Advice::Do(advice)]));
         }
     }
     None
@@ -59,10 +53,4 @@ fn disk_taken_by<'a>(facts: &StartFacts<'a>, user: &DiskUser) -> Option<&'a Disk
         return None;
     }
     user.find_blocked_disk(facts.disks)
-}
-
-fn advice_to_correct_copied_config() -> Advice {
-    Advice::Do(msg!(
-        "If one config was made from the other, correct its disk."
-    ))
 }

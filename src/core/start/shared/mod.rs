@@ -30,7 +30,7 @@ pub(crate) use current_data::check_unchanged;
 pub(super) use current_data::{check_one_host_disks_not_split, describe_proof, proof};
 pub(super) use disk_users::disk_used_by_local_domu;
 pub(super) use disks::{disk_replaced_elsewhere, missing_disk, other_disk_elsewhere};
-pub(super) use location::{found_elsewhere, migrated_reason};
+pub(super) use location::{found_elsewhere, is_stopped_on};
 pub(crate) use rivals::{first_answers_forbid_start, should_wait_for_rivals};
 
 use crate::core::drbd::links::DrbdLink;
@@ -39,7 +39,7 @@ use crate::core::start::{StartCause, StartFacts};
 use crate::core::storage::shared_resources_of;
 
 /// The links to the other hosts of the domU's shared resources.
-fn links_of_shared_resources<'a>(facts: &StartFacts<'a>) -> Vec<DrbdLink<'a>> {
+pub(super) fn links_of_shared_resources<'a>(facts: &StartFacts<'a>) -> Vec<DrbdLink<'a>> {
     let mut all = Vec::new();
     for name in shared_resources_of(facts.disks) {
         all.extend(facts.links(name));
