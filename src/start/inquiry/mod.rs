@@ -174,16 +174,14 @@ impl<'a> PeerQuery<'a> {
             were_asked: true,
             has_narrow_keys: self.peers.has_narrow_keys,
             snapshots,
-            // Only `ask_under_lock` asks twice.
-            first_snapshots: Vec::new(),
             not_sent_to: self.not_sent_to(&unanswered_hosts),
             unsupported_hosts: self.unsupported_hosts(),
             unanswered_hosts,
             declared_dead,
             own_generations: drbd.generations(self.system, &cut_off),
             disconnected_for_move: self.disconnected_for_move.clone(),
-            // Only `ask_under_lock` looks for that.
-            name_taken_by: None,
+            // `ask_under_lock` adds the rest.
+            ..PeerAnswers::default()
         }
     }
 
