@@ -53,15 +53,10 @@ pub struct Daemon {
     /// The state of the watched resources as the last turn saw it, for the wait to compare with.
     /// `None` if that turn ran no round, or could not read DRBD.
     pub(super) replicas_of_turn: Option<Vec<Replica>>,
-    this_host: Option<DetectedHost>,
+    /// The name of this host and its toolstack, so that they are not detected for every DRBD event.
+    host_cache: Option<HostStateCache>,
+    host_cache_expires: Duration,
     pauses: TurnPauses,
-}
-
-/// The name of this host and its toolstack. They are kept for a while, so that they are not
-/// detected again for every DRBD event.
-struct DetectedHost {
-    cache: HostStateCache,
-    detected_at: Duration,
 }
 
 impl Daemon {
@@ -83,7 +78,8 @@ impl Daemon {
             trigger,
             recoveries: PlannedRecoveries::default(),
             replicas_of_turn: None,
-            this_host: None,
+            host_cache: None,
+            host_cache_expires: Duration::ZERO,
             pauses: TurnPauses::default(),
         })
     }
@@ -106,7 +102,7 @@ impl Daemon {
         // This lock is held until the turn has decided whether the daemon ends. Otherwise a `start`
         // could leave its waiting domUs to a daemon that is about to exit.
         let round_lock = lock(system, ROUND_LOCK, "xen-drbd-auto looking again");
-        let (cache, detected_at) = self.take_host_cache(system.clock());
+        let cache = self.take_host_cache(system.clock());
         let result = match &round_lock {
             Ok(_) => round::run(context, self.trigger, checks_all, cache),
             Err(failure) => Err(failure.clone()),
@@ -116,10 +112,7 @@ impl Daemon {
             Err(failure) => return self.postpone(system, checks_all, &failure),
         };
         self.trigger = RoundTrigger::Recheck;
-        self.this_host = round.host_state.as_ref().map(|state| DetectedHost {
-            cache: state.to_cache(),
-            detected_at,
-        });
+        self.host_cache = round.host_state.as_ref().map(HostState::to_cache);
 
         // A migration in flight does not count as work by itself. But a domU that the daemon is to
         // start waits while it has one, so the daemon stays and recovers it.
@@ -154,14 +147,13 @@ impl Daemon {
         }
     }
 
-    /// Takes what an earlier turn has detected of this host, with the time of that. If it is too
-    /// old, there is no cache, and the round detects the host anew at `now`.
-    fn take_host_cache(&mut self, now: Duration) -> (Option<HostStateCache>, Duration) {
-        let max_age = Duration::from_secs(MIN_CHECK_INTERVAL_SECONDS);
-        match self.this_host.take() {
-            Some(host) if now < host.detected_at + max_age => (Some(host.cache), host.detected_at),
-            _ => (None, now),
+    /// Takes what an earlier turn has detected of this host, unless that is too old.
+    fn take_host_cache(&mut self, now: Duration) -> Option<HostStateCache> {
+        if now >= self.host_cache_expires {
+            self.host_cache = None;
+            self.host_cache_expires = now + Duration::from_secs(MIN_CHECK_INTERVAL_SECONDS);
         }
+        self.host_cache.take()
     }
 
     /// The end of a turn whose round failed, or could not begin because another one is running.

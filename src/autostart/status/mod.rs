@@ -16,12 +16,11 @@ mod input;
 
 pub(crate) use explain::explain;
 
-use crate::core::autostart::boot_state::{BootState, DecisionEntry, DomuDecisions};
+use crate::core::autostart::boot_state::{BootState, DomuDecisions};
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::exit::CommandResult;
 use crate::core::report::message::{Message, ToMessage};
 use crate::core::report::table_cell::TableCell;
-use crate::core::stored::state_file::Moment;
 use crate::host::context::Context;
 use crate::host::observe::conflicts::ConflictingServices;
 use crate::host::observe::inspect;
@@ -98,7 +97,7 @@ fn print_domus(
             Some(change) => (change.clone(), "-".to_string()),
             None => (
                 CurrentStatus::of_outcome(&last.outcome),
-                context.console.format_time(result_began_at(last)),
+                context.console.format_time(last.since),
             ),
         };
         let note = status.note;
@@ -117,16 +116,6 @@ fn print_domus(
         context.console.say(To::Out, "");
     }
     advice
-}
-
-/// When an entry's result began. For a start this is the last time in the entry, because an entry
-/// that an older release wrote may cover two consecutive starts.
-fn result_began_at(entry: &DecisionEntry) -> Moment {
-    if entry.outcome.is_start() {
-        entry.until
-    } else {
-        entry.since
-    }
 }
 
 /// The first line of a reason. The further lines of a config error show the place in the file, and
