@@ -187,12 +187,7 @@ pub(crate) fn check_promoted(
     let name = &replica.resource;
     let configured = before.configured_resource(name);
     let configured = configured.ok_or_else(|| msg!("DRBD {} is not in drbd.conf", name))?;
-    // Some proofs are about the peers that were absent at the decision, and say nothing of one that
-    // was connected. If that one is absent now, it may only be cut off, and be starting the domU
-    // as well.
-    if proof.covers_only_known_peers()
-        && let Some(replica_before) = before.kernel_replica(name)
-    {
+    if let Some(replica_before) = before.kernel_replica(name) {
         check_no_peer_lost(replica_before, replica)?;
         // A failover looks for that itself, and takes it for a sign of life.
         if proof != Proof::DeadPeers {

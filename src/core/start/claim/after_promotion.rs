@@ -93,11 +93,8 @@ fn is_still_proved(replica: &Replica, configured: &ResourceConfig, original_proo
 pub fn check_no_peer_lost(before: &Replica, after: &Replica) -> Result<(), Message> {
     for peer in before.connected_peers() {
         if !after.connected_peers().any(|other| other.name == peer.name) {
-            return Err(msg!(
-                "{} lost {} while it was promoted",
-                after.resource,
-                peer.name
-            ));
+            let (name, host) = (&after.resource, peer.display_name());
+            return Err(msg!("{} lost {} while it was promoted", name, host));
         }
     }
     Ok(())

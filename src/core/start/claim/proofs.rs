@@ -62,20 +62,6 @@ impl Proof {
             || cause.may_outdate_peers();
         self.allows_force() || (may_go_without_it && replica.is_some_and(waits_for_lost_disk))
     }
-
-    /// Whether the proof covers only the peers that were absent when it was made, so that no
-    /// further one may be lost: see [`super::check_no_peer_lost`].
-    ///
-    /// That beta is dead says nothing of gamma, which was still connected. If gamma is lost during
-    /// the promotion, it may be starting the domU as well. The proofs of [`proof_from_drbd`] need
-    /// no such rule, because DRBD can be asked for them again after the promotion.
-    pub(crate) fn covers_only_known_peers(self) -> bool {
-        self.allows_force()
-            || matches!(
-                self,
-                Proof::PeersWithoutData | Proof::DisconnectedForMove | Proof::OutdatedOverSsh
-            )
-    }
 }
 
 /// What DRBD proves about a resource; `None` if another host may use it.
