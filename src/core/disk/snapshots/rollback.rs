@@ -9,7 +9,7 @@ use crate::core::disk::guests::{SurveyedGuest, text_of};
 use crate::core::disk::survey::{HostDisks, Survey};
 use crate::core::drbd::ConfiguredVolume;
 use crate::core::report::advice::{Advice, Note};
-use crate::core::report::names::{HostName, ResourceName, add_missing, unique};
+use crate::core::report::names::{DomuName, HostName, ResourceName, unique};
 use crate::core::storage::lvm::{Fullness, VolumeName};
 use crate::core::stored::guest_snapshot::{GuestSnapshot, SnapshotDisk};
 use crate::msg;
@@ -65,11 +65,7 @@ pub(crate) fn plan(found: &FoundSnapshot<'_>, survey: &Survey) -> Result<Rollbac
     check_is_at_rest(survey, domu, &resources)?;
     for name in resources {
         let writer = choose_writer(found, &name)?;
-        let layout = writer.own_layout(&name);
-        let users = layout.map_or(Vec::new(), |it| survey.domus_on(it));
-        if let Some(other) = users.iter().find(|it| *it != domu) {
-            return Err(msg!("{} uses the disk {} too.", other, name).into());
-        }
+        check_has_no_other_user(survey, writer, &name, domu)?;
         let dead_hosts = dead_hosts(survey, writer, &name)?;
         for link in writer.links(&name).iter().filter(|it| it.is_primary()) {
             if let Some(host) = link.host() {
@@ -90,21 +86,46 @@ pub(crate) fn plan(found: &FoundSnapshot<'_>, survey: &Survey) -> Result<Rollbac
             Err(_) => plan.keeps_other_config = true,
         }
     }
-    for other in of_domu(survey, domu) {
-        let marks = survey.hosts.iter().flat_map(|host| &host.half_written);
-        for (name, _) in
-            marks.filter(|(name, id)| *id == other.saved.id && !snapshot.has_resource(name))
-        {
-            if other.is_usable() && choose_writer(&other, name).is_ok() {
-                return Err(other.unfinished_rollback());
-            }
-            add_missing(&mut plan.half_written, [name.clone()]);
-        }
-    }
+    plan.half_written = spoilt_later_disks(snapshot, survey)?;
     plan.later_disks = written_resources(keeper, domu);
     plan.later_disks
         .retain(|it| !snapshot.has_resource(it) && !plan.half_written.contains(it));
     Ok(plan)
+}
+
+fn check_has_no_other_user(
+    survey: &Survey,
+    writer: &HostDisks,
+    name: &ResourceName,
+    domu: &DomuName,
+) -> Result<(), Note> {
+    let layout = writer.own_layout(name);
+    let users = layout.map_or(Vec::new(), |it| survey.domus_on(it));
+    match users.iter().find(|it| *it != domu) {
+        Some(other) => Err(msg!("{} uses the disk {} too.", other, name).into()),
+        None => Ok(()),
+    }
+}
+
+/// The disks outside the snapshot that another rollback has left half-written. If that rollback can
+/// still be ended, it has to come first.
+fn spoilt_later_disks(
+    snapshot: &GuestSnapshot,
+    survey: &Survey,
+) -> Result<Vec<ResourceName>, Note> {
+    let mut spoilt = Vec::new();
+    for other in of_domu(survey, &snapshot.domu) {
+        for (name, id) in survey.hosts.iter().flat_map(|host| &host.half_written) {
+            if *id != other.saved.id || snapshot.has_resource(name) {
+                continue;
+            }
+            if other.is_usable() && choose_writer(&other, name).is_ok() {
+                return Err(other.unfinished_rollback());
+            }
+            spoilt.push(name.clone());
+        }
+    }
+    Ok(unique(spoilt))
 }
 
 /// A host that has the snapshot of each volume of the resource, and a replica to write to.
