@@ -83,7 +83,10 @@ pub(crate) fn plan(found: &FoundSnapshot<'_>, survey: &Survey) -> Result<Rollbac
     if text_of(config) != snapshot.config {
         match SurveyedGuest::of(domu, survey).config_changes(&snapshot.config) {
             Ok(changes) => plan.config_files = changes,
-            Err(_) => plan.keeps_other_config = true,
+            Err(why) => {
+                check_config_has_the_disks(snapshot, keeper, why.to_note())?;
+                plan.keeps_other_config = true;
+            }
         }
     }
     plan.half_written = spoilt_later_disks(snapshot, survey)?;
@@ -105,6 +108,31 @@ fn check_has_no_other_user(
         Some(other) => Err(msg!("{} uses the disk {} too.", other, name).into()),
         None => Ok(()),
     }
+}
+
+/// For a config that cannot be written back. The earlier system must not boot without one of its disks.
+fn check_config_has_the_disks(
+    snapshot: &GuestSnapshot,
+    keeper: &HostDisks,
+    why_it_stays: Note,
+) -> Result<(), Note> {
+    let present = written_resources(keeper, &snapshot.domu);
+    let mut disks = snapshot.disks.iter();
+    let Some(lacking) = disks.find(|it| !present.contains(&it.resource)) else {
+        return Ok(());
+    };
+    let what = msg!(
+        "The config of {} lacks the disk {}, and cannot be written back:\n  {}",
+        snapshot.domu,
+        lacking.resource,
+        why_it_stays.what
+    );
+    let by_hand = msg!(
+        "Add the disk to the config on {} first. The earlier config is {}.",
+        keeper.host,
+        snapshot.config_path()
+    );
+    Err(Note::new(what, [Advice::Do(by_hand)]))
 }
 
 /// The disks outside the snapshot that another rollback has left half-written. If that rollback can
