@@ -6,6 +6,7 @@ use crate::core::disk::checks::unfinished;
 use crate::core::disk::job::DiskJob;
 use crate::core::domu_config::{DomuConfig, resolve_resource};
 use crate::core::report::advice::Note;
+use crate::core::report::command::OwnCommand;
 use crate::core::report::message::Message;
 use crate::core::report::xen::DomainDisk;
 use crate::msg;
@@ -28,6 +29,10 @@ pub(crate) fn check_edit(
     }
     if !present.targets.is_empty() {
         check_disk_list(&edited.disks)?;
+    }
+    let is_kept = |target: &&String| edited.disks.iter().any(|it| it.target == **target);
+    for target in present.targets.iter().filter(|it| !is_kept(it)) {
+        check_is_detached(guest, target)?;
     }
     let mut cards = edited.settings.cards_with_mac();
     if let Some(earlier) = &present.settings {
@@ -84,16 +89,31 @@ pub(crate) fn check_edit(
             }
         }
     }
-    let is_kept = |target: &&String| edited.disks.iter().any(|it| it.target == **target);
-    if guest.runner().is_some() {
-        for target in present.targets.iter().filter(|it| !is_kept(it)) {
-            warnings.push(msg!(
-                "until it is restarted without {}, it may not fail over",
-                target
-            ));
-        }
-    }
     Ok(warnings)
+}
+
+/// A failover may refuse a config that lacks a disk which the guest was using.
+fn check_is_detached(guest: &SurveyedGuest<'_>, target: &str) -> Result<(), Note> {
+    let Some(runner) = guest.runner().and_then(|it| guest.survey.find(it)) else {
+        return Ok(());
+    };
+    let is_attached = runner.paths_in_use.iter().any(|it| it == target)
+        || target.parse().is_ok_and(|name| runner.is_primary(&name));
+    if !is_attached {
+        return Ok(());
+    }
+    let what = msg!(
+        "{} is using {}, so that disk can leave its config only while it is stopped.",
+        guest.name,
+        target
+    );
+    let stop = OwnCommand::Stop(guest.name).as_fix_if(msg!("it should be off"));
+    Err(Note::new(
+        what,
+        [stop
+            .on(&runner.host)
+            .as_seen_from(&guest.survey.hosts[0].host)],
+    ))
 }
 
 /// The toolstack reads these mistakes without a word, and fails only at the start.
