@@ -73,11 +73,11 @@ fn print_plan(hosts: &DiskHosts<'_>, args: &RemoveArgs, plan: &GuestRemoval) {
     if let Some(runner) = SurveyedGuest::of(domu, &hosts.survey).runner() {
         context.out(msg!("  {}: stop {}", runner, domu));
     }
-    for snapshot in &plan.snapshots {
+    for snapshot in snapshots_of(domu, &plan.jobs, &hosts.survey) {
         context.out(msg!(
             "  delete the snapshot {} of {}",
-            snapshot.label,
-            snapshot.domu
+            snapshot.saved.label,
+            snapshot.saved.domu
         ));
     }
     for disk in &plan.disks {
@@ -122,8 +122,8 @@ fn carry_out(hosts: &mut DiskHosts<'_>, args: &RemoveArgs, agreed: &GuestRemoval
     }
     jobs.extend(removal::saved_jobs(domu, &hosts.survey));
 
-    let snapshot_ids = Vec::from_iter(plan.snapshots.iter().map(|it| it.id));
-    snapshots::delete_by_ids(hosts, &snapshot_ids).map_err(failed)?;
+    let found = snapshots_of(domu, &plan.jobs, &hosts.survey);
+    snapshots::delete_found(hosts, &found).map_err(failed)?;
     take_out::take_out(hosts, &plan.disks)?;
     do_tasks(hosts, domu, &plan.tasks)?;
 

@@ -61,6 +61,7 @@ fn row(snapshot: &ListedSnapshot<'_>) -> Vec<TableCell> {
         match snapshot.state {
             SnapshotState::Ok => Color::Green.cell(msg!("ok")),
             SnapshotState::Incomplete => Color::Yellow.cell(msg!("incomplete")),
+            SnapshotState::Deleted => Color::Yellow.cell(msg!("deleted")),
             SnapshotState::RollingBack => Color::Yellow.cell(msg!("rolling back")),
             SnapshotState::Lost => Color::Red.cell(msg!("lost")),
         },

@@ -14,7 +14,7 @@ use crate::cli::disk::DiskConsent;
 use crate::cli::snapshot::SnapshotArgs;
 use crate::core::disk::plan::refusal;
 use crate::core::disk::snapshots::take::{self, SnapshotPlan, SnapshotWish};
-use crate::core::disk::snapshots::{labeled, no_such_snapshot, of_domu};
+use crate::core::disk::snapshots::{FoundSnapshot, labeled, no_such_snapshot, of_domu, to_delete};
 use crate::core::report::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, HostName};
@@ -69,20 +69,32 @@ pub(crate) fn delete(
     label: Option<&Label>,
 ) -> CommandResult<()> {
     let found = labeled(&hosts.survey, domu, label);
-    let ids = Vec::from_iter(found.iter().map(|it| it.saved.id));
-    let changed = delete_by_ids(hosts, &ids).map_err(failed)?;
+    let changed = delete_found(hosts, &found).map_err(failed)?;
     hosts.refresh(&changed, false)
 }
 
 /// Returns the hosts that have had one.
-pub(super) fn delete_by_ids(hosts: &DiskHosts<'_>, ids: &[u32]) -> Result<Vec<HostName>, Message> {
+pub(super) fn delete_found(
+    hosts: &DiskHosts<'_>,
+    found: &[FoundSnapshot<'_>],
+) -> Result<Vec<HostName>, Message> {
+    let survey = &hosts.survey;
+    let ids = Vec::from_iter(found.iter().map(|it| it.saved.id));
     let mut holders = Vec::new();
-    for host in &hosts.survey.hosts {
+    for host in &survey.hosts {
         if host.snapshots.iter().any(|it| ids.contains(&it.id)) {
             holders.push(host.host.clone());
         }
     }
-    order_each(hosts, &holders, |_| SnapshotOrder::Delete(ids.to_vec()))?;
+    // A host remembers only so many ids, so the deletions that no host misses are not noted.
+    let missed = found.iter().filter(|it| it.may_have_unseen_copy(survey));
+    let missed = Vec::from_iter(missed.map(|it| it.saved.id));
+    if !missed.is_empty() {
+        order_each(hosts, &holders, |_| {
+            SnapshotOrder::NoteDeleted(missed.clone())
+        })?;
+    }
+    order_each(hosts, &holders, |_| SnapshotOrder::Delete(ids.clone()))?;
     Ok(holders)
 }
 
@@ -164,8 +176,8 @@ fn carry_out(hosts: &mut DiskHosts<'_>, plan: &SnapshotPlan) -> CommandResult {
 /// The hosts save the snapshot before they make it, so that no volume is ever unaccounted for.
 fn make(hosts: &DiskHosts<'_>, plan: &SnapshotPlan) -> Result<(), Message> {
     let mut earlier = of_domu(&hosts.survey, &plan.snapshot.domu);
-    earlier.retain(|it| !it.saved.is_complete);
-    delete_by_ids(hosts, &Vec::from_iter(earlier.iter().map(|it| it.saved.id)))?;
+    earlier.retain(|it| !it.is_valid());
+    delete_found(hosts, &earlier)?;
 
     let (id, time) = (plan.snapshot.id, Moment::from(hosts.context.system.now()));
     let save = |is_complete| {
@@ -195,13 +207,13 @@ fn make(hosts: &DiskHosts<'_>, plan: &SnapshotPlan) -> Result<(), Message> {
 }
 
 fn ask_and_delete(
-    hosts: &mut DiskHosts<'_>,
+    hosts: &DiskHosts<'_>,
     domu: &DomuName,
     label: Option<&Label>,
     consent: DiskConsent,
 ) -> CommandResult {
     let (context, survey) = (hosts.context, &hosts.survey);
-    let found = labeled(survey, domu, label);
+    let found = to_delete(survey, domu, label);
     if found.is_empty() && label.is_some() {
         return Err(unchanged(refused(no_such_snapshot(domu, label))));
     }
@@ -221,7 +233,7 @@ fn ask_and_delete(
         ));
     }
     if is_agreed(context, consent, !found.is_empty())? {
-        delete(hosts, domu, label)?;
+        delete_found(hosts, &found).map_err(failed)?;
         context.out(msg!("Done."));
     }
     Ok(Exit::Done)

@@ -19,7 +19,7 @@ use crate::host::observe::lvm_reports::{self, without_drbd_devices};
 use crate::host::observe::programs::output_of;
 use crate::host::observe::{hostname, inspect::DrbdState};
 use crate::host::snapshots::mark_on;
-use crate::host::store::{domu_lock, record};
+use crate::host::store::{disk_jobs, domu_lock, record};
 use crate::host::write_hold;
 use crate::msg;
 use crate::start::promotion::{check_promoted, promote, set_fencing};
@@ -46,6 +46,8 @@ pub(in crate::disk) enum SnapshotOrder {
     },
     Create(u32, Vec<NewVolume>),
     Release(u32),
+    /// Remember that these are deleted, for the hosts that miss it.
+    NoteDeleted(Vec<u32>),
     Delete(Vec<u32>),
 
     /// Give up the role that an interrupted rollback has left.
@@ -80,6 +82,11 @@ pub(in crate::disk) fn perform(
         } => write_hold::begin(system, *id, replicas, *seconds)?,
         SnapshotOrder::Create(id, volumes) => create(system, *id, volumes)?,
         SnapshotOrder::Release(id) => write_hold::end(system, *id)?,
+        SnapshotOrder::NoteDeleted(ids) => {
+            for id in ids {
+                disk_jobs::note_cancelled(system, *id)?;
+            }
+        }
         SnapshotOrder::Delete(ids) => delete(system, ids)?,
         SnapshotOrder::Demote(resources) => demote(system, resources)?,
         SnapshotOrder::BeginRollback(snapshot, disks) => begin_rollback(system, snapshot, disks)?,

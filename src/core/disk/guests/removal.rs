@@ -8,7 +8,7 @@ use crate::core::disk::domus::task_for;
 use crate::core::disk::job::{DiskJob, DiskStep, DiskTask, DiskWork};
 use crate::core::disk::plan::{refusal, unreachable};
 use crate::core::disk::removal::{self, Removal};
-use crate::core::disk::snapshots;
+use crate::core::disk::snapshots::{self, FoundSnapshot};
 use crate::core::disk::survey::Survey;
 use crate::core::domu_config::is_drbd_device;
 use crate::core::drbd::layout::ResourceLayout;
@@ -18,12 +18,10 @@ use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::CommandResult;
 use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, HostName, ResourceName, add_missing, unique};
-use crate::core::stored::guest_snapshot::GuestSnapshot;
 use crate::msg;
 
 #[derive(Default)]
 pub(crate) struct GuestRemoval {
-    pub snapshots: Vec<GuestSnapshot>,
     pub disks: Vec<Removal>,
     /// What the hosts save while its disks go.
     pub jobs: Vec<DiskJob>,
@@ -94,13 +92,14 @@ pub(crate) fn saved_jobs(domu: &DomuName, survey: &Survey) -> Vec<DiskJob> {
 }
 
 /// Its own, those of its disks under an earlier name, and the one that an unfinished clone is made of.
-pub(crate) fn snapshots_of(
+pub(crate) fn snapshots_of<'a>(
     domu: &DomuName,
     disks: &[DiskJob],
-    survey: &Survey,
-) -> Vec<GuestSnapshot> {
-    let mut found = Vec::new();
-    for snapshot in snapshots::all(survey).into_iter().map(|it| it.saved) {
+    survey: &'a Survey,
+) -> Vec<FoundSnapshot<'a>> {
+    let mut own = Vec::new();
+    for found in snapshots::all(survey) {
+        let snapshot = found.saved;
         // Other hosts may have a resource of the same name.
         let is_its_disk = |name: &ResourceName| {
             let sites = disks
@@ -112,10 +111,10 @@ pub(crate) fn snapshots_of(
         };
         let is_of_its_disks = snapshot.disks.iter().all(|it| is_its_disk(&it.resource));
         if snapshot.domu == *domu || is_of_its_disks || snapshot.label == label_for(domu) {
-            found.push(snapshot.clone());
+            own.push(found);
         }
     }
-    found
+    own
 }
 
 /// The plan as it is to be once the guest has stopped. `run` is a random number.
@@ -163,7 +162,6 @@ pub(crate) fn plan(
     }
     hosts.retain(|it| survey.find(it).is_none());
     plan.dead_hosts = unique(hosts);
-    plan.snapshots = snapshots_of(name, &plan.jobs, survey);
     if deletes_volumes {
         for disk in &mut plan.disks {
             delete_volumes(disk, &begun, survey);

@@ -33,6 +33,7 @@ pub(crate) struct ListedSnapshot<'a> {
 pub(crate) enum SnapshotState {
     Ok,
     Incomplete,
+    Deleted,
     Lost,
     RollingBack,
 }
@@ -58,7 +59,9 @@ impl<'a> SnapshotListing<'a> {
         let mut snapshots = Vec::new();
         for snapshot in found {
             let saved = snapshot.saved;
-            let state = if !saved.is_complete {
+            let state = if snapshot.is_deleted {
+                SnapshotState::Deleted
+            } else if !saved.is_complete {
                 SnapshotState::Incomplete
             } else if !snapshot.is_usable() {
                 SnapshotState::Lost

@@ -25,6 +25,8 @@ use crate::msg;
 /// A snapshot as the hosts that have answered show it.
 pub(crate) struct FoundSnapshot<'a> {
     pub saved: &'a GuestSnapshot,
+    /// It is left only on hosts that have missed its deletion.
+    pub is_deleted: bool,
     /// Only those that can be read.
     pub copies: Vec<SnapshotCopy<'a>>,
 }
@@ -47,7 +49,30 @@ impl<'a> FoundSnapshot<'a> {
                 }
             }
         }
-        FoundSnapshot { saved, copies }
+        let mut found = FoundSnapshot {
+            saved,
+            is_deleted: false,
+            copies,
+        };
+        let mut hosts = survey.hosts.iter();
+        // A rollback that has begun behind a cut link needs its snapshot to end.
+        found.is_deleted = hosts.any(|host| host.cancelled_jobs.contains(&saved.id))
+            && !found.is_half_written_back(survey);
+        found
+    }
+
+    /// Whether it was completed, and not deleted since. The next snapshot replaces any other.
+    pub(crate) fn is_valid(&self) -> bool {
+        self.saved.is_complete && !self.is_deleted
+    }
+
+    /// Whether a host that does not answer may have a copy.
+    pub(crate) fn may_have_unseen_copy(&self, survey: &Survey) -> bool {
+        let is_seen = |origin: &String| {
+            let mut volumes = survey.hosts.iter().flat_map(|host| &host.volumes);
+            volumes.any(|it| it.uuid.as_ref() == Some(origin))
+        };
+        !self.saved.origins.iter().all(is_seen)
     }
 
     pub(crate) fn copies_of(&self, disk: &SnapshotDisk) -> impl Iterator<Item = &SnapshotCopy<'a>> {
@@ -60,7 +85,7 @@ impl<'a> FoundSnapshot<'a> {
 
     pub(crate) fn is_usable(&self) -> bool {
         let has_copy = |disk| self.copies_of(disk).next().is_some();
-        self.saved.is_complete && self.saved.disks.iter().all(has_copy)
+        self.is_valid() && self.saved.disks.iter().all(has_copy)
     }
 
     pub(crate) fn unfinished_rollback(&self) -> Note {
@@ -117,6 +142,18 @@ pub(crate) fn labeled<'a>(
     found
 }
 
+/// The same for a deletion. One that is repeated for a host that was away does not mean the snapshot
+/// that has got the label since.
+pub(crate) fn to_delete<'a>(
+    survey: &'a Survey,
+    domu: &DomuName,
+    label: Option<&Label>,
+) -> Vec<FoundSnapshot<'a>> {
+    let mut found = labeled(survey, domu, label);
+    prefer(&mut found, |it| label.is_some() && it.is_deleted);
+    found
+}
+
 /// The one with this label. Without a label it is that of an unfinished rollback, or the newest.
 pub(crate) fn usable<'a>(
     survey: &'a Survey,
@@ -124,6 +161,7 @@ pub(crate) fn usable<'a>(
     label: Option<&Label>,
 ) -> Result<FoundSnapshot<'a>, Note> {
     let mut found = labeled(survey, domu, label);
+    found.retain(|it| !it.is_deleted);
     found.retain(|it| {
         label.is_some() || !it.saved.label.is_temporary() || it.is_half_written_back(survey)
     });

@@ -128,10 +128,10 @@ fn checked_resources<'a>(
     Ok(resources)
 }
 
-/// An incomplete snapshot is deleted first, so its label is free.
+/// A snapshot that is not valid is deleted first, so its label is free.
 fn free_label(wish: &SnapshotWish<'_>, survey: &Survey) -> Result<Label, Note> {
     let found = of_domu(survey, wish.domu);
-    let mut taken = found.iter().map(|it| it.saved).filter(|it| it.is_complete);
+    let mut taken = found.iter().filter(|it| it.is_valid()).map(|it| it.saved);
     let Some(label) = wish.label else {
         let numbers = taken.filter_map(|it| it.label.0.strip_prefix("snap")?.parse::<u32>().ok());
         let next = u64::from(numbers.max().unwrap_or(0)) + 1;
