@@ -160,6 +160,7 @@ pub(crate) fn plan(
             }
         }
     }
+    plan.kept.extend(unused_disks_beside(guest));
     hosts.retain(|it| survey.find(it).is_none());
     plan.dead_hosts = unique(hosts);
     if deletes_volumes {
@@ -185,6 +186,22 @@ pub(crate) fn plan(
     plan.kept
         .extend(local_disk.map(|disk| msg!("{} stays: it is not on DRBD.", disk)));
     Ok(plan)
+}
+
+/// Nothing records whose disk it was that an edit or a rollback has taken out of a config.
+fn unused_disks_beside(guest: &SurveyedGuest<'_>) -> Vec<Message> {
+    let (own, survey) = (guest.disks(), guest.survey);
+    let mut lines = Vec::new();
+    for disk in survey.disks() {
+        if own.iter().any(|it| it.hosts() == disk.hosts())
+            && survey.configs_on(disk).is_empty()
+            && survey.domus_on(disk).iter().all(|it| it == guest.name)
+            && survey.jobs_on(&disk.name).next().is_none()
+        {
+            lines.push(msg!("{} stays: no config names it.", disk.name));
+        }
+    }
+    lines
 }
 
 fn why_it_stays(disk: &ResourceLayout, domu: &DomuName, survey: &Survey) -> Option<Message> {
