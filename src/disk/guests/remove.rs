@@ -77,7 +77,7 @@ fn print_plan(hosts: &DiskHosts<'_>, args: &RemoveArgs, plan: &GuestRemoval) {
         context.out(msg!(
             "  delete the snapshot {} of {}",
             snapshot.saved.label,
-            snapshot.saved.domu
+            snapshot.domu
         ));
     }
     for disk in &plan.disks {

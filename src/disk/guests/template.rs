@@ -124,7 +124,7 @@ fn snapshot_of(
     let found = usable(survey, original, args.snapshot.as_ref()).map_err(refusal)?;
     let mut sources = Vec::from_iter(survey.hosts.iter().map(|it| it.host.clone()));
     sources.retain(|host| found.copies_on(host).count() == found.saved.disks.len());
-    Ok((found.saved.clone(), sources))
+    Ok((found.renamed(), sources))
 }
 
 fn of_guest(
@@ -176,7 +176,7 @@ fn of_guest(
         .with_items("disk", &items)
         .without_setting("uuid");
     Ok(Template {
-        config: config.with_setting("name", &format!("\"{}\"", args.domu)),
+        config: config.with_name(&args.domu),
         disks,
         sources,
     })

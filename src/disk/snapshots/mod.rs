@@ -224,7 +224,7 @@ fn ask_and_delete(
             let why = snapshot.unfinished_rollback();
             return Err(unchanged(refusal(why)));
         }
-        context.out(msg!("Delete the snapshot {} of {}.", label, domu));
+        context.out(msg!("Delete the snapshot {} of {}.", label, snapshot.domu));
     }
     for host in survey.missing.keys() {
         context.warn(msg!(

@@ -31,6 +31,7 @@ pub(crate) fn rollback(context: Context<'_>, args: &RollbackArgs) -> CommandResu
         let plan = usable(&hosts.survey, domu, args.label.as_ref())
             .and_then(|found| rollback::plan(&found, &hosts.survey))
             .map_err(|why| unchanged(refusal(why)))?;
+        let domu = &plan.snapshot.domu;
         // A host with 0.9.0 would start the guest on a half-written disk.
         for host in SurveyedGuest::of(domu, &hosts.survey).replica_hosts() {
             guests::check_takes_part(hosts, &host).map_err(unchanged)?;

@@ -3,6 +3,7 @@
 
 use crate::core::config::plain_text::FileText;
 use crate::core::drbd::conf_text::with_replacements;
+use crate::core::report::names::DomuName;
 use std::ops::Range;
 
 /// `key = value`, as places in the text.
@@ -78,6 +79,10 @@ impl FileText {
             Some(last) => with_replacements(&self.0, vec![(last.value, value.to_string())]),
             None => format!("{}\n{key} = {value}\n", self.0.trim_end_matches('\n')),
         })
+    }
+
+    pub(crate) fn with_name(&self, domu: &DomuName) -> FileText {
+        self.with_setting("name", &format!("\"{domu}\""))
     }
 
     pub(crate) fn without_setting(&self, key: &str) -> FileText {

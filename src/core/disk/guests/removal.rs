@@ -110,7 +110,7 @@ pub(crate) fn snapshots_of<'a>(
             held.any(|it| it.id == snapshot.id)
         };
         let is_of_its_disks = snapshot.disks.iter().all(|it| is_its_disk(&it.resource));
-        if snapshot.domu == *domu || is_of_its_disks || snapshot.label == label_for(domu) {
+        if found.domu == domu || is_of_its_disks || snapshot.label == label_for(domu) {
             own.push(found);
         }
     }

@@ -72,7 +72,7 @@ impl<'a> SnapshotListing<'a> {
             };
             let disks = saved.disks.iter().map(|it| listed_disk(snapshot, it));
             snapshots.push(ListedSnapshot {
-                domu: &saved.domu,
+                domu: snapshot.domu,
                 label: &saved.label,
                 time: saved.time.to_string(),
                 state,

@@ -25,6 +25,8 @@ use crate::msg;
 /// A snapshot as the hosts that have answered show it.
 pub(crate) struct FoundSnapshot<'a> {
     pub saved: &'a GuestSnapshot,
+    /// Whose it is now. `saved` has the name that the domU had then.
+    pub domu: &'a DomuName,
     /// It is left only on hosts that have missed its deletion.
     pub is_deleted: bool,
     /// Only those that can be read.
@@ -51,6 +53,7 @@ impl<'a> FoundSnapshot<'a> {
         }
         let mut found = FoundSnapshot {
             saved,
+            domu: owner(saved, survey),
             is_deleted: false,
             copies,
         };
@@ -59,6 +62,16 @@ impl<'a> FoundSnapshot<'a> {
         found.is_deleted = hosts.any(|host| host.cancelled_jobs.contains(&saved.id))
             && !found.is_half_written_back(survey);
         found
+    }
+
+    /// As if the domU had had its present name.
+    pub(crate) fn renamed(&self) -> GuestSnapshot {
+        let mut snapshot = self.saved.clone();
+        if snapshot.domu != *self.domu {
+            snapshot.domu = self.domu.clone();
+            snapshot.config = snapshot.config.with_name(self.domu);
+        }
+        snapshot
     }
 
     /// Whether it was completed, and not deleted since. The next snapshot replaces any other.
@@ -89,7 +102,7 @@ impl<'a> FoundSnapshot<'a> {
     }
 
     pub(crate) fn unfinished_rollback(&self) -> Note {
-        let (domu, label) = (&self.saved.domu, &self.saved.label);
+        let (domu, label) = (self.domu, &self.saved.label);
         let what = msg!("The rollback of {} to {} has not ended.", domu, label);
         if self.is_usable() {
             return Note::new(what, [advice_to_end_rollback(domu)]);
@@ -109,6 +122,35 @@ impl<'a> FoundSnapshot<'a> {
     }
 }
 
+/// A snapshot follows its first disk to the domU that boots from it, once no config of the earlier
+/// name has that disk.
+fn owner<'a>(saved: &'a GuestSnapshot, survey: &'a Survey) -> &'a DomuName {
+    let Some(first) = saved.disks.first().map(|it| &it.resource) else {
+        return &saved.domu;
+    };
+    let mut configs = Vec::new();
+    for host in &survey.hosts {
+        if has_origin(host, saved, first) {
+            configs.extend(&host.configs);
+        }
+    }
+    configs.retain(|it| it.resources.contains(first));
+    if configs.iter().any(|it| it.domu == saved.domu) {
+        return &saved.domu;
+    }
+    configs.retain(|it| it.resources[0] == *first && !it.read_only.contains(first));
+    configs.first().map_or(&saved.domu, |it| &it.domu)
+}
+
+/// Whether the host's replica is one that the snapshot was made of, and no later disk of that name.
+fn has_origin(host: &HostDisks, saved: &GuestSnapshot, name: &ResourceName) -> bool {
+    let mut volumes = host.config_of(name).into_iter().flat_map(|it| &it.volumes);
+    volumes.any(|volume| {
+        let below = host.volume_at(&volume.disk).and_then(|it| it.uuid.as_ref());
+        below.is_some_and(|uuid| saved.origins.contains(uuid))
+    })
+}
+
 /// The snapshots of all domUs, the oldest first. One host that calls a snapshot complete is enough,
 /// because none is told so before all are.
 pub(crate) fn all(survey: &Survey) -> Vec<FoundSnapshot<'_>> {
@@ -125,9 +167,12 @@ pub(crate) fn all(survey: &Survey) -> Vec<FoundSnapshot<'_>> {
     found.collect()
 }
 
+/// `status` advises commands with the saved name, so that serves too, unless another domU has it.
 pub(crate) fn of_domu<'a>(survey: &'a Survey, domu: &DomuName) -> Vec<FoundSnapshot<'a>> {
+    let mut configs = survey.hosts.iter().flat_map(|host| host.configs_of(domu));
+    let is_name_free = configs.next().is_none();
     let mut found = all(survey);
-    found.retain(|it| it.saved.domu == *domu);
+    found.retain(|it| it.domu == domu || (is_name_free && it.saved.domu == *domu));
     found
 }
 
@@ -252,7 +297,7 @@ pub(crate) fn effect_of_leaving(
         let of_disk = copies.filter(|it| it.disk.resource == *resource);
         let mut others = unique(of_disk.map(|it| &it.host.host));
         others.retain(|it| *it != host);
-        let (label, domu) = (&found.saved.label, &found.saved.domu);
+        let (label, domu) = (&found.saved.label, found.domu);
         lines.push(if others.is_empty() {
             msg!(
                 "No other replica has the snapshot {} of {}. It is lost with the old volume.",

@@ -1,13 +1,13 @@
 //! Plans a rollback: which host writes each disk back, and what becomes of the config.
 
 use super::{
-    FoundSnapshot, SnapshotCopy, check_is_at_rest, of_domu, present_config, runs, written_resources,
+    FoundSnapshot, SnapshotCopy, check_is_at_rest, has_origin, of_domu, present_config, runs,
+    written_resources,
 };
 use crate::core::disk::choose::prefer;
 use crate::core::disk::edit::FileChange;
 use crate::core::disk::guests::{SurveyedGuest, text_of};
 use crate::core::disk::survey::{HostDisks, Survey};
-use crate::core::drbd::ConfiguredVolume;
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::names::{DomuName, HostName, ResourceName, unique};
 use crate::core::storage::lvm::{Fullness, VolumeName};
@@ -47,7 +47,7 @@ pub(crate) struct DiskToWrite {
 }
 
 pub(crate) fn plan(found: &FoundSnapshot<'_>, survey: &Survey) -> Result<RollbackPlan, Note> {
-    let (snapshot, domu) = (found.saved, &found.saved.domu);
+    let (snapshot, domu) = (&found.renamed(), found.domu);
     let runner = survey.hosts.iter().find(|host| runs(host, domu));
     let (keeper, config) = present_config(survey, domu)?;
     let mut plan = RollbackPlan {
@@ -165,14 +165,7 @@ fn choose_writer<'a>(
     for disk in found.saved.disks.iter().filter(|it| it.resource == *name) {
         hosts.retain(|host| found.copies_of(disk).any(|it| it.host.host == host.host));
     }
-    hosts.retain(|host| {
-        let is_origin = |volume: &ConfiguredVolume| {
-            let below = host.volume_at(&volume.disk).and_then(|it| it.uuid.as_ref());
-            below.is_some_and(|uuid| found.saved.origins.contains(uuid))
-        };
-        host.config_of(name)
-            .is_some_and(|it| it.volumes.iter().any(is_origin))
-    });
+    hosts.retain(|host| has_origin(host, found.saved, name));
     prefer(&mut hosts, |host| host.is_up_to_date(name));
     prefer(&mut hosts, |host| {
         let mut copies = found.copies_on(&host.host);
