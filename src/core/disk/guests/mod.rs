@@ -53,9 +53,7 @@ impl<'a> SurveyedGuest<'a> {
             return Err(unknown_guest(name, survey));
         }
         for host in guest.possible_runners() {
-            if !survey.counts_as_dead(host) {
-                survey.host(host).map_err(unreachable)?;
-            }
+            survey.check_answers_or_is_dead(host).map_err(unreachable)?;
         }
         guest.check_has_no_namesake().map_err(refusal)?;
         if let Some(host) = survey.hosts.iter().find(|it| it.busy_domus.contains(name)) {

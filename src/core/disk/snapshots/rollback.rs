@@ -201,7 +201,7 @@ fn dead_hosts(
             _ if link.is_connected() => {}
             Some(host) if survey.counts_as_dead(host) => dead.push(host.clone()),
             Some(host) if survey.find(host).is_none() => {
-                let advice = Advice::failover_all_if_dead(host);
+                let advice = survey.advice_if_dead(host);
                 return Err(Note::new(writer.state_as_obstacle(name).what, [advice]));
             }
             _ => return Err(writer.state_as_obstacle(name)),

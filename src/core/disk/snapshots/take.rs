@@ -168,8 +168,8 @@ fn hosts_with_disks<'a>(
     let primary = hosts.iter().find(|it| it.is_primary(name));
     for peer in peers_with_disks(configured) {
         let is_left = primary.is_some_and(|it| !has_in_sync(it, name, &peer));
-        if !is_left && !survey.counts_as_dead(&peer) {
-            survey.host(&peer)?;
+        if !is_left {
+            survey.check_answers_or_is_dead(&peer)?;
         }
     }
     Ok(hosts)

@@ -11,7 +11,7 @@ use crate::core::drbd::links::resource_connected_to;
 use crate::core::drbd::{ConfiguredVolume, Replica};
 use crate::core::inventory::ConfigSummary;
 use crate::core::lifecycle::events::replica_move::DomuHost;
-use crate::core::report::advice::Note;
+use crate::core::report::advice::{Advice, Note};
 use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, HostName, ResourceName, unique};
 use crate::core::report::size::Size;
@@ -117,17 +117,41 @@ impl Survey {
         })
     }
 
-    pub(crate) fn counts_as_dead(&self, host: &HostName) -> bool {
+    /// Whether neither ssh nor DRBD has had a sign of life from it.
+    fn may_be_dead(&self, host: &HostName) -> bool {
         let is_connected =
             |it: &HostDisks| resource_connected_to(&it.replicas, &it.configured, host).is_some();
         self.missing.get(host).is_some_and(|it| it.is_silent)
             && !self.hosts.iter().any(is_connected)
-            && self.hosts.iter().any(|it| it.dead_hosts.contains(host))
+    }
+
+    pub(crate) fn counts_as_dead(&self, host: &HostName) -> bool {
+        self.may_be_dead(host) && self.hosts.iter().any(|it| it.dead_hosts.contains(host))
+    }
+
+    /// The failover that makes a host count as dead. The host of this command may know nothing of it.
+    pub(super) fn advice_if_dead(&self, host: &HostName) -> Advice {
+        let failover = Advice::failover_all_if_dead(host);
+        let is_its_peer = |other: &&HostDisks| other.own_layouts().any(|it| it.has_host(host));
+        match self.hosts.iter().find(is_its_peer) {
+            Some(peer) => failover.on(&peer.host).as_seen_from(&self.hosts[0].host),
+            None => failover,
+        }
+    }
+
+    pub(super) fn check_answers_or_is_dead(&self, host: &HostName) -> Result<(), Note> {
+        match self.host(host) {
+            Err(why) if !self.counts_as_dead(host) => {
+                let failover = self.may_be_dead(host).then(|| self.advice_if_dead(host));
+                Err(Note::new(why.what, failover))
+            }
+            _ => Ok(()),
+        }
     }
 
     pub(super) fn check_answer_unless_dead(&self, sites: &[Site]) -> Result<(), Note> {
-        for site in sites.iter().filter(|it| !self.counts_as_dead(&it.host)) {
-            self.host(&site.host)?;
+        for site in sites {
+            self.check_answers_or_is_dead(&site.host)?;
         }
         Ok(())
     }
