@@ -4,7 +4,7 @@ use super::create::command_line;
 use super::template::Template;
 use super::{new_disks, try_config};
 use crate::cli::guests::CreateArgs;
-use crate::core::disk::guests::new_guest::known_cards;
+use crate::core::disk::guests::new_guest::{check_memory, known_cards};
 use crate::core::disk::guests::placing::{Fit, Rooms, silent_partner};
 use crate::core::disk::job::GuestDisk;
 use crate::core::disk::plan::{DiskPlan, refusal};
@@ -57,6 +57,7 @@ pub(super) fn place(
     }
     let config = try_config(hosts, &template.sources[0], domu, &template.config)?.config;
     check_is_as_meant(hosts, &config, args, template)?;
+    check_memory(&config.settings).map_err(refusal)?;
     let memory = config.settings.memory().unwrap_or(0);
     let rooms = Rooms::new(fleet.memory_use());
     let mut chooser = Chooser {

@@ -1,7 +1,7 @@
 //! What `edit` checks against the other guests and the other hosts, which the toolstack cannot.
 
 use super::SurveyedGuest;
-use super::new_guest::known_cards;
+use super::new_guest::{check_memory, known_cards};
 use crate::core::disk::checks::unfinished;
 use crate::core::disk::job::DiskJob;
 use crate::core::domu_config::{DomuConfig, resolve_resource};
@@ -26,6 +26,9 @@ pub(crate) fn check_edit(
             domu
         )
         .into());
+    }
+    if present.settings.as_ref().and_then(|it| it.memory()) != edited.settings.memory() {
+        check_memory(&edited.settings)?;
     }
     if !present.targets.is_empty() {
         check_disk_list(&edited.disks)?;

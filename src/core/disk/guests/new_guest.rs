@@ -10,6 +10,7 @@ use crate::core::disk::job::{AddedDisk, DiskJob, DiskTask, GuestDisk};
 use crate::core::disk::request::{DiskRequest, DiskWish};
 use crate::core::disk::survey::Survey;
 use crate::core::domu_config::BOOT_FOLDER;
+use crate::core::domu_config::settings::Settings;
 use crate::core::lifecycle::events::replica_move::MoveWrite;
 use crate::core::protocol::hex;
 use crate::core::report::advice::Note;
@@ -21,6 +22,8 @@ use crate::core::report::xen::{DEFAULT_BRIDGE, DomainDisk};
 use crate::core::stored::domu_list::ListedEntry;
 use crate::core::stored::guest_snapshot::{CLONE_LABEL, Label};
 use crate::msg;
+
+const LEAST_MEMORY_MIB: u64 = 16;
 
 /// A disk that a guest is to get.
 #[derive(Debug, Clone)]
@@ -79,6 +82,11 @@ pub(crate) fn request_to_resume(job: &DiskJob) -> Option<DiskRequest> {
 }
 
 pub(crate) fn check_name_is_free(name: &DomuName, survey: &Survey) -> Result<(), Note> {
+    let is_host =
+        |host: HostName| survey.find(&host).is_some() || survey.missing.contains_key(&host);
+    if name.as_str().parse().is_ok_and(is_host) {
+        return Err(msg!("{} is a host, not a domU.", name).into());
+    }
     // The advice to finish that `remove` would mean the new domU.
     if let Some(job) = saved_jobs(name, survey).first() {
         return Err(unfinished(job, survey));
@@ -100,6 +108,16 @@ pub(crate) fn check_name_is_free(name: &DomuName, survey: &Survey) -> Result<(),
         return Err(Note::new(what, [forget.on(host.name)]));
     }
     Ok(())
+}
+
+/// Xen reads such a config without a word. Its number was probably meant as GiB.
+pub(crate) fn check_memory(settings: &Settings) -> Result<(), Note> {
+    match settings.memory() {
+        Some(mib @ ..LEAST_MEMORY_MIB) => {
+            Err(msg!("{} MiB of memory are too little for a guest.", mib).into())
+        }
+        _ => Ok(()),
+    }
 }
 
 /// The bridge and the MAC address of each network card that has a fixed one, with its domU.
