@@ -230,7 +230,8 @@ fn wish_to_add(add: &DiskAddArgs, hosts: &DiskHosts<'_>) -> CommandResult<DiskWi
                 check_copy_is_current(copied, &on[0], hosts)?;
                 copied.clone()
             }
-            None => examine_image(path, &on[0], hosts)?,
+            None if begun.is_some() => examine_image(path, &on[0], hosts)?,
+            None => examine_named_image(path, &on, hosts)?,
         };
         disk.size = size_to_hold(path, image.size, add.size)?;
         disk.image = Some(image);
@@ -271,6 +272,33 @@ fn check_copy_is_current(
         )));
     }
     Ok(())
+}
+
+/// The host that reads the image for a new disk on the hosts `on`. That is this one, if it can be.
+pub(super) fn image_reader<'a>(on: &'a [HostName], hosts: &'a DiskHosts<'_>) -> &'a HostName {
+    let other = on.first().filter(|_| !on.contains(hosts.us()));
+    other.unwrap_or(hosts.us())
+}
+
+/// The image as its [`image_reader`] has it. If this host has another there, the operator may mean that.
+pub(super) fn examine_named_image(
+    path: &str,
+    on: &[HostName],
+    hosts: &DiskHosts<'_>,
+) -> CommandResult<DiskImage> {
+    let reader = image_reader(on, hosts);
+    let image = examine_image(path, reader, hosts)?;
+    if reader != hosts.us()
+        && let Ok(own) = examine_image(path, hosts.us(), hosts)
+        && (own.size, own.format) != (image.size, image.format)
+    {
+        return Err(refused(msg!(
+            "{} is another image on {}, which would read it. Copy this one there, or type the command there.",
+            path,
+            reader
+        )));
+    }
+    Ok(image)
 }
 
 pub(super) fn examine_image(

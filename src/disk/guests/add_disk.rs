@@ -14,7 +14,7 @@ use crate::core::report::names::{DomuName, HostName, ResourceName};
 use crate::core::report::size::Size;
 use crate::core::stored::history::Operation;
 use crate::disk::hosts::DiskHosts;
-use crate::disk::request::{choices_of, examine_image, size_to_hold};
+use crate::disk::request::{choices_of, examine_named_image, image_reader, size_to_hold};
 use crate::disk::{is_agreed, output, refused, unchanged, work};
 use crate::host::store::history::HistoryRecorder;
 use crate::{drbd, msg};
@@ -62,10 +62,9 @@ fn checked_plan(
             domu
         )));
     }
-    let source = on.contains(hosts.us()).then_some(hosts.us());
-    let source = source.unwrap_or(&on[0]).clone();
+    let source = image_reader(&on, hosts).clone();
     let path = args.image.as_deref();
-    let image = path.map(|it| examine_image(it, &source, hosts));
+    let image = path.map(|it| examine_named_image(it, &on, hosts));
     let image = image.transpose()?;
     let data = image.as_ref().map_or(Size(0), |it| it.size);
     let disk = WantedDisk {

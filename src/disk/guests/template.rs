@@ -18,7 +18,7 @@ use crate::core::report::names::{DomuName, HostName, ResourceName};
 use crate::core::report::size::{MIB, Size};
 use crate::core::stored::guest_snapshot::GuestSnapshot;
 use crate::disk::hosts::DiskHosts;
-use crate::disk::request::{examine_image, size_to_hold};
+use crate::disk::request::{examine_named_image, image_reader, size_to_hold};
 use crate::disk::{refused, snapshots};
 use crate::host::act::services::file_error;
 use crate::{drbd, msg};
@@ -80,20 +80,7 @@ fn new_disk(hosts: &DiskHosts<'_>, name: &str, size: Size) -> CommandResult<Want
 }
 
 fn of_image(hosts: &DiskHosts<'_>, path: &str, args: &CreateArgs) -> CommandResult<Template> {
-    // As with `disk add`, the image is looked for on the first host if this one gets no replica.
-    let elsewhere = args.on.first().filter(|_| !args.on.contains(hosts.us()));
-    let source = elsewhere.unwrap_or(hosts.us());
-    let image = examine_image(path, source, hosts)?;
-    if source != hosts.us()
-        && let Ok(own) = examine_image(path, hosts.us(), hosts)
-        && (own.size, own.format) != (image.size, image.format)
-    {
-        return Err(refused(msg!(
-            "{} is another image on {}, which would read it. Name this host in --on, or type this there.",
-            path,
-            source
-        )));
-    }
+    let image = examine_named_image(path, &args.on, hosts)?;
     let disk = new_disk(
         hosts,
         args.domu.as_str(),
@@ -103,7 +90,7 @@ fn of_image(hosts: &DiskHosts<'_>, path: &str, args: &CreateArgs) -> CommandResu
     Ok(Template {
         config: with_further_disk(&config, &[], &disk.resource).map_err(refusal)?,
         disks: vec![(disk, DiskSource::Image(image))],
-        sources: vec![source.clone()],
+        sources: vec![image_reader(&args.on, hosts).clone()],
     })
 }
 
