@@ -6,7 +6,6 @@ use crate::cli::guests::RemoveArgs;
 use crate::core::disk::guests::SurveyedGuest;
 use crate::core::disk::guests::new_guest::jobs_for;
 use crate::core::disk::guests::removal::{self, GuestRemoval, snapshots_of};
-use crate::core::disk::job::DiskJob;
 use crate::core::report::advice::Advice;
 use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::{CommandResult, Exit, failed};
@@ -111,35 +110,25 @@ fn carry_out(hosts: &mut DiskHosts<'_>, args: &RemoveArgs, agreed: &GuestRemoval
             domu
         )));
     }
-    let mut jobs = plan.jobs.clone();
-    let guest = SurveyedGuest::of(domu, &hosts.survey);
-    let mut savers = Vec::from_iter(guest.hosts.iter().map(|it| it.name));
-    // A job that the keeper lacks counts as that of an earlier domU.
-    let keeper = guest.keeper().map(|(keeper, _)| keeper.name);
-    savers.sort_by_key(|host| Some(*host) != keeper);
-    for host in savers.into_iter().filter(|_| !jobs.is_empty()) {
-        hosts.tell(host, &DiskOrder::Save(jobs.clone()))?;
+    if !plan.jobs.is_empty() {
+        let savers = SurveyedGuest::of(domu, &hosts.survey).hosts.into_iter();
+        let orders = savers.map(|it| (it.name.clone(), DiskOrder::Save(plan.jobs.clone())));
+        hosts.order_all(&Vec::from_iter(orders)).map_err(failed)?;
     }
-    jobs.extend(removal::saved_jobs(domu, &hosts.survey));
-
     let found = snapshots_of(domu, &plan.jobs, &hosts.survey);
     snapshots::delete_found(hosts, &found).map_err(failed)?;
     take_out::take_out(hosts, &plan.disks)?;
     do_tasks(hosts, domu, &plan.tasks)?;
 
-    forget(hosts, domu, &plan, jobs).map_err(failed)?;
+    forget(hosts, domu, &plan).map_err(failed)?;
     hosts.context.out(msg!("{} is removed.", domu));
     take_out::print_left_volumes(hosts, &plan.disks);
     Ok(Exit::Done)
 }
 
 /// This goes to all hosts, because those without its disks remember where it has run.
-fn forget(
-    hosts: &DiskHosts<'_>,
-    domu: &DomuName,
-    plan: &GuestRemoval,
-    jobs: Vec<DiskJob>,
-) -> Result<(), Message> {
+fn forget(hosts: &DiskHosts<'_>, domu: &DomuName, plan: &GuestRemoval) -> Result<(), Message> {
+    let jobs = [plan.jobs.clone(), removal::saved_jobs(domu, &hosts.survey)].concat();
     let (mut records, mut lists, mut ends) = (Vec::new(), Vec::new(), Vec::new());
     for host in hosts.survey.hosts.iter().filter(|it| it.takes_guest_orders) {
         let Some(domus) = &host.domus else {
