@@ -23,26 +23,15 @@ pub(super) fn read(context: Context<'_>, request: &BatchRequest) -> CommandResul
 }
 
 impl BatchRun<'_> {
-    /// Names the domUs that are away, but not because of the shutdown.
-    pub(super) fn warn_of_domus_not_brought_back(&self) {
-        for entry in &self.here.state_file.state_entries {
-            if let Some(why) = self.evacuated.why_not_brought_back(entry) {
-                self.context.warn(msg!("Warning: {}", why));
-            }
-        }
-    }
-
-    /// Notes which domUs `migrate --shutdown` sends away, or `reverse --evacuated` brings back.
+    /// Notes which domUs `migrate --shutdown` sends away.
     pub(super) fn begin_evacuated_list(&mut self, plan: &BatchPlan) {
-        let system = self.context.system;
-        let domus = plan.domus();
         // Errors are ignored here, because the domUs can migrate without the list.
         // `finish_evacuated_list` writes it again, and warns if that fails.
         if self.request.is_shutdown {
             let entries = &self.here.state_file.state_entries;
-            let _ = self.evacuated.begin(system, entries, domus);
-        } else if self.request.is_reverse_evacuated {
-            let _ = self.evacuated.begin_return(system, domus);
+            let _ = self
+                .evacuated
+                .begin(self.context.system, entries, plan.domus());
         }
     }
 

@@ -50,9 +50,6 @@ pub(crate) fn run(
         shutdown_mark::mark_shutting_down(context.system, context.console);
     }
     run.evacuated = evacuated_list::read(context, request)?;
-    if request.is_reverse_evacuated {
-        run.warn_of_domus_not_brought_back();
-    }
 
     let (recovery, candidates) = run.recover_and_inspect()?;
     let mut plan = candidates.plan_without(&run.tried_migrations);

@@ -1,29 +1,17 @@
 //! The list of domUs that `migrate --shutdown` has migrated away. `reverse --evacuated` brings back
 //! these, and none that a person has migrated.
 //!
-//! The state file says where each domU is, and since when. This file only says that a shutdown was
-//! the reason, and the two are matched by time:
-//!
-//! 1. Before the first migration, the shutdown writes when it has begun, and lists its domUs
-//!    without a time. Such a domU counts if it has left since that beginning.
-//! 2. At its end, the shutdown gives each domU the time that the state file has for it. If the
-//!    state file later has another time, the domU has left again for another reason.
-//!
-//! A shutdown that is killed never gets to step 2, so any later migration of a listed domU would be
-//! taken for the shutdown's. To prevent that, `migrate` removes its domU from the list first.
-//!
-//! What an earlier shutdown has migrated away and is still away stays on the list, with its time.
+//! The state file says where each domU is. This file only says that a shutdown was the reason. The
+//! shutdown lists its domUs before the first migration, because it may be killed. A domU stays
+//! listed until it is back, or until any other migration takes it away.
 //!
 //! ```text
-//! begun TIME         when the last shutdown began
-//! ended TIME         when it ended
-//! domu NAME          a domU without a time
-//! before NAME TIME   a domU that is away since TIME
+//! begun TIME         no listed domU has left before
+//! domu NAME
 //! ```
 //!
-//! The file's first line is a comment.
+//! Earlier releases also write `ended TIME`, and `before NAME TIME` for a domU that is away.
 
-use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::{Failure, failed};
 use crate::core::report::names::{DomuName, add_missing};
 use crate::core::stored::state_file::{MigrationState, Moment, StateEntry, StateFile};
@@ -45,38 +33,9 @@ const PATH: &str = "/var/lib/xen-migrate/sent-at-shutdown";
 /// migrates several domUs, which normally has the lock of `batch`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct EvacuatedDomus {
-    /// A domU can be listed twice, with a time and without. It counts if either fits.
-    domus: Vec<Evacuee>,
-    /// When the last shutdown began.
+    domus: Vec<DomuName>,
+    /// Only earlier releases go by this.
     begun: Option<Moment>,
-    /// When its last migration was over. `None` leaves that open, so that a domU without a time
-    /// counts however late it has left.
-    ended: Option<Moment>,
-}
-
-/// One domU on the list.
-#[derive(Debug, Clone, PartialEq, Eq)]
-struct Evacuee {
-    domu: DomuName,
-    /// The time that the state file has for the domU. `None` until a shutdown has seen at its end
-    /// that the migration is complete.
-    away_since: Option<Moment>,
-}
-
-impl Evacuee {
-    fn without_time(domu: DomuName) -> Evacuee {
-        Evacuee {
-            domu,
-            away_since: None,
-        }
-    }
-
-    fn with_time(domu: DomuName, since: Moment) -> Evacuee {
-        Evacuee {
-            domu,
-            away_since: Some(since),
-        }
-    }
 }
 
 impl EvacuatedDomus {
@@ -97,16 +56,12 @@ impl EvacuatedDomus {
         entries: &[StateEntry],
         domus: impl Iterator<Item = DomuName>,
     ) -> Result<(), Failure> {
-        let still_away = entries
-            .iter()
-            .filter(|entry| self.is_away_by_shutdown(entry))
-            .map(|entry| Evacuee::with_time(entry.domu.clone(), entry.since));
-        let leaving_now = domus.map(Evacuee::without_time);
-        *self = EvacuatedDomus {
-            domus: still_away.chain(leaving_now).collect(),
-            begun: Some(Moment::from(system.now())),
-            ended: None,
-        };
+        let mut still_away = entries.to_vec();
+        still_away.retain(|entry| self.is_away_by_shutdown(entry));
+        let times = still_away.iter().map(|entry| entry.since);
+        self.begun = times.chain([Moment::from(system.now())]).min();
+        self.domus = still_away.into_iter().map(|entry| entry.domu).collect();
+        add_missing(&mut self.domus, domus);
         self.write(system)
     }
 
@@ -117,7 +72,7 @@ impl EvacuatedDomus {
         domus: impl Iterator<Item = DomuName>,
     ) -> Result<(), Failure> {
         let count_before = self.domus.len();
-        add_missing(&mut self.domus, domus.map(Evacuee::without_time));
+        add_missing(&mut self.domus, domus);
         if self.domus.len() == count_before {
             Ok(())
         } else {
@@ -125,98 +80,34 @@ impl EvacuatedDomus {
         }
     }
 
-    /// Notes that these domUs are about to migrate back. If that fails, the state file gets a new
-    /// time for the domU, and it must still count as sent away by the shutdown.
-    pub(crate) fn begin_return(
-        &mut self,
-        system: &dyn System,
-        domus: impl Iterator<Item = DomuName>,
-    ) -> Result<(), Failure> {
-        // List them once more without a time, and leave the end open. Then any later time fits.
-        self.ended = None;
-        self.add(system, domus)?;
-        // `add` has written nothing if they were all listed like that, but `ended` has changed.
-        self.write(system)
-    }
-
-    /// Ends the list when the shutdown has migrated what it could. Notes the time of each domU that
-    /// is away, keeps those whose migrations were interrupted, and removes those that are still
-    /// here.
+    /// Ends the list when the shutdown has migrated what it could. Without an entry in the state
+    /// file, a domU has not left.
     pub(crate) fn end(
         &mut self,
         system: &dyn System,
         state_file: &StateFile,
     ) -> Result<(), Failure> {
-        self.domus.retain_mut(|evacuee| {
-            if evacuee.away_since.is_some() {
-                return true;
-            }
-            // Without an entry in the state file, the domU has not left.
-            let Some(entry) = state_file.state_entry(&evacuee.domu) else {
-                return false;
-            };
-            let is_complete =
-                entry.state == MigrationState::Away && entry.resources_to_restore.is_empty();
-            if is_complete {
-                evacuee.away_since = Some(entry.since);
-            }
-            true
-        });
-        // An interrupted migration may be completed later by `recover`, so it keeps the end open.
-        let is_over = self.domus.iter().all(|it| it.away_since.is_some());
-        self.ended = is_over.then(|| Moment::from(system.now()));
+        self.domus
+            .retain(|domu| state_file.state_entry(domu).is_some());
         self.write(system)
-    }
-
-    /// The explanation for a domU that is on the list but does not come back, because it was away
-    /// before the shutdown began. `None` for any other domU.
-    pub(crate) fn why_not_brought_back(&self, entry: &StateEntry) -> Option<String> {
-        let begun = self.begun?;
-        let without_time = Evacuee::without_time(entry.domu.clone());
-        let was_away_before = entry.state == MigrationState::Away && entry.since < begun;
-        // It does come back if it is also listed with the time of an earlier shutdown.
-        let stays_away = self.domus.contains(&without_time)
-            && was_away_before
-            && !self.is_away_by_shutdown(entry);
-        stays_away.then(|| {
-            format!(
-                "{} was migrated at {}, not by the shutdown that began at {begun}, and stays there; to bring it back: {}",
-                entry.domu, entry.since, OwnCommand::Reverse(&entry.domu)
-            )
-        })
     }
 
     /// Whether a domU is away because of a shutdown.
     pub(crate) fn is_away_by_shutdown(&self, entry: &StateEntry) -> bool {
-        let left_during_shutdown = self.begun.is_some_and(|begun| begun <= entry.since)
-            && self.ended.is_none_or(|ended| entry.since <= ended);
-        let time_fits = |evacuee: &Evacuee| match evacuee.away_since {
-            Some(since) => since == entry.since,
-            None => left_during_shutdown,
-        };
-        let mut listed = self.domus.iter();
-        entry.state == MigrationState::Away
-            && listed.any(|evacuee| evacuee.domu == entry.domu && time_fits(evacuee))
+        entry.state == MigrationState::Away && self.domus.contains(&entry.domu)
     }
 
     /// Parses the file. Lines that are not understood are skipped, and [`audit`] reports them.
     fn parse(text: &str) -> EvacuatedDomus {
-        let moment = |word: &str| humantime::parse_rfc3339(word).ok().map(Moment::from);
         let mut list = EvacuatedDomus::default();
         for line in text.lines() {
             let words: Vec<&str> = line.split(' ').collect();
             match words[..] {
-                ["begun", time] => list.begun = moment(time),
-                ["ended", time] => list.ended = moment(time),
-                ["domu", name] => {
-                    if let Ok(domu) = name.parse() {
-                        list.domus.push(Evacuee::without_time(domu));
-                    }
+                ["begun", time] => {
+                    list.begun = humantime::parse_rfc3339(time).ok().map(Moment::from);
                 }
-                ["before", name, time] => {
-                    if let (Ok(domu), Some(since)) = (name.parse(), moment(time)) {
-                        list.domus.push(Evacuee::with_time(domu, since));
-                    }
+                ["domu", name] | ["before", name, _] => {
+                    add_missing(&mut list.domus, name.parse().ok());
                 }
                 _ => {}
             }
@@ -227,16 +118,11 @@ impl EvacuatedDomus {
     fn text(&self) -> String {
         let mut text =
             "# What `xen-migrate migrate --shutdown` sent away; `xen-migrate reverse ALL --evacuated` brings it back.\n".to_string();
-        for (word, moment) in [("begun", self.begun), ("ended", self.ended)] {
-            if let Some(moment) = moment {
-                text += &format!("{word} {moment}\n");
-            }
+        if let Some(begun) = self.begun {
+            text += &format!("begun {begun}\n");
         }
-        for Evacuee { domu, away_since } in &self.domus {
-            text += &match away_since {
-                None => format!("domu {domu}\n"),
-                Some(since) => format!("before {domu} {since}\n"),
-            };
+        for domu in &self.domus {
+            text += &format!("domu {domu}\n");
         }
         text
     }
@@ -259,7 +145,7 @@ pub(crate) fn retain(
     let _lock = brief_lock(system, "sent-at-shutdown", purpose, limit);
     let mut list = EvacuatedDomus::read(system)?;
     let count_before = list.domus.len();
-    list.domus.retain(|evacuee| stays(&evacuee.domu));
+    list.domus.retain(stays);
     if list.domus.len() == count_before {
         Ok(())
     } else {
@@ -282,7 +168,9 @@ pub(super) fn audit(audit: &mut FileAudit<'_>) {
     let loss = msg!("domUs may not return after an evacuation");
     audit.check_lines(loss, PATH, |line| {
         let line = &String::from_utf8_lossy(line);
-        line.starts_with('#') || EvacuatedDomus::parse(line) != EvacuatedDomus::default()
+        line.starts_with('#')
+            || line.starts_with("ended ")
+            || EvacuatedDomus::parse(line) != EvacuatedDomus::default()
     });
 }
 
@@ -290,39 +178,21 @@ pub(super) fn audit(audit: &mut FileAudit<'_>) {
 mod tests {
     use super::*;
 
-    fn state_entry(domu: &str, since: u64) -> StateEntry {
+    fn state_entry(domu: &str, state: MigrationState) -> StateEntry {
         let (domu, host) = (domu.parse().unwrap(), "beta".parse().unwrap());
-        StateEntry::new(&domu, MigrationState::Away, &host, Moment(since))
+        StateEntry::new(&domu, state, &host, Moment(0))
     }
 
     #[test]
-    fn what_went_at_another_time_went_for_another_reason() {
-        let (begun, ended) = (Some(Moment(100)), Some(Moment(200)));
-        let mut sent = EvacuatedDomus {
-            domus: vec![
-                Evacuee::without_time("web".parse().unwrap()),
-                Evacuee::with_time("db".parse().unwrap(), Moment(50)),
-            ],
-            begun,
-            ended,
-        };
-        assert_eq!(EvacuatedDomus::parse(&sent.text()), sent);
-        let counts = |domu, since| sent.is_away_by_shutdown(&state_entry(domu, since));
-        assert!(counts("web", 100) && counts("web", 200));
-        assert!(!counts("web", 99) && !counts("web", 201) && !counts("mail", 150));
-        assert!(
-            counts("db", 50) && !counts("db", 150),
-            "an earlier shutdown sent it, and not the later migration"
+    fn both_kinds_of_line_of_an_earlier_release_count() {
+        let sent = EvacuatedDomus::parse(
+            "begun 2026-11-23T01:00:00Z\nended 2026-11-23T01:05:00Z\n\
+             domu web\nbefore db 2026-11-01T00:00:00Z\n",
         );
-        sent.ended = None;
         assert_eq!(EvacuatedDomus::parse(&sent.text()), sent);
-        assert!(
-            sent.is_away_by_shutdown(&state_entry("web", 201)),
-            "that run was killed, and the migration was recovered later"
-        );
-        assert!(!EvacuatedDomus::default().is_away_by_shutdown(&state_entry("web", 150)));
-        let why = |domu, since| sent.why_not_brought_back(&state_entry(domu, since));
-        assert!(why("web", 99).is_some_and(|text| text.contains("not by the shutdown")));
-        assert!(why("web", 150).is_none() && why("mail", 99).is_none() && why("db", 50).is_none());
+        let counts = |domu, state| sent.is_away_by_shutdown(&state_entry(domu, state));
+        assert!(counts("web", MigrationState::Away) && counts("db", MigrationState::Away));
+        assert!(!counts("mail", MigrationState::Away));
+        assert!(!counts("web", MigrationState::Visiting));
     }
 }
