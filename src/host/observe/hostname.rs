@@ -1,23 +1,23 @@
 //! Finds the host name and the fully qualified name of this host, from files if possible.
 
-use crate::core::report::names::{BadName, HostName};
+use crate::core::report::message::Message;
+use crate::core::report::names::HostName;
 use crate::host::observe::inspect::InspectError;
+use crate::msg;
 use crate::system::{Call, System};
 
 /// `uname -n`: the name by which DRBD finds the `on` section of this host in drbd.conf.
 pub(crate) fn host(system: &dyn System) -> Result<HostName, InspectError> {
+    read(system).map_err(|why| InspectError::Other(msg!("the name of this host: {}", why)))
+}
+
+fn read(system: &dyn System) -> Result<HostName, Message> {
     let name = match system.read_text("/proc/sys/kernel/hostname") {
         Ok(name) => name,
         // With `--root` there may be no `/proc`.
-        Err(_) => {
-            let output = system.run(&Call::new("hostname", [] as [&str; 0]));
-            output
-                .map_err(|why| InspectError::UnknownHostName(why.to_string()))?
-                .stdout
-        }
+        Err(_) => system.run(&Call::new("hostname", [] as [&str; 0]))?.stdout,
     };
-    let name = name.trim().parse();
-    name.map_err(|bad: BadName| InspectError::UnknownHostName(bad.to_string()))
+    Ok(name.trim().parse()?)
 }
 
 /// `hostname -f`, or the short name if the resolver knows no longer one.

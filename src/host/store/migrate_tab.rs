@@ -18,26 +18,29 @@ pub(crate) fn suggest_similar_host(system: &dyn System, typed: &HostName) -> Opt
 /// Reads the table. A missing table is empty. Entries with errors are left out, and listed in
 /// `faults`.
 pub(crate) fn read(system: &dyn System) -> Result<Table, InspectError> {
-    match system.read(Path::new(migrate_tab::PATH)) {
-        Ok(bytes) => {
-            let text = plain_text::normalized_text(&bytes);
-            check_length(migrate_tab::PATH, &text)?;
-            Ok(migrate_tab::parse(&text))
-        }
-        Err(why) if why.kind() == io::ErrorKind::NotFound => Ok(Table {
+    Ok(match read_entries(system, migrate_tab::PATH)? {
+        Some(text) => migrate_tab::parse(&text),
+        None => Table {
             is_missing: true,
             ..Table::default()
-        }),
-        Err(why) => Err(InspectError::unreadable(migrate_tab::PATH, &why)),
-    }
+        },
+    })
 }
 
-/// Refuses a table, or a state file, with too many entries.
-pub(crate) fn check_length(path: &str, text: &str) -> Result<(), InspectError> {
-    if migrate_tab::is_too_long(text) {
+/// The text of a table or a state file, unless it has too many entries. `None` if it is missing.
+pub(super) fn read_entries(
+    system: &dyn System,
+    path: &str,
+) -> Result<Option<String>, InspectError> {
+    let faulty = |what, see| InspectError::FaultyFile(Note::new(what, [Advice::See(see)]));
+    let text = match system.read(Path::new(path)) {
+        Ok(bytes) => plain_text::normalized_text(&bytes),
+        Err(why) if why.kind() == io::ErrorKind::NotFound => return Ok(None),
+        Err(why) => return Err(faulty(msg!("{}: {}", path, why), format!("ls -l {path}"))),
+    };
+    if migrate_tab::is_too_long(&text) {
         let what = msg!("{}: too many entries, the limit is {}", path, MAX_ENTRIES);
-        let see = Advice::See(format!("wc -l {path}"));
-        return Err(InspectError::FaultyFile(Note::new(what, [see])));
+        return Err(faulty(what, format!("wc -l {path}")));
     }
-    Ok(())
+    Ok(Some(text))
 }

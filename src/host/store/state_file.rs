@@ -19,6 +19,7 @@ use crate::host::store::brief_lock::brief_lock;
 use crate::host::store::{migrate_tab, shutdown_mark};
 use crate::msg;
 use crate::system::System;
+use std::fmt::Display;
 use std::io;
 use std::path::Path;
 use std::time::Duration;
@@ -180,13 +181,9 @@ pub(crate) fn duplicate_matches(system: &dyn System) -> bool {
 
 /// Reads and parses a state file. `None` if it does not exist.
 fn read_file(system: &dyn System, path: &str) -> Result<Option<StateFile>, InspectError> {
-    let bytes = match system.read(Path::new(path)) {
-        Ok(bytes) => bytes,
-        Err(why) if why.kind() == io::ErrorKind::NotFound => return Ok(None),
-        Err(why) => return Err(InspectError::unreadable(path, &why)),
+    let Some(text) = migrate_tab::read_entries(system, path)? else {
+        return Ok(None);
     };
-    let text = plain_text::normalized_text(&bytes);
-    migrate_tab::check_length(path, &text)?;
     state_file::parse(&text).map(Some).map_err(|faults| {
         let faults = file_error::render_all(&faults, path, &text);
         let advice = msg!(
@@ -234,19 +231,21 @@ fn write_under_lock(
 ) -> Result<(), InspectError> {
     let us = hostname::host(system)?;
     let limit = Duration::from_secs(10);
-    let _held = brief_lock(system, LOCK_NAME, "writing the record", limit)
-        .map_err(|why| InspectError::StateFileUnwritable(why.to_string()))?;
+    let _held = brief_lock(system, LOCK_NAME, "writing the record", limit).map_err(unwritable)?;
     let Some(mut state_file) = change(&us)? else {
         return Ok(());
     };
     // A longer file could not be read again.
     if state_file.state_entries.len() > MAX_ENTRIES {
         let why = format!("too many entries, the limit is {MAX_ENTRIES}");
-        return Err(InspectError::StateFileUnwritable(why));
+        return Err(unwritable(why));
     }
     state_file.written_by = Some(us);
-    write(system, &state_file.to_text())
-        .map_err(|why| InspectError::StateFileUnwritable(why.to_string()))
+    write(system, &state_file.to_text()).map_err(unwritable)
+}
+
+fn unwritable(why: impl Display) -> InspectError {
+    InspectError::Other(msg!("cannot write {}: {}", PATH, why))
 }
 
 /// Writes the state file and its duplicate. If `/etc` cannot be written while this host shuts down,

@@ -3,31 +3,21 @@
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::exit::{Exit, Failure, failed};
 use crate::core::report::message::{Message, ToMessage};
-use crate::core::stored::state_file;
 use crate::msg;
 use crate::xen::XenError;
-use std::io;
 
 /// Why this host could not be inspected, or its state file not be changed.
 #[derive(Debug)]
 pub enum InspectError {
-    /// The name of this host is not known.
-    UnknownHostName(String),
     Xen(XenError),
     /// The table or the state file has an error. Such a file is not used at all: a wrong entry
     /// could start a domU twice.
     FaultyFile(Note),
-    /// The state file could not be written, and is unchanged.
-    StateFileUnwritable(String),
+    /// The name of this host is not known, or the state file could not be written and is unchanged.
+    Other(Message),
 }
 
 impl InspectError {
-    /// The error for a file that could not be read.
-    pub(crate) fn unreadable(path: &str, why: &io::Error) -> InspectError {
-        let see = Advice::See(format!("ls -l {path}"));
-        InspectError::FaultyFile(Note::new(msg!("{}: {}", path, why), [see]))
-    }
-
     /// The text for a command that has changed something already: without "No changes made".
     pub(crate) fn message_after_changes(&self) -> Message {
         match self {
@@ -38,15 +28,12 @@ impl InspectError {
 
     fn note(&self) -> Note {
         match self {
-            InspectError::UnknownHostName(why) => msg!("the name of this host: {}", why).into(),
             InspectError::Xen(why) => why.to_message().into(),
             InspectError::FaultyFile(note) => {
                 let what = msg!("{}\nNo changes made.", note.what);
                 Note::new(what, note.advice.clone())
             }
-            InspectError::StateFileUnwritable(why) => {
-                msg!("cannot write {}: {}", state_file::PATH, why).into()
-            }
+            InspectError::Other(why) => why.clone().into(),
         }
     }
 }
