@@ -155,15 +155,6 @@ pub(crate) fn without_keys_of(file: &[u8], peer: &HostName) -> Vec<u8> {
     changed
 }
 
-/// Whether the file admits the peer, but does not let it pass commands.
-pub(crate) fn has_only_narrow_key(file: &str, peer: &HostName) -> bool {
-    let mut lines: Vec<&str> = file.lines().collect();
-    lines.retain(|line| is_line_of(line, peer));
-    let is_narrow =
-        |line: &&str| with_fleet_option(line.as_bytes()).is_some_and(|it| it != line.as_bytes());
-    !lines.is_empty() && lines.iter().all(is_narrow)
-}
-
 /// Puts the option at the end of the forced command. `None` if that is not plainly `migrate2`.
 fn with_fleet_option(line: &[u8]) -> Option<Vec<u8>> {
     // The comment at the end of the line may have any encoding.

@@ -4,7 +4,7 @@ use super::cluster_status;
 use crate::core::cluster::readiness::Readiness;
 use crate::core::config::settings::SettingsFile;
 use crate::core::login::AUTHORIZED_KEYS;
-use crate::core::login::key_lines::has_only_narrow_key;
+use crate::core::login::key_lines::{KeyRights, rights_of};
 use crate::core::power::PowerTable;
 use crate::core::report::names::HostName;
 use crate::core::report::stored_note::StoredNote;
@@ -46,7 +46,7 @@ pub(crate) fn read(system: &dyn System, us: &HostName, members: &[HostName]) -> 
         if table.has_only_bmc(host) {
             readiness.bmc_only_hosts.push(host.clone());
         }
-        if has_only_narrow_key(&keys, host) {
+        if rights_of(&keys, host) == Some(KeyRights::Migrations) {
             readiness.narrow_keys.push(host.clone());
         }
         let failed = failed_fence(host).known(system);
