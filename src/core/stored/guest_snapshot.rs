@@ -27,9 +27,9 @@ pub(crate) struct GuestSnapshot {
     pub time: Moment,
     pub config: FileText,
     pub disks: Vec<SnapshotDisk>,
-    /// The writes were held until the last host had made its volumes.
     /// The uuids of the volumes that it was made of. A later disk may have the name of one.
     pub origins: Vec<String>,
+    /// The writes were held until the last host had made its volumes.
     pub is_complete: bool,
 }
 

@@ -7,6 +7,7 @@ use crate::core::cluster::qdevice::CERTIFICATE;
 use crate::core::cluster::watchdog::{
     MODULES_FILE, SBD_SETTINGS, SbdSettings, WatchdogDevice, XEN_DRIVER,
 };
+use crate::host::act::services::exists;
 use crate::host::observe::cluster_daemons::{self, QdeviceDaemon};
 use crate::host::observe::xendomains::file_name;
 use crate::system::System;
@@ -103,8 +104,4 @@ fn sysfs_folder(watchdog: &str) -> String {
         name => name,
     };
     format!("/sys/class/watchdog/{name}")
-}
-
-fn exists(system: &dyn System, path: &str) -> bool {
-    system.access(Path::new(path)).is_ok()
 }

@@ -5,9 +5,8 @@ use crate::core::autostart::boot_state::BootState;
 use crate::core::report::command::OwnCommand;
 use crate::core::report::message::Message;
 use crate::core::report::names::DomuName;
-use crate::host::act::services::write;
+use crate::host::act::services::{read, write};
 use crate::system::{Console, System, To};
-use std::io::ErrorKind;
 use std::path::Path;
 
 /// Reads the boot state. If the file is damaged, this reports it and returns an empty state,
@@ -46,10 +45,8 @@ pub(crate) fn boot_state_for_update(system: &dyn System, console: &dyn Console) 
 /// Like [`boot_state`], but returns the error. Some callers must not take an unreadable file for an
 /// empty one.
 pub(crate) fn try_boot_state(system: &dyn System) -> Result<BootState, String> {
-    let bytes = match system.read(Path::new(BOOT_STATE_FILE)) {
-        Ok(bytes) => bytes,
-        Err(why) if why.kind() == ErrorKind::NotFound => return Ok(BootState::default()),
-        Err(why) => return Err(format!("{BOOT_STATE_FILE}: {why}")),
+    let Some(bytes) = read(system, BOOT_STATE_FILE).map_err(|why| why.english())? else {
+        return Ok(BootState::default());
     };
     serde_json::from_slice(&bytes)
         .map_err(|why| format!("{BOOT_STATE_FILE} is damaged ({why}); earlier decisions are lost"))
