@@ -1,7 +1,6 @@
 //! The files and tools that configure the services of this host, with errors that name them.
 
 use crate::core::report::message::Message;
-use crate::host::observe::programs;
 use crate::msg;
 use crate::system::{Call, System};
 use std::io::{self, ErrorKind};
@@ -13,7 +12,11 @@ const SERVICE_LIMIT: Duration = Duration::from_mins(4);
 
 pub(crate) fn run(system: &dyn System, program: &str, words: &[&str]) -> Result<(), Message> {
     let call = Call::new(program, words.iter().copied()).with_time_limit(SERVICE_LIMIT);
-    programs::run(system, &call).map(drop)
+    let output = system.run(&call)?;
+    if output.is_success() {
+        return Ok(());
+    }
+    Err(msg!("{}: {}", call.to_string(), output.stderr.trim()))
 }
 
 pub(crate) fn exists(system: &dyn System, path: &str) -> bool {
