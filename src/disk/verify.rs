@@ -88,7 +88,6 @@ pub(super) fn settle(hosts: &mut DiskHosts<'_>, job: &DiskJob) -> CommandResult<
     // From here on DRBD's own marks keep the guest from a replica that differs.
     let tasks = hosts.tasks_for_all_hosts(job, &DiskStep::NoteVerified);
     do_tasks(hosts, job, &tasks)?;
-    hosts.survey.run_notes.presumed_verifies.remove(&job.id);
     hosts.refresh(&job.hosts(), false)?;
     check_nothing_differs(job, &hosts.survey).map_err(as_failure)
 }

@@ -199,10 +199,6 @@ pub(super) fn do_steps(
 }
 
 fn finish_job(hosts: &mut DiskHosts<'_>, job: &DiskJob, is_resumed: bool) -> CommandResult<()> {
-    // The survey is still from before the job was saved.
-    if hosts.survey.has_unwatched_growing(job) {
-        hosts.survey.run_notes.presumed_verifies.insert(job.id);
-    }
     do_steps(hosts, job, next_step)?;
     if is_resumed {
         check_nothing_differs(job, &hosts.survey).map_err(as_failure)?;

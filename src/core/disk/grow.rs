@@ -135,7 +135,7 @@ pub(crate) fn are_peers_at_rest(replica: &Replica) -> bool {
 }
 
 pub(super) fn next_step(job: &DiskJob, size: Size, survey: &Survey) -> Result<NextStep, Note> {
-    if !survey.owes_verify(job) && !survey.run_notes.presumed_verifies.contains(&job.id) {
+    if !survey.owes_verify(job) {
         return next_step_to_grow(job, size, survey);
     }
     if survey.is_verifying(job) {

@@ -34,8 +34,6 @@ pub(crate) struct RunNotes {
     /// Each with the host that was to get them.
     pub sent_lists: BTreeSet<(u32, HostName)>,
     pub briefed: BTreeSet<u32>,
-    /// A verify is owed although no host may say so, because the job was not watched.
-    pub presumed_verifies: BTreeSet<u32>,
 }
 
 #[derive(Debug, Clone)]
