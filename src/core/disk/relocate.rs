@@ -354,13 +354,7 @@ pub(super) fn check_old_host(job: &DiskJob, from: &HostName, survey: &Survey) ->
     if survey.counts_as_dead(from) || staying.any(|host| has_final_conf(job, host)) {
         return Ok(());
     }
-    // The host of this command may know nothing of the dead one.
-    let mut failover = Advice::failover_all_if_dead(from);
-    let is_its_peer = |host: &&HostDisks| host.own_layouts().any(|it| it.has_host(from));
-    if let Some(peer) = survey.hosts.iter().find(is_its_peer) {
-        failover = failover.on(&peer.host).as_seen_from(&survey.hosts[0].host);
-    }
-    Err(Note::new(why.what, [failover]))
+    Err(Note::new(why.what, [survey.advice_if_dead(from)]))
 }
 
 /// Adds to `why` how a move that has not begun gets past a third host that counts as dead.
