@@ -166,7 +166,6 @@ const CONDITIONS: &[(&str, Answering)] = &[
     ("it shuts down later", later),
     ("it ends after all", later),
     ("it refuses", later),
-    ("it is running", later),
     ("it is shut down", later),
     ("it is upgraded", later),
     ("nothing uses it", later),
