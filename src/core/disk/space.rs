@@ -56,8 +56,8 @@ pub(super) fn check_pool(host: &HostDisks, volume: &LvmVolume, more: u64) -> Res
             host.host,
             volume.name
         );
-        let advice = msg!("Upgrade xen-migrate there, or grow the disk by hand.");
-        return Err(Note::new(what, [Advice::Do(advice)]));
+        let see = Advice::See(format!("lvs {}", volume.name.group));
+        return Err(Note::new(what, [see.on(&host.host)]));
     };
     if free.0 > more {
         return Ok(());
