@@ -47,7 +47,7 @@ pub(crate) struct HostFacts<'a> {
     pub key: Key,
     /// The errors in the table entries of the domUs that are checked.
     pub table_faults: Vec<Fault>,
-    /// Every domU that Xen or a config file here has.
+    /// Every domU that has a config file here. A mistyped name in the table may mean one of them.
     pub known_domu_names: Vec<DomuName>,
     /// The table exists.
     pub has_table: bool,

@@ -56,7 +56,6 @@ pub(crate) fn run_checks(
     }
     snapshots::add_details(context, &mut here, &mut answers);
     let table_faults = fleet::table_faults(context.system, &host_state, limited_to);
-    let known_domu_names = names_in_configs_and_xen(context, &host_state);
     let time_after = Moment::from(context.system.now()).0;
 
     // What would not survive each host's death can only be told from the whole fleet, which
@@ -72,8 +71,9 @@ pub(crate) fn run_checks(
     }
 
     // Turn the facts into findings.
+    let configs = host_state.all_configs(context.system);
     let facts = HostFacts {
-        known_domu_names,
+        known_domu_names: configs.iter().map(|config| config.domu.clone()).collect(),
         here: &here,
         key: inspect_migration_key(context, &host_state.host),
         table_faults,
@@ -96,17 +96,6 @@ pub(crate) fn run_checks(
         findings.warn(Subject::File("settings"), "settings", error, []);
     }
     Ok((here.host, findings.0, checked_names.len()))
-}
-
-/// The domUs that have a config with a DRBD resource here, or a domain. If a name in the table
-/// seems to be mistyped, the most similar of these is suggested.
-fn names_in_configs_and_xen(context: Context<'_>, host_state: &HostState) -> Vec<DomuName> {
-    let owners = host_state.resource_owners(context.system).into_iter();
-    let running = host_state
-        .domains
-        .iter()
-        .filter_map(|domain| domain.name.parse().ok());
-    owners.map(|(_, domu)| domu).chain(running).collect()
 }
 
 /// The deadline of the evacuation. `None`: this host is not evacuated at its shutdown.
