@@ -16,7 +16,6 @@ use crate::core::stored::state_file::Moment;
 use crate::fleet::{self, own_inventory};
 use crate::host::context::Context;
 use crate::host::observe::conflicts;
-use crate::host::observe::inspect::HostState;
 use crate::host::remember::inspect_host;
 use crate::host::store::{history, settings, state_file};
 use crate::peer::ssh;
