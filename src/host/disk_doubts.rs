@@ -8,11 +8,9 @@
 use crate::core::drbd::links::{DrbdLink, links};
 use crate::core::report::message::Message;
 use crate::core::report::names::{HostName, ResourceName};
-use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
+use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::{DiskDoubt, PeerAnswers};
-use crate::core::storage::{
-    DiskKind, DiskSnapshot, MappingFault, all_resources_of, own_resources_of,
-};
+use crate::core::storage::{DiskKind, DiskSnapshot, MappingFault, all_resources_of};
 use crate::core::stored::stale_generations::{OldGeneration, StaleGenerations};
 use crate::host::observe::inspect::{DrbdState, HostState};
 use crate::host::observe::lvm::MappingCheck;
@@ -166,37 +164,28 @@ pub(super) fn left_open_by_silent_hosts(
     None
 }
 
-/// Finds the disks that may differ from the replica to which the guest has last written.
-pub(super) fn unverified_disks(
+/// Finds the disks of `us` that may differ from the replica to which the guest has last written.
+pub(crate) fn unverified_disks(
     system: &dyn System,
-    host_state: &HostState,
-    planned: &PlannedStart,
+    us: &HostName,
+    drbd: &DrbdState,
+    names: &[&ResourceName],
     others: &[DomuSnapshot],
 ) -> Vec<DiskDoubt> {
-    let (drbd, names) = (&host_state.drbd, own_resources_of(&planned.disks));
     let mut doubts = Vec::new();
-    for name in names {
-        if drbd.is_old_by_merge(system, &host_state.host, name) {
+    for here in names
+        .iter()
+        .filter_map(|it| drbd.resource_without_options(it))
+    {
+        let name = here.name();
+        if drbd.is_old_by_merge(system, us, name) {
             doubts.push(DiskDoubt::Merged(name.clone()));
         }
-        if let Some(here) = drbd.resource_without_options(name) {
-            doubts.extend(unverified_disk(system, drbd, &here, others));
-        }
+        let mut theirs = others.iter().filter_map(|there| there.replica(name));
+        let is_owed =
+            drbd.owed_verify(system, name).is_some() || theirs.any(|it| it.owed_verify.is_some());
+        let last_writer = || record::known(system).last_writers.get(name).cloned();
+        doubts.extend(DiskDoubt::unverified(&here, is_owed, last_writer));
     }
     doubts
-}
-
-/// The same for one resource, with the snapshots of the `others` that were asked.
-pub(crate) fn unverified_disk(
-    system: &dyn System,
-    drbd: &DrbdState,
-    here: &ResourceSnapshot,
-    others: &[DomuSnapshot],
-) -> Vec<DiskDoubt> {
-    let name = &here.replica.resource;
-    let mut theirs = others.iter().filter_map(|there| there.replica(name));
-    let is_owed =
-        drbd.owed_verify(system, name).is_some() || theirs.any(|it| it.owed_verify.is_some());
-    let last_writer = || record::known(system).last_writers.get(name).cloned();
-    DiskDoubt::unverified(here, is_owed, last_writer)
 }

@@ -169,7 +169,8 @@ impl<'a> WantedStart<'a> {
             }
             doubts.extend(DiskDoubt::by_lost_notes(others.iter()));
             let newer_config = disk_doubts::newer_config(system, host_state, planned, others);
-            let unverified = disk_doubts::unverified_disks(system, host_state, planned, others);
+            let own = own_resources_of(&planned.disks);
+            let unverified = disk_doubts::unverified_disks(system, disks.us, drbd, &own, others);
             doubts.extend(newer_config.into_iter().chain(unverified));
         }
         // The other kind, in a failover, is a config that may be out of date. If this host has

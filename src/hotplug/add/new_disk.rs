@@ -4,7 +4,7 @@ use crate::core::domu_config::disks::parse_script_target;
 use crate::core::inventory::domu_of;
 use crate::core::report::advice::{self, Advice};
 use crate::core::report::message::{Message, ToMessage};
-use crate::core::report::names::DomuName;
+use crate::core::report::names::{DomuName, HostName};
 use crate::core::start::DiskDoubt;
 use crate::core::start::hotplug::{
     AttachDecision, AttachFacts, AttachReason, DiskAccessMode, decide_attach, dom0_mount_mode,
@@ -61,8 +61,9 @@ impl NewDisk<'_> {
             Ok(domu) if !self.is_for_dom0() => domu,
             _ => UNNAMED.parse()?,
         };
+        let us = hostname::host(system)?;
         // A state file that cannot be read stops only a new start, so `core` is given the error.
-        let (entry, read_errors) = match state_file::read(system, &hostname::host(system)?) {
+        let (entry, read_errors) = match state_file::read(system, &us) {
             Ok(file) => (file.state_entry(&domu).cloned(), vec![]),
             Err(why) => (None, vec![why.message_after_changes().english()]),
         };
@@ -102,7 +103,7 @@ impl NewDisk<'_> {
         // The boot state tells whether `xen-drbd-auto start` was given `--trust-quorum`.
         let trust_quorum =
             autostart_files::try_boot_state(system).is_ok_and(|boot_state| boot_state.trust_quorum);
-        let doubts = self.doubts(reason);
+        let doubts = self.doubts(&us, reason);
         let decision = decide_attach(&AttachFacts {
             domu: &domu,
             reason,
@@ -192,34 +193,26 @@ impl NewDisk<'_> {
 
     /// The reasons not to trust the resource's data. Only a new start is checked. For the other
     /// reasons the resource is in use already, here or on the source of a migration.
-    fn doubts(&self, reason: AttachReason) -> Vec<DiskDoubt> {
+    fn doubts(&self, us: &HostName, reason: AttachReason) -> Vec<DiskDoubt> {
         if reason != AttachReason::Start {
             return Vec::new();
         }
-        let (system, resource, name) = (self.system, &self.resource, self.resource.name());
-        let mut doubts = Vec::new();
-        if let Ok(us) = hostname::host(system) {
-            let disks = Disks {
-                system,
-                us: &us,
-                configured: slice::from_ref(&resource.configured),
-                replicas: slice::from_ref(&resource.replica),
-                metadata: &Default::default(),
-            };
-            // This script asks no other host, so only the record of this one counts.
-            let record = stale_generations::read(system);
-            doubts.extend(disk_doubts::old_data_doubt(disks, &record, name));
-        }
+        let (system, drbd, name) = (self.system, &self.resource.drbd, self.resource.name());
+        let disks = Disks {
+            replicas: slice::from_ref(&self.resource.replica),
+            ..drbd.disks(system, us)
+        };
+        // This script asks no other host, so only the record of this one counts.
+        let record = stale_generations::read(system);
+        let mut doubts = Vec::from_iter(disk_doubts::old_data_doubt(disks, &record, name));
         doubts.extend(disk_doubts::filled_peers(system, &[name], &[]));
-        if let Some(mut here) = resource.drbd.resource_without_options(name) {
-            here.replica = resource.replica.clone();
-            doubts.extend(disk_doubts::unverified_disk(
-                system,
-                &resource.drbd,
-                &here,
-                &[],
-            ));
-        }
+        doubts.extend(disk_doubts::unverified_disks(
+            system,
+            us,
+            drbd,
+            &[name],
+            &[],
+        ));
         doubts
     }
 }
