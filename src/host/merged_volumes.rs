@@ -83,6 +83,15 @@ pub(crate) fn note(system: &dyn System, drbd: &DrbdState) {
     system.log_error(record::update(system, |it| it.merges.clone_from(&merges)));
 }
 
+/// Whether [`note`] has anything to do. No program is run to find that out.
+pub(crate) fn has_news(system: &dyn System) -> bool {
+    let seen = &record::known(system).merges;
+    let files = system.list(Path::new(ARCHIVE)).unwrap_or_default();
+    let mut numbers = files.iter().filter_map(|it| group_and_number(it));
+    !seen.resources.is_empty()
+        || numbers.any(|(group, number)| seen.last_files.get(group) < Some(&number))
+}
+
 impl DrbdState {
     fn merged(&self, system: &dyn System) -> &BTreeSet<ResourceName> {
         self.merged

@@ -113,6 +113,10 @@ fn derive_and_send(context: Context<'_>, cause: &SyncCause) -> Result<(), Messag
     }
     // Without a migration key, no standby can be reached.
     if !ssh::has_key(system, &hostname::host(system)?) {
+        // The operator can end only the alarm of a merge that has been noted.
+        if *cause == SyncCause::Timer && merged_volumes::has_news(system) {
+            merged_volumes::note(system, &inspect_host(context)?.drbd);
+        }
         return Ok(());
     }
     let lock = domu_lists::lock_own(system)?;
