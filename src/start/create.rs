@@ -114,8 +114,9 @@ impl Creation<'_> {
         let reported = xen::parse_create_output(self.toolstack, &self.call, answer);
         let domains = match (list_domains_with_retries(system, self.toolstack), &reported) {
             (Ok(domains), _) => domains,
-            // The toolstack reported success, so the domU is kept.
-            (Err(why), Ok(_)) => return Ok((None, Some(unchecked_warning(&why)))),
+            // The toolstack reported success, so the domU is kept even if the domains cannot be
+            // listed.
+            (Err(_), Ok(_)) => return Ok((None, None)),
             (Err(why), Err(error)) => {
                 return Err(msg!("{}; cannot see what is there now: {}", error, why).into());
             }
@@ -160,15 +161,23 @@ impl Creation<'_> {
 pub(crate) fn check(
     system: &dyn System,
     toolstack: Toolstack,
-    created: &Domain,
+    domu: &DomuName,
+    created: Option<&Domain>,
 ) -> Result<Option<Message>, Message> {
-    let (start, id) = (system.clock(), created.id);
+    let start = system.clock();
     loop {
         let domains = match list_domains_with_retries(system, toolstack) {
             Ok(domains) => domains,
-            Err(why) => return Ok(Some(unchecked_warning(&why))),
+            Err(why) => {
+                return Ok(Some(msg!("created, but cannot be checked: {}", why)));
+            }
         };
-        let has_its_name = |d: &&Domain| d.name == created.name;
+        // `Creation::result` could not list the domains, so the new one's id is not known. They
+        // were listed above all the same: if that still fails, the warning can say why.
+        let Some(id) = created.map(|d| d.id) else {
+            return Ok(Some(msg!("created, but cannot be checked")));
+        };
+        let has_its_name = |d: &&Domain| d.name == domu.as_str();
         // The guest rebooted at once, so the toolstack has given it a new id.
         if let Some(rebooted) = domains.iter().filter(has_its_name).find(|d| d.id > id) {
             return Ok(Some(msg!("rebooted at once (id {})", rebooted.id)));
@@ -203,10 +212,6 @@ pub(crate) fn check(
             }
         }
     }
-}
-
-fn unchecked_warning(why: &XenError) -> Message {
-    msg!("created, but cannot be checked: {}", why)
 }
 
 /// Lists the domains on this host. It tries five times, because without the list a new domU cannot

@@ -50,10 +50,8 @@ impl Claim<'_> {
             // `run_steps` stops before this step, which `create_in_turn` does.
             ClaimStep::Create => {}
             ClaimStep::CheckDomu => {
-                // Without a list of the domains the new one is unknown, and the creation has warned.
-                if let Some(created) = &self.created_domain {
-                    return create::check(system, toolstack, created);
-                }
+                let created = self.created_domain.as_ref();
+                return create::check(system, toolstack, &self.planned.domu, created);
             }
             ClaimStep::Destroy => {
                 if let Some(domain) = self.created_domain.take() {
