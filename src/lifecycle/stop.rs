@@ -19,7 +19,7 @@ use crate::core::report::names::{DomuName, HostName};
 use crate::core::report::xen::ShutdownReason;
 use crate::core::snapshot::{DomainNameKind, DomuSnapshot};
 use crate::core::start::{Decision, StartCause};
-use crate::core::storage::{DiskKind, why_unmanaged};
+use crate::core::storage::why_unmanaged;
 use crate::core::stored::history::Operation;
 use crate::core::stored::state_file::StateEntry;
 use crate::host::act::shutdown::{OnSignal, shut_down, wait_for_memory};
@@ -99,17 +99,11 @@ fn stop(context: Context<'_>, name: &DomuName, timeout: Duration) -> CommandResu
     ));
     // Only `xl create` can start a domU with such a disk. The operator runs that first, and
     // then `start`, to lift the stop mark.
-    if remote_runner.is_none() && has_one_host_disk(&locked.here) {
+    if let Some(why) = why_only_xl_starts(&locked.here).filter(|_| remote_runner.is_none()) {
         context.out(msg!(
-            "As long as its disk is usable on one host at a time, run xl create on {} before that.",
-            runner.host
-        ));
-    } else if remote_runner.is_none()
-        && why_unmanaged(locked.here.disks.iter().as_slice()).is_some()
-    {
-        context.out(msg!(
-            "It has no disk on DRBD, so run xl create on {} before that.",
-            runner.host
+            "Before that, run xl create on {}: {}",
+            runner.host,
+            why
         ));
     } else if domu.current_host().is_some() {
         // The gate would object to this command's own lock.
@@ -170,12 +164,12 @@ fn save_stop_mark(
     Ok(())
 }
 
-/// Whether the guest writes to a disk that lies on DRBD, but through layers that only one host at a
-/// time can use, such as a thin pool.
-fn has_one_host_disk(here: &DomuSnapshot) -> bool {
-    here.disks
-        .iter()
-        .any(|disk| disk.is_writable_disk() && matches!(disk.kind(), DiskKind::OneHostAtATime(..)))
+fn why_only_xl_starts(here: &DomuSnapshot) -> Option<Message> {
+    let disks = here.disks.iter().as_slice();
+    match disks.iter().find(|it| it.is_local() && it.is_on_drbd()) {
+        Some(on_one_host) => Some(on_one_host.why_unusable_elsewhere()),
+        None => why_unmanaged(disks),
+    }
 }
 
 /// Refuses unless this host may stop the domU, and the guest can hear the request.
