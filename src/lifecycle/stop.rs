@@ -359,16 +359,11 @@ fn record_back_home(context: Context<'_>, before: &Domu<'_>) {
     if before.state_entry().is_none() {
         return;
     }
-    let Ok(here) = inspect(context, &before.name) else {
-        return;
-    };
-    let change = changes(&before.with_local_snapshot(&here), PlacementEvent::Ended);
-    match placement::save(context.system, &change) {
-        Ok(failed_optional_writes) => {
-            for unsaved in failed_optional_writes {
-                context.step(unsaved.error.message());
-            }
-        }
-        Err(unsaved) => context.warn(msg!("Warning: {}", unsaved.error.message())),
+    if let Ok(here) = inspect(context, &before.name) {
+        placement::record(
+            context,
+            &before.with_local_snapshot(&here),
+            PlacementEvent::Ended,
+        );
     }
 }
