@@ -120,21 +120,16 @@ pub(crate) fn lost_at_next_start(
 ) -> Option<Message> {
     let running_domain = running.running_domain()?;
     let settings = with_config.config.found()?.settings.as_ref()?;
-    let mut lost = Vec::new();
-    for disk in &running.disks {
-        if let Some(name) = disk.resource.as_ref().filter(|r| !resources.contains(r)) {
-            lost.push(msg!("disk {} ({})", disk.vdev, name));
-        }
-    }
-    for disk in missing_shared_disks(running, with_config) {
-        lost.push(msg!("disk {} ({})", disk.vdev, disk.target));
-    }
+    let missing_shared = missing_shared_disks(running, with_config);
     // A disk outside DRBD may have another path on each host.
     let is_left_out = |disk: &DiskSnapshot| {
         config_disks(with_config).is_some_and(|all| all.iter().all(|it| it.vdev != disk.vdev))
     };
+    let mut lost = Vec::new();
     for disk in &running.disks {
-        if disk.is_local() && disk.is_writable_disk() && is_left_out(disk) {
+        if let Some(name) = disk.resource.as_ref().filter(|r| !resources.contains(r)) {
+            lost.push(msg!("disk {} ({})", disk.vdev, name));
+        } else if missing_shared.contains(&disk) || (disk.is_local() && is_left_out(disk)) {
             lost.push(msg!("disk {} ({})", disk.vdev, disk.target));
         }
     }
