@@ -55,12 +55,18 @@ impl<'a> SurveyedGuest<'a> {
         for host in guest.possible_runners() {
             survey.check_answers_or_is_dead(host).map_err(unreachable)?;
         }
-        guest.check_has_no_namesake().map_err(refusal)?;
-        if let Some(host) = survey.hosts.iter().find(|it| it.busy_domus.contains(name)) {
-            let recover = OwnCommand::Recover(name).as_fix_if(msg!("it was interrupted"));
-            return Err(refusal(Note::new(busy_domu(name, &host.host), [recover])));
-        }
+        guest.check_is_one_and_at_rest().map_err(refusal)?;
         Ok(guest)
+    }
+
+    pub(crate) fn check_is_one_and_at_rest(&self) -> Result<(), Note> {
+        self.check_has_no_namesake()?;
+        let mut hosts = self.survey.hosts.iter();
+        let Some(host) = hosts.find(|it| it.busy_domus.contains(self.name)) else {
+            return Ok(());
+        };
+        let recover = OwnCommand::Recover(self.name).as_fix_if(msg!("it was interrupted"));
+        Err(Note::new(busy_domu(self.name, &host.host), [recover]))
     }
 
     /// The hosts of its disks, shared ones too. If they are unknown, those to which it has gone.
@@ -84,7 +90,7 @@ impl<'a> SurveyedGuest<'a> {
         }
     }
 
-    pub(crate) fn check_has_no_namesake(&self) -> Result<(), Note> {
+    fn check_has_no_namesake(&self) -> Result<(), Note> {
         let Some((keeper, kept)) = self.keeper() else {
             return Ok(());
         };

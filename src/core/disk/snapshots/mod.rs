@@ -8,9 +8,10 @@ pub(crate) mod listing;
 pub(crate) mod rollback;
 pub(crate) mod take;
 
+use super::checks::unfinished;
 use super::choose::prefer;
 use super::guests::SurveyedGuest;
-use super::survey::{HostDisks, Survey, busy_domu};
+use super::survey::{HostDisks, Survey};
 use crate::core::lifecycle::events::replica_move::RecordedConfig;
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;
@@ -240,13 +241,13 @@ pub(crate) fn no_such_snapshot(domu: &DomuName, label: Option<&Label>) -> Note {
     }
 }
 
-/// The config that counts, and the host that has it.
+/// The config that counts, and the host that has it, of a domU that is at rest.
 pub(crate) fn present_config<'a>(
     survey: &'a Survey,
     domu: &'a DomuName,
 ) -> Result<(&'a HostDisks, &'a RecordedConfig), Note> {
     let guest = SurveyedGuest::of(domu, survey);
-    guest.check_has_no_namesake()?;
+    guest.check_is_one_and_at_rest()?;
     let Some((keeper, config)) = guest.keeper() else {
         return Err(msg!("No host that answers has a config of {}.", domu).into());
     };
@@ -267,20 +268,10 @@ fn runs(host: &HostDisks, domu: &DomuName) -> bool {
     host.domu(domu).is_some_and(|it| it.records.has_domain)
 }
 
-fn check_is_at_rest(
-    survey: &Survey,
-    domu: &DomuName,
-    resources: &[ResourceName],
-) -> Result<(), Note> {
-    if let Some(host) = survey.hosts.iter().find(|it| it.busy_domus.contains(domu)) {
-        return Err(busy_domu(domu, &host.host).into());
-    }
-    let jobs = survey.jobs();
-    match jobs.iter().find(|job| resources.contains(&job.resource)) {
-        Some(job) => Err(Note::new(
-            msg!("The work on the disk {} is not finished.", job.resource),
-            [Advice::If(msg!("it was interrupted"), job.command.clone())],
-        )),
+fn check_have_no_job(resources: &[ResourceName], survey: &Survey) -> Result<(), Note> {
+    let mut jobs = survey.jobs().into_iter();
+    match jobs.find(|job| resources.contains(&job.resource)) {
+        Some(job) => Err(unfinished(job, survey)),
         None => Ok(()),
     }
 }

@@ -1,7 +1,7 @@
 //! Plans a rollback: which host writes each disk back, and what becomes of the config.
 
 use super::{
-    FoundSnapshot, SnapshotCopy, check_is_at_rest, has_origin, of_domu, present_config, runs,
+    FoundSnapshot, SnapshotCopy, check_have_no_job, has_origin, of_domu, present_config, runs,
     written_resources,
 };
 use crate::core::disk::choose::prefer;
@@ -62,7 +62,7 @@ pub(crate) fn plan(found: &FoundSnapshot<'_>, survey: &Survey) -> Result<Rollbac
         keeps_other_config: false,
     };
     let resources = unique(snapshot.disks.iter().map(|it| it.resource.clone()));
-    check_is_at_rest(survey, domu, &resources)?;
+    check_have_no_job(&resources, survey)?;
     for name in resources {
         let writer = choose_writer(found, &name)?;
         check_has_no_other_user(survey, writer, &name, domu)?;

@@ -1,6 +1,6 @@
 //! Plans a new snapshot: which replicas get it, and which hosts hold the writes meanwhile.
 
-use super::{check_is_at_rest, of_domu, present_config, runs, written_resources};
+use super::{check_have_no_job, of_domu, present_config, runs, written_resources};
 use crate::core::disk::guests::text_of;
 use crate::core::disk::job::DiskStep;
 use crate::core::disk::plan::{refusal, unreachable};
@@ -118,7 +118,7 @@ fn checked_resources<'a>(
     if names.is_empty() {
         return Err(msg!("{} writes to no DRBD resource.", domu).into());
     }
-    check_is_at_rest(survey, domu, &names)?;
+    check_have_no_job(&names, survey)?;
     let mut resources = Vec::new();
     for name in names {
         let configured = keeper.config_of(&name);
