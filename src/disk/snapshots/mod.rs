@@ -164,10 +164,9 @@ fn carry_out(hosts: &mut DiskHosts<'_>, plan: &SnapshotPlan) -> CommandResult {
     let (domu, id) = (&plan.snapshot.domu, plan.snapshot.id);
     let history = HistoryRecorder::begin(hosts.context, Operation::Snapshot, domu);
     let made = make(hosts, plan).map_err(|why| {
-        // One host that does not answer must not keep the others from cleaning up.
-        for host in plan.volumes.keys() {
-            let _ = order_each(hosts, [host], |_| SnapshotOrder::Delete(vec![id]));
-        }
+        let _ = order_each(hosts, plan.volumes.keys(), |_| {
+            SnapshotOrder::Delete(vec![id])
+        });
         failed(msg!("{}\nNo snapshot was made.", why))
     });
     history.end_with(made.map(|()| Exit::Done))

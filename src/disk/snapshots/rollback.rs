@@ -13,7 +13,7 @@ use crate::core::report::exit::{CommandResult, Exit};
 use crate::core::report::message::Message;
 use crate::core::report::names::HostName;
 use crate::core::report::size::describe_kib;
-use crate::core::stored::guest_snapshot::{FIRST_BLOCK, half_written};
+use crate::core::stored::guest_snapshot::FIRST_BLOCK;
 use crate::core::stored::history::Operation;
 use crate::disk::hosts::DiskHosts;
 use crate::disk::progress::DiskProgress;
@@ -89,14 +89,8 @@ fn print_plan(context: Context<'_>, plan: &RollbackPlan) {
             disk
         ));
     }
-    for disk in &plan.half_written {
-        context.warn(msg!("Warning: {}", half_written(disk)));
-    }
-    if plan.keeps_other_config {
-        context.warn(msg!(
-            "Warning: the config has changed since, and cannot be written back now. The earlier one is {}.",
-            snapshot.config_path()
-        ));
+    for warning in &plan.warnings {
+        context.warn(msg!("Warning: {}", warning));
     }
     context.out(msg!(
         "All that {} has written since then is lost.",

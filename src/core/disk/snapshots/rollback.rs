@@ -9,9 +9,10 @@ use crate::core::disk::edit::FileChange;
 use crate::core::disk::guests::{SurveyedGuest, text_of};
 use crate::core::disk::survey::{HostDisks, Survey};
 use crate::core::report::advice::{Advice, Note};
+use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, HostName, ResourceName, unique};
 use crate::core::storage::lvm::{Fullness, VolumeName};
-use crate::core::stored::guest_snapshot::{GuestSnapshot, SnapshotDisk};
+use crate::core::stored::guest_snapshot::{GuestSnapshot, SnapshotDisk, half_written};
 use crate::msg;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -31,10 +32,7 @@ pub(crate) struct RollbackPlan {
     pub config_files: Vec<(HostName, FileChange)>,
     /// The sound disks that the domU has got since the snapshot.
     pub later_disks: Vec<ResourceName>,
-    /// The later disks that a rollback which cannot be ended has spoilt.
-    pub half_written: Vec<ResourceName>,
-    /// The config has changed, and its home does not answer, or a tool writes it.
-    pub keeps_other_config: bool,
+    pub warnings: Vec<Message>,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -58,8 +56,7 @@ pub(crate) fn plan(found: &FoundSnapshot<'_>, survey: &Survey) -> Result<Rollbac
         writers: BTreeMap::new(),
         config_files: Vec::new(),
         later_disks: Vec::new(),
-        half_written: Vec::new(),
-        keeps_other_config: false,
+        warnings: Vec::new(),
     };
     let resources = unique(snapshot.disks.iter().map(|it| it.resource.clone()));
     check_have_no_job(&resources, survey)?;
@@ -85,14 +82,18 @@ pub(crate) fn plan(found: &FoundSnapshot<'_>, survey: &Survey) -> Result<Rollbac
             Ok(changes) => plan.config_files = changes,
             Err(why) => {
                 check_config_has_the_disks(snapshot, keeper, why.to_note())?;
-                plan.keeps_other_config = true;
+                plan.warnings.push(msg!(
+                    "the config has changed since, and cannot be written back now. The earlier one is {}.",
+                    snapshot.config_path()
+                ));
             }
         }
     }
-    plan.half_written = spoilt_later_disks(snapshot, survey)?;
+    let spoilt = spoilt_later_disks(snapshot, survey)?;
+    plan.warnings.extend(spoilt.iter().map(half_written));
     plan.later_disks = written_resources(keeper, domu);
     plan.later_disks
-        .retain(|it| !snapshot.has_resource(it) && !plan.half_written.contains(it));
+        .retain(|it| !snapshot.has_resource(it) && !spoilt.contains(it));
     Ok(plan)
 }
 
