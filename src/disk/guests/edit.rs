@@ -7,7 +7,6 @@ use crate::core::disk::guests::edited::check_edit;
 use crate::core::disk::guests::placing::Rooms;
 use crate::core::disk::guests::{SurveyedGuest, text_of};
 use crate::core::disk::plan::refusal;
-use crate::core::domu_config::settings::Settings;
 use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::{CommandResult, Exit, failed};
 use crate::core::report::message::Message;
@@ -26,7 +25,7 @@ const EDITOR: &str = "exec ${VISUAL:-${EDITOR:-$(command -v editor || echo vi)}}
 
 /// What an edit would do.
 struct Review {
-    settings: Settings,
+    differences: Vec<Message>,
     warnings: Vec<Message>,
 }
 
@@ -133,10 +132,9 @@ fn review(
             warnings.push(what);
         }
     }
+    let earlier = present.settings.clone().unwrap_or_default();
     let memory = config.settings.memory();
-    if let Some(memory) =
-        memory.filter(|_| memory > present.settings.as_ref().and_then(Settings::memory))
-    {
+    if let Some(memory) = memory.filter(|_| memory > earlier.memory()) {
         let fit =
             Rooms::new(fleet::ask_all(hosts.context, &[])?.memory_use()).fit(domu, memory, &on);
         if let Some(lack) = fit.lack {
@@ -150,7 +148,7 @@ fn review(
         warnings.extend(fit.risks);
     }
     Ok(Review {
-        settings: config.settings,
+        differences: earlier.describe_changes(&config.settings),
         warnings,
     })
 }
@@ -162,20 +160,13 @@ fn ask_and_save(
     review: Review,
 ) -> CommandResult {
     let (context, domu) = (hosts.context, &args.domu);
-    let guest = SurveyedGuest::of(domu, &hosts.survey);
-    let earlier = guest
-        .editable_config()?
-        .1
-        .settings
-        .clone()
-        .unwrap_or_default();
-    let mut changes = guest.config_changes(after)?;
+    let mut changes = SurveyedGuest::of(domu, &hosts.survey).config_changes(after)?;
     changes.retain(|(_, change)| change.before != change.after);
     if let Some((_, kept)) = changes.last() {
         let changed = join(changes.iter().rev().map(|(host, _)| host), ", ");
         context.out(msg!("Change {} on {}:", kept.path, changed));
     }
-    let differences = earlier.describe_changes(&review.settings);
+    let differences = review.differences;
     for difference in &differences {
         context.out(msg!("  {}", difference));
     }
