@@ -42,14 +42,8 @@ fn language(locale: &str) -> &str {
 /// Whether a locale has UTF-8, like `fr_FR.UTF-8` or `fr_FR.utf8@euro`. One without a character set
 /// has an old one (ISO-8859).
 fn is_utf8(locale: &str) -> bool {
-    let characters = locale
-        .split_once('.')
-        .map_or("", |(_, rest)| rest.split('@').next().unwrap_or_default());
-    let plain: String = characters
-        .chars()
-        .filter(char::is_ascii_alphanumeric)
-        .collect();
-    plain.eq_ignore_ascii_case("utf8")
+    let plain = locale.to_ascii_lowercase().replace(['-', '_'], "");
+    plain.contains(".utf8")
 }
 
 #[cfg(test)]

@@ -10,16 +10,21 @@ pub mod help;
 pub(crate) mod layout;
 pub(crate) mod locale;
 pub(crate) mod overview;
-pub(crate) mod po;
+mod po;
 pub(crate) mod usage;
 
 use crate::core::report::message::{Message, MessagePart, fill_placeholders};
 use crate::core::report::names::HostName;
 use std::borrow::Cow;
 use std::collections::HashMap;
-use std::sync::OnceLock;
+use std::sync::LazyLock;
 
-pub const FRENCH: &str = include_str!("fr.po");
+const FRENCH: &str = include_str!("fr.po");
+
+/// The translations. They are parsed only when needed: most output of this program is for other
+/// programs.
+static CATALOG: LazyLock<HashMap<String, String>> =
+    LazyLock::new(|| po::parse(FRENCH).unwrap_or_default());
 
 /// The language in which messages are printed.
 #[derive(Debug, Default)]
@@ -27,9 +32,6 @@ pub struct Language {
     french: bool,
     /// This host, if the reader is on another. Advice then names it.
     remote_host: Option<HostName>,
-    /// The translations. They are parsed only when needed: most output of this program is for other
-    /// programs.
-    catalog: OnceLock<HashMap<String, String>>,
 }
 
 /// Whether a text gets the marks that tell [`layout`] where its lines must not be broken.
@@ -60,7 +62,6 @@ impl Language {
         Language {
             french,
             remote_host: None,
-            catalog: OnceLock::new(),
         }
     }
 
@@ -115,20 +116,10 @@ impl Language {
 
     /// The translation of an English text, if there is one.
     pub fn translation(&self, english: &str) -> Option<&str> {
-        self.catalog()?.get(english).map(String::as_str)
-    }
-
-    /// The translations by their English text, with no-break spaces at French punctuation. `None`
-    /// for English.
-    fn catalog(&self) -> Option<&HashMap<String, String>> {
-        let read = || {
-            po::parse(FRENCH)
-                .unwrap_or_default()
-                .into_iter()
-                .map(|entry| (entry.id, po::typeset(&entry.text)))
-                .collect()
-        };
-        self.french.then(|| self.catalog.get_or_init(read))
+        if !self.french {
+            return None;
+        }
+        CATALOG.get(english).map(String::as_str)
     }
 
     /// Translates each line alone. Its indentation is no part of the catalog's text, and is kept.
@@ -170,15 +161,10 @@ mod tests {
 
     #[test]
     fn the_catalog_is_well_formed() {
-        for entry in po::parse(FRENCH).expect("fr.po") {
-            assert!(!entry.text.is_empty(), "fr.po:{}", entry.line);
-            if !entry.text.contains("{1}") {
-                assert_eq!(
-                    entry.id.matches("{}").count(),
-                    entry.text.matches("{}").count(),
-                    "fr.po:{}",
-                    entry.line
-                );
+        for (english, french) in po::parse(FRENCH).expect("fr.po") {
+            if !french.contains("{1}") {
+                let placeholders = |text: &str| text.matches("{}").count();
+                assert_eq!(placeholders(&english), placeholders(&french), "{english}");
             }
         }
     }
