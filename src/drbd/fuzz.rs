@@ -28,7 +28,7 @@ fn read_by_all(text: &str) {
     }
     let _ = show::ShowOutput::parse(text)
         .map(|shown| shown.resource_options("r0", TWO_PRIMARIES_IN_FILE));
-    let _ = show::options_of_minors(&[text.to_string()], TWO_PRIMARIES_IN_FILE);
+    let _ = show::ShowOutput::parse_minor("r0", text);
     read_as_a_command(text);
 }
 

@@ -215,18 +215,10 @@ pub(crate) fn running_options(
         return options_in(shown, configured);
     }
     if version == DrbdVersion::V83 {
-        // 8.3 shows the options of one device at a time.
-        let mut texts = Vec::new();
-        for volume in &configured.volumes {
-            let show = query(&[&volume.minor.to_string(), "show"]);
-            texts.push(run_query(system, &show).ok()?);
-        }
-        let two_primaries_in_file = configured.options.two_primaries;
-        return Some(RunningOptions {
-            options: show::options_of_minors(&texts, two_primaries_in_file)?,
-            connections: BTreeMap::new(),
-            policies: Vec::new(),
-        });
+        // 8.3 knows devices by their minors, and a resource has only one.
+        let minor = configured.volumes.first()?.minor.to_string();
+        let text = run_query(system, &query(&[&minor, "show"])).ok()?;
+        return options_in(&ShowOutput::parse_minor(name, &text)?, configured);
     }
     let text = run_query(system, &query(&["show", name])).ok()?;
     options_in(&ShowOutput::parse(&text)?, configured)

@@ -17,7 +17,7 @@ use crate::core::drbd::policies::SplitBrainPolicies;
 use crate::core::drbd::{Fencing, Options};
 use std::collections::BTreeMap;
 
-/// The output of `drbdsetup show` (8.4 and 9), for one resource or for all that are up.
+/// The output of `drbdsetup show`, for one resource, or (8.4 and 9) for all that are up.
 #[derive(Debug, Clone, Default)]
 pub struct ShowOutput(BTreeMap<String, ShownResource>);
 
@@ -25,9 +25,9 @@ pub struct ShowOutput(BTreeMap<String, ShownResource>);
 struct ShownResource {
     /// Only DRBD 9 has connections.
     connections: Vec<ShownConnection>,
-    /// DRBD 8.4. `None`: the kernel has no net options.
+    /// DRBD 8. `None`: the kernel has no net options.
     two_primaries: Option<bool>,
-    /// On DRBD 8.4, `fencing` is an option of each volume.
+    /// On DRBD 8, `fencing` is an option of each volume.
     fencing_of_volumes: Vec<Fencing>,
 }
 
@@ -51,6 +51,23 @@ impl ShowOutput {
             }
         }
         Some(ShowOutput(resources))
+    }
+
+    /// Parses the output of DRBD 8.3 for the minor of this resource. `None` also if that is not up.
+    pub(crate) fn parse_minor(resource: &str, text: &str) -> Option<ShowOutput> {
+        let minor = Statement {
+            words: Vec::new(),
+            inner: complete_statements(text)?,
+            place: 0..text.len(),
+        };
+        // A minor without this section is not up.
+        minor.inner_named("_this_host").next()?;
+        let shown = ShownResource {
+            connections: Vec::new(),
+            two_primaries: two_primaries(&minor),
+            fencing_of_volumes: vec![fencing(&minor, "disk")],
+        };
+        Some(ShowOutput(BTreeMap::from([(resource.to_string(), shown)])))
     }
 
     /// The options of one resource. Of several connections (9) or volumes (8.4) the weakest
@@ -145,34 +162,6 @@ fn connection(section: &Statement<'_>) -> ShownConnection {
     }
 }
 
-/// The options of a resource from the output of `drbdsetup MINOR show` (8.3) for each of its
-/// minors. `None`: it is not up, or an output is incomplete. `allowed_in_file`: see
-/// [`ShowOutput::resource_options`].
-pub(crate) fn options_of_minors(texts: &[String], allowed_in_file: bool) -> Option<Options> {
-    if texts.is_empty() {
-        return None;
-    }
-    // It is known only if all minors have net options.
-    let mut allowed_in_kernel = Some(false);
-    let mut fencings = Vec::new();
-    for text in texts {
-        let minor = Statement {
-            words: Vec::new(),
-            inner: complete_statements(text)?,
-            place: 0..text.len(),
-        };
-        // A minor without this section is not up.
-        minor.inner_named("_this_host").next()?;
-        let both = allowed_in_kernel.zip(two_primaries(&minor));
-        allowed_in_kernel = both.map(|(earlier, this)| earlier || this);
-        fencings.push(fencing(&minor, "disk"));
-    }
-    Some(Options {
-        two_primaries: allowed_in_kernel.unwrap_or(allowed_in_file),
-        fencing: weakest(fencings),
-    })
-}
-
 /// The weakest of several policies; `dont-care` if there is none.
 pub(crate) fn weakest(fencings: impl IntoIterator<Item = Fencing>) -> Fencing {
     fencings
@@ -240,9 +229,9 @@ mod tests {
         in_force(|allowed_in_file| shown.resource_options(resource, allowed_in_file))
     }
 
-    fn of_minors(texts: &[&str]) -> InForce {
-        let texts: Vec<String> = texts.iter().map(|text| text.to_string()).collect();
-        in_force(|allowed_in_file| super::options_of_minors(&texts, allowed_in_file))
+    fn of_minor(text: &str) -> InForce {
+        let shown = ShowOutput::parse_minor("r0", text)?;
+        in_force(|allowed_in_file| shown.resource_options("r0", allowed_in_file))
     }
 
     #[test]
@@ -329,27 +318,22 @@ mod tests {
 
     #[test]
     fn in_83_an_option_that_is_on_has_no_value() {
-        assert_eq!(of_minors(&[SHOW_83]), options(true, ResourceOnly));
+        assert_eq!(of_minor(SHOW_83), options(true, ResourceOnly));
         let closed = SHOW_83
             .replace("\tallow-two-primaries;\n", "")
             .replace("resource-only", "dont-care _is_default");
-        assert_eq!(of_minors(&[&closed]), options(false, DontCare));
-        assert_eq!(of_minors(&[SHOW_83, &closed]), options(true, DontCare));
+        assert_eq!(of_minor(&closed), options(false, DontCare));
     }
 
     #[test]
     fn in_83_a_minor_that_is_not_up_shows_nothing_but_its_syncer() {
-        assert_eq!(
-            of_minors(&["syncer {\n\trate 250k _is_default;\n}\n"]),
-            None
-        );
-        assert_eq!(of_minors(&[]), None);
+        assert_eq!(of_minor("syncer {\n\trate 250k _is_default;\n}\n"), None);
         let (before, after) = (
             SHOW_83.find("net {").unwrap(),
             SHOW_83.find("syncer {").unwrap(),
         );
         let alone = format!("{}{}", &SHOW_83[..before], &SHOW_83[after..]);
-        assert_eq!(of_minors(&[&alone]), unconnected(ResourceOnly));
+        assert_eq!(of_minor(&alone), unconnected(ResourceOnly));
     }
 
     #[test]
