@@ -1,54 +1,42 @@
 //! Finds elements and options in the XML of a dump.
 
-use roxmltree::Node;
+use roxmltree::{Node, NodeId};
+use std::collections::HashMap;
 
-/// An option that a place sets in `<section name="GROUP">`.
-struct SetOption<'a> {
-    group: &'a str,
-    name: &'a str,
-    /// `yes` if it has none.
-    value: &'a str,
-}
-
-/// All options of a dump.
-pub(super) struct DumpOptions<'a> {
-    /// The index is the number of the element that sets them.
-    by_place: Vec<Vec<SetOption<'a>>>,
-}
+/// All options of a dump, by their place, their group and their name.
+pub(super) struct DumpOptions<'a>(HashMap<(NodeId, &'a str, &'a str), &'a str>);
 
 impl<'a> DumpOptions<'a> {
     pub(super) fn read(root: Node<'a, '_>) -> DumpOptions<'a> {
-        let mut by_place: Vec<Vec<SetOption<'a>>> = Vec::new();
+        let mut values = HashMap::new();
         for section in descendants_named(root, "section") {
-            let (Some(place), Some(group)) = (section.parent(), section.attribute("name")) else {
-                continue;
-            };
-            let place = place.id().get_usize();
-            if by_place.len() <= place {
-                by_place.resize_with(place + 1, Vec::new);
-            }
-            for option in children_named(section, "option") {
-                if let Some(name) = option.attribute("name") {
-                    let value = option.attribute("value").unwrap_or("yes");
-                    by_place[place].push(SetOption { group, name, value });
+            if let (Some(place), Some(group)) = (section.parent(), section.attribute("name")) {
+                for (name, value) in options_in(section) {
+                    values.entry((place.id(), group, name)).or_insert(value);
                 }
             }
         }
-        DumpOptions { by_place }
+        DumpOptions(values)
     }
 
     /// The value that this place itself gives to an option.
     pub(super) fn find(&self, place: Node<'_, '_>, group: &str, name: &str) -> Option<&'a str> {
-        let mut options = self.by_place.get(place.id().get_usize())?.iter();
-        let option = options.find(|it| it.name == name && it.group == group)?;
-        Some(option.value)
+        self.0.get(&(place.id(), group, name)).copied()
     }
 
     /// The values that an option has anywhere.
-    pub(super) fn values_of(&self, name: &str) -> impl Iterator<Item = &'a str> {
-        let all = self.by_place.iter().flatten();
-        all.filter(move |it| it.name == name).map(|it| it.value)
+    pub(super) fn values_of(&self, wanted: &str) -> impl Iterator<Item = &'a str> {
+        let all = self.0.iter();
+        all.filter_map(move |((_, _, name), value)| (*name == wanted).then_some(*value))
     }
+}
+
+/// The names and values of the options at any depth. One without a value is `yes`.
+pub(super) fn options_in<'a>(place: Node<'a, '_>) -> impl Iterator<Item = (&'a str, &'a str)> {
+    descendants_named(place, "option").filter_map(|option| {
+        let value = option.attribute("value").unwrap_or("yes");
+        Some((option.attribute("name")?, value))
+    })
 }
 
 /// The elements of this name at any depth.

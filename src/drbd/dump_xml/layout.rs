@@ -1,6 +1,6 @@
 //! Reads the [`ConfLayout`] from a dump.
 
-use super::elements::{children_named, descendants_named};
+use super::elements::{children_named, descendants_named, options_in};
 use super::host_section::{is_diskless, names_of, volume};
 use super::terms::{address_in, is_placeholder};
 use super::without_template_tags;
@@ -66,13 +66,6 @@ fn site(section: Node<'_, '_>) -> Option<Site> {
 fn has_internal_metadata(section: Node<'_, '_>) -> bool {
     let mut places = descendants_named(section, "meta-disk");
     is_diskless(section) || places.all(|place| place.text() == Some("internal"))
-}
-
-fn options_in<'a>(place: Node<'a, '_>) -> impl Iterator<Item = (&'a str, &'a str)> {
-    descendants_named(place, "option").filter_map(|option| {
-        let value = option.attribute("value").unwrap_or("yes");
-        Some((option.attribute("name")?, value))
-    })
 }
 
 fn numbers_in<N: FromStr>(place: Node<'_, '_>, element: &'static str, attribute: &str) -> Vec<N> {
