@@ -24,7 +24,6 @@ use std::fmt;
 use std::iter;
 use std::os::fd::OwnedFd;
 use std::os::unix::process::{CommandExt, ExitStatusExt};
-use std::panic;
 use std::path::PathBuf;
 use std::process::{self, Child, Command, Stdio};
 use std::sync::{Mutex, PoisonError};
@@ -87,43 +86,33 @@ pub(super) fn run_command(real: &RealSystem, call: &Call, command: Command) -> C
 /// Runs programs in parallel, and returns their answers in the order of `calls`. Each thread takes
 /// the next call when its last one has ended.
 pub(crate) fn run_all(real: &RealSystem, calls: &[Call], max_parallel: usize) -> Vec<CallResult> {
-    let pending = Mutex::new(calls.iter().enumerate());
+    let mut answers = Vec::from_iter(calls.iter().map(|_| None));
+    let pending = Mutex::new(calls.iter().zip(&mut answers));
     let take_next = || pending.lock().ok()?.next();
-    let work = || -> Vec<_> {
-        let taken = iter::from_fn(take_next);
-        taken
-            .map(|(index, call)| (index, run(real, call)))
-            .collect()
-    };
-    let mut answers = thread::scope(|scope| {
-        // This thread works as well, so a thread that cannot be started only makes it slower.
-        let threads: Vec<_> = (1..max_parallel.min(calls.len()))
-            .filter_map(|_| thread::Builder::new().spawn_scoped(scope, work).ok())
-            .collect();
-        let mut answers = work();
-        for thread in threads {
-            let more = thread.join();
-            answers.extend(more.unwrap_or_else(|why| panic::resume_unwind(why)));
+    let work = || {
+        while let Some((call, answer)) = take_next() {
+            *answer = Some(run(real, call));
         }
-        answers
+    };
+    thread::scope(|scope| {
+        // This thread works as well, so a thread that cannot be started only makes it slower.
+        for _ in 1..max_parallel.min(calls.len()) {
+            let _ = thread::Builder::new().spawn_scoped(scope, work);
+        }
+        work();
     });
-    answers.sort_by_key(|(index, _)| *index);
-    answers.into_iter().map(|(_, answer)| answer).collect()
+    answers.into_iter().flatten().collect()
 }
 
 /// Runs a program in another thread while this one does `work`. If no thread can be started, the
 /// program runs afterwards.
 pub(crate) fn run_beside(real: &RealSystem, call: &Call, work: &mut dyn FnMut()) -> CallResult {
+    let mut answer = None;
     thread::scope(|scope| {
-        let program = thread::Builder::new().spawn_scoped(scope, || run(real, call));
+        let _ = thread::Builder::new().spawn_scoped(scope, || answer = Some(run(real, call)));
         work();
-        match program {
-            Ok(program) => program
-                .join()
-                .unwrap_or_else(|why| panic::resume_unwind(why)),
-            Err(_) => run(real, call),
-        }
-    })
+    });
+    answer.unwrap_or_else(|| run(real, call))
 }
 
 /// Makes an [`Output`] of the status of a program, its standard output and its standard error.

@@ -187,13 +187,7 @@ impl ChildProgram {
                 // Wait only for its exit. Its outputs are not read here, so they would end every
                 // wait at once.
                 let exit = self.exit_fd.iter().map(AsFd::as_fd);
-                let time_left = until.saturating_duration_since(steady_now());
-                let at_most = if self.exit_fd.is_some() {
-                    time_left
-                } else {
-                    POLL_INTERVAL
-                };
-                real.signals.wait_for(exit, at_most);
+                real.signals.wait_for(exit, POLL_INTERVAL);
             }
         }
         false
