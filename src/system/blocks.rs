@@ -14,15 +14,9 @@ const BLOCK: usize = 4096;
 
 const READ_BYTES: usize = 4 << 20;
 
-const NOT_A_DISK: &str = "not a disk";
-
 /// Reads some bytes of a disk or a regular file, by way of whole blocks.
 pub(super) fn read_part(path: &Path, offset: u64, length: usize) -> io::Result<Vec<u8>> {
-    let file = open(
-        path,
-        OFlags::RDONLY | OFlags::NONBLOCK,
-        "not a disk, not read",
-    )?;
+    let file = open(path, OFlags::RDONLY | OFlags::NONBLOCK)?;
     let skipped = offset % BLOCK as u64;
     let wanted = skipped as usize..skipped as usize + length;
     let mut memory = Vec::new();
@@ -38,14 +32,14 @@ pub(super) fn write_part(path: &Path, offset: u64, bytes: &[u8]) -> io::Result<(
     let mut memory = Vec::new();
     let blocks = aligned(&mut memory, bytes.len());
     blocks.copy_from_slice(bytes);
-    let file = open(path, OFlags::WRONLY, NOT_A_DISK)?;
+    let file = open(path, OFlags::WRONLY)?;
     file.write_all_at(blocks, offset)?;
     file.sync_data()
 }
 
 pub(super) fn copy_differences(source: &Path, target: &Path, part: Range<u64>) -> io::Result<u64> {
-    let source = open(source, OFlags::RDONLY, NOT_A_DISK)?;
-    let target = open(target, OFlags::RDWR, NOT_A_DISK)?;
+    let source = open(source, OFlags::RDONLY)?;
+    let target = open(target, OFlags::RDWR)?;
     let (mut memory, mut more_memory) = (Vec::new(), Vec::new());
     let wanted = aligned(&mut memory, READ_BYTES);
     let present = aligned(&mut more_memory, READ_BYTES);
@@ -82,10 +76,10 @@ fn differing_runs(wanted: &[u8], present: &[u8]) -> Vec<Range<usize>> {
 }
 
 /// The kind of the file is checked first, because opening another kind of device can act on it.
-fn open(path: &Path, access: OFlags, refusal: &str) -> io::Result<File> {
+fn open(path: &Path, access: OFlags) -> io::Result<File> {
     let kind = fs::metadata(path)?.file_type();
     if !kind.is_file() && !kind.is_block_device() {
-        return Err(refused(refusal));
+        return Err(refused("not a disk"));
     }
     let mut flags = access | OFlags::CLOEXEC | OFlags::NOCTTY;
     flags.set(OFlags::DIRECT, kind.is_block_device());

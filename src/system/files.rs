@@ -25,13 +25,12 @@ const IS_LINK: &str =
 const NOT_REGULAR: &str = "something that is no plain file stands in its place";
 
 /// Reads a whole file. Symbolic links are followed: `/etc/xen/drbd-auto/web.cfg` may be one. Only
-/// regular files are read, because a fifo could block and `/dev/zero` never ends. That does not
-/// apply with `is_kernel_file`, which the caller sets for files in `/proc`.
-pub(crate) fn read(path: &Path, is_kernel_file: bool) -> io::Result<Vec<u8>> {
+/// regular files are read, because a fifo could block and `/dev/zero` never ends.
+pub(crate) fn read(path: &Path) -> io::Result<Vec<u8>> {
     // Without NONBLOCK, opening a fifo would wait for a writer.
     let flags = OFlags::RDONLY | OFlags::CLOEXEC | OFlags::NONBLOCK | OFlags::NOCTTY;
     let file = File::from(rustix::fs::open(path, flags, Mode::empty())?);
-    if !is_kernel_file && !file.metadata()?.is_file() {
+    if !file.metadata()?.is_file() {
         return Err(refused("not a plain file, not read"));
     }
     read_limited(file, MAX_FILE_SIZE)
@@ -193,14 +192,9 @@ pub(crate) fn replace(file: &FileInFolder, text: &[u8]) -> io::Result<()> {
     let folder = &file.folder;
     let old = file.stat()?;
     let new_name = temporary_name(&file.name);
-    let new = match file.create(&new_name) {
-        // Left by a dead process with the same pid, or put there by somebody else.
-        Err(e) if e.kind() == ErrorKind::AlreadyExists => {
-            rustix::fs::unlinkat(folder, &new_name, AtFlags::empty())?;
-            file.create(&new_name)?
-        }
-        other => other?,
-    };
+    // One may be left by a dead process with the same pid, or put there by somebody else.
+    let _ = rustix::fs::unlinkat(folder, &new_name, AtFlags::empty());
+    let new = file.create(&new_name)?;
     let written = write(&new, text, old.as_ref())
         .and_then(|()| Ok(rustix::fs::renameat(folder, &new_name, folder, &file.name)?));
     if let Err(why) = written {

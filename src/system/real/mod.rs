@@ -209,11 +209,7 @@ impl System for RealSystem {
     }
 
     fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
-        // `files::read` refuses all but plain files, since others could block. Files in `/proc` are
-        // exempt from that test, except `/proc/PID/fd/N`: it can lead to a terminal or a pipe.
-        let is_descriptor = path.parent().is_some_and(|folder| folder.ends_with("fd"));
-        let is_kernel_file = path.starts_with("/proc") && !is_descriptor;
-        files::read(&self.below_root(path), is_kernel_file)
+        files::read(&self.below_root(path))
     }
 
     fn access(&self, path: &Path) -> io::Result<FileAccess> {
