@@ -7,7 +7,7 @@ use super::holders::read_holder;
 use super::open_if_held;
 use crate::system::real::RealSystem;
 use crate::system::transport;
-use crate::system::{LockHolderState, LockSignal};
+use crate::system::{LockHolder, LockHolderState, LockSignal};
 use rustix::process::{Pid, Signal};
 use std::fs;
 use std::io::{self, ErrorKind};
@@ -17,20 +17,18 @@ use std::path::PathBuf;
 /// Signals the holder of a lock or its programs. Returns false if there was nobody to signal. See
 /// [`System::signal_lock_holder`](crate::system::System::signal_lock_holder).
 pub(crate) fn send_signal(real: &RealSystem, name: &str, what: LockSignal) -> io::Result<bool> {
+    let Some(file) = open_if_held(real, name)? else {
+        return Ok(false);
+    };
+    let (holder, lock) = (read_holder(&file), file.metadata()?);
     // The programs of a killed holder are no longer its children, so they are found by the lock
     // that they have inherited.
-    if what == LockSignal::StopPrograms
-        && let Some(file) = open_if_held(real, name)?
-        && read_holder(&file).state == LockHolderState::Exited
-    {
-        let lock = file.metadata()?;
+    if what == LockSignal::StopPrograms && holder.state == LockHolderState::Exited {
         return Ok(transport::terminate_matching(|it| {
             process_holds_lock(it.pid, &lock)
         }));
     }
-    let Some(pid) = holder_pid(real, name)? else {
-        return Ok(false);
-    };
+    let pid = checked_pid(&holder, &lock)?;
     let signal = match what {
         LockSignal::Reload => Signal::HUP,
         LockSignal::Stop => Signal::TERM,
@@ -48,19 +46,15 @@ pub(crate) fn send_signal(real: &RealSystem, name: &str, what: LockSignal) -> io
 
 /// The pid of a lock's holder. A pid is only a number in a file, so it is an error if that process
 /// does not have the lock file open.
-fn holder_pid(real: &RealSystem, name: &str) -> io::Result<Option<u32>> {
-    let Some(file) = open_if_held(real, name)? else {
-        return Ok(None);
-    };
-    let Some(pid) = read_holder(&file).pid else {
+fn checked_pid(holder: &LockHolder, lock: &fs::Metadata) -> io::Result<u32> {
+    let Some(pid) = holder.pid else {
         return Err(invalid("the holder has not written who it is"));
     };
-    let lock = file.metadata()?;
     let mut open_files = fs::read_dir(format!("/proc/{pid}/fd"))?
         .flatten()
         .filter_map(|fd| fs::metadata(fd.path()).ok());
-    if open_files.any(|file| is_same_file(&file, &lock)) {
-        Ok(Some(pid))
+    if open_files.any(|file| is_same_file(&file, lock)) {
+        Ok(pid)
     } else {
         Err(invalid(&format!("pid {pid} is another program")))
     }
