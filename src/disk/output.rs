@@ -15,7 +15,7 @@ use crate::core::drbd::Replica;
 use crate::core::report::advice::Advice;
 use crate::core::report::command::OwnCommand;
 use crate::core::report::message::{Message, ToMessage};
-use crate::core::report::names::{DomuName, HostName, ResourceName, join, unique};
+use crate::core::report::names::{DomuName, HostName, join, unique};
 use crate::core::report::size::{MIB, Size};
 use crate::host::context::Context;
 use crate::msg;
@@ -302,20 +302,27 @@ pub(super) fn print_result(context: Context<'_>, job: &DiskJob, survey: &Survey)
         join(good.iter().map(|it| &it.host), ", ")
     ));
     if let DiskWork::Add(_) = job.work {
-        print_how_to_use(context, resource);
+        print_how_to_use(context, job);
     }
 }
 
-fn print_how_to_use(context: Context<'_>, resource: &ResourceName) {
+/// The first host of a new disk is taken for the home of its domU.
+fn print_how_to_use(context: Context<'_>, job: &DiskJob) {
+    let (resource, home) = (&job.resource, &job.sites[0].host);
+    let say = |line: String| context.console.say(To::Out, &line);
     context.out(msg!(
-        "Add this to the disks of a config in /etc/xen/drbd-auto/ at the domU's home, with a device name that is free:"
+        "For a new domU, put this into its config, in /etc/xen/drbd-auto/ on {}:",
+        home
     ));
-    let disk = format!("  \"drbd:{resource},xvda,w\"");
-    context.console.say(To::Out, &disk);
+    say(format!("  disk = [ \"drbd:{resource},xvda,w\" ]"));
+    let start = format!("xen-migrate start DOMU && {}", OwnCommand::InitWrite);
+    context.out(msg!("  {}", Advice::Then(start).on(home).to_message()));
     context.out(msg!(
-        "Then restart that domU. Or start a new one, and run there: {}",
-        OwnCommand::InitWrite
+        "For a further disk, add this to the list in the config at the domU's home, with a device name that is free:"
     ));
+    say(format!("  \"drbd:{resource},xvdb,w\""));
+    let restart = "xen-migrate restart DOMU".to_string();
+    context.out(msg!("  {}", Advice::Then(restart).to_message()));
 }
 
 /// Prints what the operator still has to do.
