@@ -8,7 +8,7 @@ use super::guest::RehearsedGuest;
 use crate::core::fleet::{DomuOnHost, FailoverObstacle};
 use crate::core::host_facts::network::{LostUplink, Uplink, lost_uplinks};
 use crate::core::inventory::ConfigSummary;
-use crate::core::inventory::capacity::DomuStartNeeds;
+use crate::core::inventory::capacity::{DomuStartNeeds, StartCapacity};
 use crate::core::report::advice::Advice;
 use crate::core::report::command::OwnCommand;
 use crate::core::report::message::Message;
@@ -55,7 +55,7 @@ impl RehearsedGuest<'_, '_> {
         if let Some(why) = &needs.obstacle {
             return Some(FailoverObstacle::cannot_boot(host, why));
         }
-        if let (Some(needed), Some(total)) = (needs.memory, self.hosts.capacity(host)?.total_memory)
+        if let (Some(needed), Some(total)) = (needs.memory, self.capacity(host)?.total_memory)
             && needed > total
         {
             let why = msg!(
@@ -84,7 +84,7 @@ impl RehearsedGuest<'_, '_> {
     /// where the domU runs, nor on any other host, it is in a place that we do not know.
     fn lacks(&self, host: &HostName, has: fn(&DomuStartNeeds) -> Option<bool>) -> bool {
         let has_on = |host: &HostName| self.start_needs(host).and_then(has);
-        let mut all = self.hosts.inventories.iter();
+        let mut all = self.fleet.inventories().into_iter();
         let is_in_usual_place =
             has_on(self.dead) != Some(false) || all.any(|other| has_on(&other.host) == Some(true));
         has_on(host) == Some(false) && is_in_usual_place
@@ -148,7 +148,7 @@ impl RehearsedGuest<'_, '_> {
     /// A volume on a shared resource that the config on that host gets wrong.
     fn differing_volume(&self, host: &HostName) -> Option<&SharedVolume> {
         let standby_volumes = &self.start_needs(host)?.volumes;
-        let lists = &self.hosts.inventory(host)?.received_lists;
+        let lists = &self.fleet.inventory_of(host)?.received_lists;
         // The lists that the host has received show a volume in use, and its config lacks that one.
         let missing = volume_missing_from_config(lists, &self.domu.name, standby_volumes);
         if missing.is_some() {
@@ -183,7 +183,7 @@ impl RehearsedGuest<'_, '_> {
     /// A bridge of the domU that is missing on that host, or has no uplink there.
     fn network_obstacle(&self, host: &HostName, bridges: &[String]) -> Option<FailoverObstacle> {
         let has_bridge = |host: &HostName, bridge: &String| {
-            let capacity = self.hosts.capacity(host);
+            let capacity = self.capacity(host);
             capacity.is_some_and(|capacity| capacity.interfaces.contains(bridge))
         };
         for bridge in bridges {
@@ -201,8 +201,8 @@ impl RehearsedGuest<'_, '_> {
 
     /// The first of the domU's bridges that would not reach other machines on that host.
     fn first_lost_uplink(&self, host: &HostName, bridges: &[String]) -> Option<LostUplink> {
-        let standby_bridges = &self.hosts.inventory(host)?.bridges;
-        let Some(running) = self.hosts.inventory(self.dead) else {
+        let standby_bridges = &self.fleet.inventory_of(host)?.bridges;
+        let Some(running) = self.fleet.inventory_of(self.dead) else {
             // The domU's host has not answered, so there are no bridges to compare with. Each
             // uplink that is down counts: nothing shows that the domU does without it now.
             let lost = lost_uplinks(bridges, standby_bridges, &[]);
@@ -219,11 +219,15 @@ impl RehearsedGuest<'_, '_> {
     }
 
     pub(super) fn config(&self, host: &HostName) -> Option<&ConfigSummary> {
-        self.hosts.configs.get(&(host, &self.domu.name)).copied()
+        self.fleet.inventory_of(host)?.config(&self.domu.name)
     }
 
     fn start_needs(&self, host: &HostName) -> Option<&DomuStartNeeds> {
-        self.hosts.start_needs(host, &self.domu.name)
+        self.domu.start_needs_on(host)
+    }
+
+    fn capacity(&self, host: &HostName) -> Option<&StartCapacity> {
+        self.fleet.inventory_of(host)?.capacity.as_ref()
     }
 }
 

@@ -4,8 +4,7 @@
 //! survivor would run it. The *orphan* is the domU as the survivors would see it after the death.
 
 use super::disks::lost_quorum;
-use super::hosts::RehearsedHosts;
-use crate::core::fleet::{Domu, DomuOnHost, FailoverObstacle, Orphans};
+use crate::core::fleet::{DiskOnHost, Domu, DomuOnHost, FailoverObstacle, Fleet, Orphans};
 use crate::core::report::command::OwnCommand;
 use crate::core::report::names::HostName;
 use crate::msg;
@@ -14,11 +13,23 @@ use std::slice;
 /// A domU whose host is about to die.
 #[derive(Clone, Copy)]
 pub(super) struct RehearsedGuest<'r, 'a> {
-    pub hosts: &'r RehearsedHosts<'r>,
+    pub fleet: &'r Fleet,
     /// The domU as it is now.
     pub domu: &'r Domu<'a>,
     /// The host that runs it now. In the rehearsal of a restart, it stays alive.
     pub dead: &'r HostName,
+}
+
+/// Whether the domU is meant to stay on its host, as one without DRBD is.
+pub(super) fn stays_on_its_host(domu: &Domu<'_>, host: &HostName) -> bool {
+    let needs = domu.start_needs_on(host);
+    let has_primary =
+        |on_host: &DomuOnHost<'_>| on_host.exclusive_disks().any(DiskOnHost::is_primary);
+    let has_no_drbd_disk = domu.disks().next().is_none();
+    // The config may differ from the running domU. A domU that uses a resource of its own is
+    // rehearsed, whatever its config says.
+    let stays_by_config = needs.is_some_and(|needs| needs.stays_on_its_host);
+    has_no_drbd_disk || (stays_by_config && !domu.on(host).is_some_and(has_primary))
 }
 
 impl RehearsedGuest<'_, '_> {

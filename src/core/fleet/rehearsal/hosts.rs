@@ -3,31 +3,24 @@
 use crate::core::drbd::links::DrbdLink;
 use crate::core::drbd::{Connection, Disk, Replica, Replication, ResourceConfig, Role};
 use crate::core::fleet::{DiskOnHost, Domu, DomuOnHost, Fleet, HostAnswer, RoomPlan};
-use crate::core::inventory::capacity::{DomuStartNeeds, StartCapacity};
-use crate::core::inventory::{ConfigSummary, Inventory};
+use crate::core::inventory::Inventory;
 use crate::core::report::advice::Advice;
 use crate::core::report::command::OwnCommand;
-use crate::core::report::names::{DomuName, HostName, ResourceName, join, unique};
+use crate::core::report::names::{HostName, ResourceName, join, unique};
 use crate::msg;
 use std::collections::{BTreeMap, HashMap};
 
 /// The hosts that have answered.
 pub(super) struct RehearsedHosts<'a> {
-    fleet: &'a Fleet,
+    pub fleet: &'a Fleet,
     /// Their inventories, sorted by name so that every host comes to the same result.
     pub inventories: Vec<Inventory>,
-    /// The config of each domU on each host.
-    pub configs: HashMap<(&'a HostName, &'a DomuName), &'a ConfigSummary>,
 }
 
 impl<'a> RehearsedHosts<'a> {
     pub(super) fn new(fleet: &'a Fleet) -> RehearsedHosts<'a> {
         let mut inventories = Vec::new();
-        let mut configs = HashMap::new();
         for inventory in fleet.inventories() {
-            for config in &inventory.configs {
-                configs.insert((&inventory.host, &config.domu), config);
-            }
             // The snapshots, of which `health` has some too, and the refusals of the gate are left
             // out. They would still show the domUs running on the dead host.
             inventories.push(Inventory {
@@ -38,11 +31,7 @@ impl<'a> RehearsedHosts<'a> {
             });
         }
         inventories.sort_by(|one, other| one.host.cmp(&other.host));
-        RehearsedHosts {
-            fleet,
-            inventories,
-            configs,
-        }
+        RehearsedHosts { fleet, inventories }
     }
 
     /// The fleet after the death of a host. It has the survivors that have a disk, a config, a
@@ -70,18 +59,6 @@ impl<'a> RehearsedHosts<'a> {
             });
         }
         Some(Fleet::new(here, answers))
-    }
-
-    /// Whether the domU is meant to stay on its host, as one without DRBD is.
-    pub(super) fn stays_on_its_host(&self, domu: &Domu<'_>, host: &HostName) -> bool {
-        let needs = self.start_needs(host, &domu.name);
-        let has_primary =
-            |on_host: &DomuOnHost<'_>| on_host.exclusive_disks().any(DiskOnHost::is_primary);
-        let has_no_drbd_disk = domu.disks().next().is_none();
-        // The config may differ from the running domU. A domU that uses a resource of its own is
-        // rehearsed, whatever its config says.
-        let stays_by_config = needs.is_some_and(|needs| needs.stays_on_its_host);
-        has_no_drbd_disk || (stays_by_config && !domu.on(host).is_some_and(has_primary))
     }
 
     /// The move that replaces the only standby of a domU without room by a host that has room.
@@ -115,20 +92,6 @@ impl<'a> RehearsedHosts<'a> {
             msg!("{} is to be its standby", to),
             join(moves, " && "),
         ))
-    }
-
-    pub(super) fn inventory(&self, host: &HostName) -> Option<&Inventory> {
-        self.inventories.iter().find(|it| it.host == *host)
-    }
-
-    /// What a host has for starting domUs. `None`: it has not answered.
-    pub(super) fn capacity(&self, host: &HostName) -> Option<&StartCapacity> {
-        self.inventory(host)?.capacity.as_ref()
-    }
-
-    /// What a domU needs for a start from its config on that host, and what would prevent it.
-    pub(super) fn start_needs(&self, host: &HostName, domu: &DomuName) -> Option<&DomuStartNeeds> {
-        self.capacity(host)?.configs.get(domu)
     }
 }
 

@@ -34,7 +34,7 @@ use crate::core::fleet::{DomuOnHost, RoomPlan};
 use crate::core::report::finding::Finding;
 use crate::core::report::names::{DomuName, HostName, unique};
 use disks::{lost_disk, lost_quorum};
-use guest::RehearsedGuest;
+use guest::{RehearsedGuest, stays_on_its_host};
 use hosts::RehearsedHosts;
 use std::collections::{BTreeMap, HashSet};
 
@@ -73,8 +73,8 @@ impl Rehearsal {
             }
         }
         let hosts = RehearsedHosts::new(fleet);
-        let mut restart_risks = restart::failing_starts(&hosts, &domus);
-        restart_risks.extend(restart::shared_macs(&hosts, &domus));
+        let mut restart_risks = restart::failing_starts(fleet, &domus);
+        restart_risks.extend(restart::shared_macs(&domus));
         restart_risks.extend(restart::shared_ports(&hosts, &domus));
         Rehearsal {
             restart_risks,
@@ -114,7 +114,7 @@ impl Rehearsal {
             ..Rehearsal::default()
         };
         for (host, mut guests) in guests {
-            guests.retain(|domu| !hosts.stays_on_its_host(domu, host));
+            guests.retain(|domu| !stays_on_its_host(domu, host));
             rehearsal.add_death(hosts, host, &guests);
             for domu in guests {
                 rehearsal.add_risks_of_hanging(domu, host);
@@ -132,10 +132,10 @@ impl Rehearsal {
             let names = guests.iter().map(|domu| &domu.name);
             fleet.domus_named(names)
         });
-        let mut requests = Vec::new();
+        let (fleet, mut requests) = (hosts.fleet, Vec::new());
         for (position, domu) in guests.iter().enumerate() {
             self.domus_with_host.push((domu.name.clone(), dead.clone()));
-            let guest = RehearsedGuest { hosts, domu, dead };
+            let guest = RehearsedGuest { fleet, domu, dead };
             let orphan = orphans.as_ref().map(|orphans| &orphans[position]);
             match guest.starting_hosts(orphan) {
                 Ok(starting_hosts) => {

@@ -1,9 +1,9 @@
 //! Rehearses a start of each domU on its own host: would it come up after the next boot, and beside
 //! the other domUs?
 
-use super::guest::RehearsedGuest;
+use super::guest::{RehearsedGuest, stays_on_its_host};
 use super::hosts::RehearsedHosts;
-use crate::core::fleet::{Domu, DomuOnHost, FailoverObstacle, Location};
+use crate::core::fleet::{Domu, DomuOnHost, FailoverObstacle, Fleet, Location};
 use crate::core::inventory::ConfigSummary;
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::finding::Finding;
@@ -14,20 +14,20 @@ use std::collections::BTreeMap;
 const RESTART_RISK: &str = "restart-risk";
 
 /// The domUs that would not start on their own hosts.
-pub(super) fn failing_starts(hosts: &RehearsedHosts<'_>, domus: &[&Domu<'_>]) -> Vec<Finding> {
+pub(super) fn failing_starts(fleet: &Fleet, domus: &[&Domu<'_>]) -> Vec<Finding> {
     let mut risks = Vec::new();
     for domu in domus {
         let Some(on) = own_host(domu).filter(|on| !is_reported_otherwise(on)) else {
             continue;
         };
         let guest = RehearsedGuest {
-            hosts,
+            fleet,
             domu,
             dead: on.host,
         };
         let obstacle = if guest.config(on.host).is_none() {
-            missing_config(hosts, on)
-        } else if hosts.stays_on_its_host(domu, on.host) {
+            missing_config(fleet, on)
+        } else if stays_on_its_host(domu, on.host) {
             None
         } else {
             guest.restart_obstacle()
@@ -42,13 +42,18 @@ pub(super) fn failing_starts(hosts: &RehearsedHosts<'_>, domus: &[&Domu<'_>]) ->
 
 /// The obstacle for a running domU without a config. If the config with its disk has got another
 /// name, that file would start at boot in its place.
-fn missing_config(hosts: &RehearsedHosts<'_>, on: &DomuOnHost<'_>) -> Option<FailoverObstacle> {
+fn missing_config(fleet: &Fleet, on: &DomuOnHost<'_>) -> Option<FailoverObstacle> {
     on.running_domain()?;
     let has_its_disk = |config: &&ConfigSummary| {
         on.exclusive_disks()
             .any(|disk| disk.is_primary() && config.resources.contains(disk.name()))
     };
-    let why = match hosts.inventory(on.host)?.configs.iter().find(has_its_disk) {
+    let why = match fleet
+        .inventory_of(on.host)?
+        .configs
+        .iter()
+        .find(has_its_disk)
+    {
         Some(config) => msg!("{} is the config of {}", config.path, config.domu),
         // A config with an error is a problem of its own, and a visitor starts again at home.
         None if on.is_home() && on.snapshot.is_none_or(|it| it.config.found().is_none()) => {
@@ -61,10 +66,10 @@ fn missing_config(hosts: &RehearsedHosts<'_>, on: &DomuOnHost<'_>) -> Option<Fai
 
 /// The domUs whose configs have the same MAC address on one bridge. Bridges of one name count as
 /// one, because a domU may migrate between them.
-pub(super) fn shared_macs(hosts: &RehearsedHosts<'_>, domus: &[&Domu<'_>]) -> Vec<Finding> {
+pub(super) fn shared_macs(domus: &[&Domu<'_>]) -> Vec<Finding> {
     let mut users: BTreeMap<&(String, String), Vec<&DomuName>> = BTreeMap::new();
     for domu in domus {
-        let needs = own_host(domu).and_then(|on| hosts.start_needs(on.host, &domu.name));
+        let needs = own_host(domu).and_then(|on| domu.start_needs_on(on.host));
         for card in needs.into_iter().flat_map(|needs| &needs.cards) {
             users.entry(card).or_default().push(&domu.name);
         }
@@ -99,9 +104,7 @@ pub(super) fn shared_ports(hosts: &RehearsedHosts<'_>, domus: &[&Domu<'_>]) -> V
             let is_possible = domu
                 .on(&inventory.host)
                 .is_some_and(|on| on.can_start() || on.running_domain().is_some());
-            let capacity = inventory.capacity.as_ref();
-            let needs = capacity.and_then(|it| it.configs.get(&domu.name));
-            if let Some(needs) = needs.filter(|_| is_possible) {
+            if is_possible && let Some(needs) = domu.start_needs_on(&inventory.host) {
                 listeners.extend(needs.console_ports.iter().map(|port| (&domu.name, port)));
             }
         }
