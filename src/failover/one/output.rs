@@ -2,7 +2,7 @@
 
 use crate::core::report::command::OwnCommand;
 use crate::core::report::message::Message;
-use crate::core::report::names::{DomuName, HostName, unique};
+use crate::core::report::names::{DomuName, HostName, join, unique};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::DiskDoubt;
 use crate::core::stored::state_file::{MigrationState, StateEntry};
@@ -17,11 +17,17 @@ use crate::system::To;
 /// The one question of the failover of a domU.
 pub(super) fn question(checked: &CheckedFailover<'_>) -> Message {
     let is_on_old_data = !checked.plan.needs_consent_for.is_empty();
-    match checked.hosts_relied_on() {
-        [] => report::question(msg!("Go ahead"), is_on_old_data),
-        [host] if !is_on_old_data => msg!("Is {} switched off? [y/N]", host),
-        dead => report::question_of_death(dead, is_on_old_data),
-    }
+    let domu = &checked.snapshot.domu;
+    let what = match checked.hosts_relied_on() {
+        [] => msg!("Start {} here", domu),
+        [host] if !is_on_old_data => msg!("Is {} switched off", host),
+        dead => msg!(
+            "Is {} dead, and shall {} start here",
+            join(dead, ", "),
+            domu
+        ),
+    };
+    report::question(what, is_on_old_data)
 }
 
 /// Prints what the operator should know before the domU is started.
