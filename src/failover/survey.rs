@@ -154,7 +154,7 @@ fn check_are_down(context: Context<'_>, fleet: &Fleet, dead: &[HostName]) -> Com
     // A host that seems dead from here may only be cut off, so the other hosts have tried it too.
     for host in dead {
         if let Err(why) = check_host_is_down(fleet, host) {
-            let text = msg!("{}. No changes made.", why.what);
+            let text = msg!("{}.\nNo changes made.", why.what);
             return Err(Failure::of_note(Exit::Refused, Note::new(text, why.advice)));
         }
     }
