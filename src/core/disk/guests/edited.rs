@@ -33,10 +33,6 @@ pub(crate) fn check_edit(
     if !present.targets.is_empty() {
         check_disk_list(&edited.disks)?;
     }
-    let is_kept = |target: &&String| edited.disks.iter().any(|it| it.target == **target);
-    for target in present.targets.iter().filter(|it| !is_kept(it)) {
-        check_is_detached(guest, target)?;
-    }
     let mut cards = edited.settings.cards_with_mac();
     if let Some(earlier) = &present.settings {
         cards.retain(|it| !earlier.cards_with_mac().contains(it));
@@ -92,6 +88,11 @@ pub(crate) fn check_edit(
             }
         }
     }
+    // This comes last, so that nobody stops a guest for a mistyped disk.
+    let is_kept = |target: &&String| edited.disks.iter().any(|it| it.target == **target);
+    for target in present.targets.iter().filter(|it| !is_kept(it)) {
+        check_is_detached(guest, target)?;
+    }
     Ok(warnings)
 }
 
@@ -106,7 +107,7 @@ fn check_is_detached(guest: &SurveyedGuest<'_>, target: &str) -> Result<(), Note
         return Ok(());
     }
     let what = msg!(
-        "{} is using {}, so that disk can leave its config only while it is stopped.",
+        "{} is using the disk {}, which can leave its config only while it is stopped.",
         guest.name,
         target
     );
