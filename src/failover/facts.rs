@@ -135,7 +135,7 @@ pub(super) fn check_failover<'a>(
     let differs =
         |name| known.old_generations(name) != fleet.here.left_behind.old_generations(name);
     if all_resources_of(&planned.disks).into_iter().any(differs) {
-        let host_state = host_state.to_cache().inspect(system)?;
+        let host_state = host_state.inspect_again(system)?;
         inquiry.host_state = &host_state;
         gate = procedure::check(wanted, &boot_state, inquiry)?;
     }

@@ -38,7 +38,7 @@ pub(crate) fn fleet_if_dead(
 pub(super) fn inspect_with_copies(context: Context<'_>) -> CommandResult<HostState> {
     let host_state = inspect_host(context)?;
     if standby::copies::make_missing(context.system, &host_state) {
-        return Ok(host_state.to_cache().inspect(context.system)?);
+        return Ok(host_state.inspect_again(context.system)?);
     }
     Ok(host_state)
 }

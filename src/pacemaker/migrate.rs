@@ -46,11 +46,8 @@ pub(super) fn migrate_to(context: Context<'_>, parameters: &AgentParameters) -> 
         migrate_flags,
         ..context
     };
-    let attempt = || {
-        // drbd.conf has only just been read, so `send` need not read it again.
-        let already_read = host_state.to_cache_with_drbd_conf();
-        send::send(context, already_read, domu, target, &options)
-    };
+    // drbd.conf has only just been read, so `send` need not read it again.
+    let attempt = || send::send(context, &host_state, domu, target, &options);
     let mut result = attempt();
     // The target refuses if it once died while it was sending the domU to this host. `recover` ends
     // that old migration, and then a second attempt can succeed.

@@ -31,7 +31,7 @@ pub(crate) fn await_data(
         has_changed = true;
     }
     if has_changed {
-        return here.to_cache().inspect(system);
+        return here.inspect_again(system);
     }
     Ok(here)
 }

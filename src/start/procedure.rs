@@ -63,10 +63,9 @@ pub(crate) fn check<'a>(
     // a shared resource, whose roles do not show where the domU runs.
     let must_ask = !cause.is_failover() || start_needs_all_sharing_hosts(&planned.disks);
     let (answers, host_state) = if must_ask {
-        // Asking can take long, so it comes before the inspection that the claim relies on. The
-        // cache saves detecting again what does not change, such as the host's name.
+        // Asking can take long, so it comes before the inspection that the claim relies on.
         let answers = inquiry.ask_under_lock(planned, cause);
-        (answers, before.to_cache().inspect(system)?)
+        (answers, before.inspect_again(system)?)
     } else {
         // No time has passed, so `before` is still fresh.
         (PeerAnswers::default(), before.clone())

@@ -13,7 +13,7 @@ use crate::core::report::exit::{Exit, Failure};
 use crate::core::report::names::ResourceName;
 use crate::core::stored::state_file::Moment;
 use crate::host::context::Context;
-use crate::host::observe::inspect::{HostState, HostStateCache};
+use crate::host::observe::inspect::HostState;
 use crate::host::store::autostart_files::{self, DAEMON, ROUND_LOCK};
 use crate::start::lock::lock;
 use crate::system::{LockGuard, System};
@@ -53,8 +53,8 @@ pub struct Daemon {
     /// The state of the watched resources as the last turn saw it, for the wait to compare with.
     /// `None` if that turn ran no round, or could not read DRBD.
     pub(super) replicas_of_turn: Option<Vec<Replica>>,
-    /// The name of this host and its toolstack, so that they are not detected for every DRBD event.
-    host_cache: Option<HostStateCache>,
+    /// The last state of this host, so that its name and toolstack are not detected at each event.
+    host_cache: Option<HostState>,
     host_cache_expires: Duration,
     pauses: TurnPauses,
 }
@@ -112,7 +112,7 @@ impl Daemon {
             Err(failure) => return self.postpone(system, checks_all, &failure),
         };
         self.trigger = RoundTrigger::Recheck;
-        self.host_cache = round.host_state.as_ref().map(HostState::to_cache);
+        self.host_cache.clone_from(&round.host_state);
 
         // A migration in flight does not count as work by itself. But a domU that the daemon is to
         // start waits while it has one, so the daemon stays and recovers it.
@@ -148,7 +148,7 @@ impl Daemon {
     }
 
     /// Takes what an earlier turn has detected of this host, unless that is too old.
-    fn take_host_cache(&mut self, now: Duration) -> Option<HostStateCache> {
+    fn take_host_cache(&mut self, now: Duration) -> Option<HostState> {
         if now >= self.host_cache_expires {
             self.host_cache = None;
             self.host_cache_expires = now + Duration::from_secs(MIN_CHECK_INTERVAL_SECONDS);

@@ -23,7 +23,7 @@ use crate::core::report::message::Message;
 use crate::core::report::names::ResourceName;
 use crate::fleet::survivors;
 use crate::host::context::Context;
-use crate::host::observe::inspect::{self, HostState, HostStateCache, InspectError};
+use crate::host::observe::inspect::{self, HostState, InspectError};
 use crate::host::placement;
 use crate::host::store::autostart_files;
 use crate::host::store::record;
@@ -68,7 +68,7 @@ pub(crate) fn run(
     context: Context<'_>,
     trigger: RoundTrigger,
     checks_all: bool,
-    cache: Option<HostStateCache>,
+    cache: Option<HostState>,
 ) -> Result<Round, Failure> {
     let system = context.system;
     let mut round = Round {
@@ -84,7 +84,7 @@ pub(crate) fn run(
 
     // The cache fails if the toolstack has been replaced. So after any error with it, this host is
     // inspected from scratch.
-    let inspected = match cache.map(|cache| cache.inspect(system)) {
+    let inspected = match cache.map(|cache| cache.inspect_again(system)) {
         Some(Ok(host_state)) => Ok(host_state),
         Some(Err(_)) | None => inspect::host_state(system, context.toolstack),
     };

@@ -56,8 +56,8 @@ impl FailoverStart<'_> {
         }
 
         // The checks have waited for hosts that do not answer, and the waits above come on top of
-        // that. So this host is inspected and checked again. DRBD is not taken from the cache.
-        let host_state = checked.gate.host_state.to_cache().inspect(system)?;
+        // that. So this host is inspected and checked again.
+        let host_state = checked.gate.host_state.inspect_again(system)?;
         let inquiry = &mut PeerQuery::new(system, &host_state)
             .skipping_absent_hosts(wanted.planned, &job.silent);
         let check = procedure::check(wanted, &starter.boot_state, inquiry)?;

@@ -23,7 +23,7 @@ use crate::core::stored::state_file::{MigrationState, Moment};
 use crate::host::act::connections::stuck;
 use crate::host::context::Context;
 use crate::host::observe::details;
-use crate::host::observe::inspect::HostStateCache;
+use crate::host::observe::inspect::HostState;
 use crate::migration::session::{BothSnapshots, Session};
 use crate::migration::{checks, cold, events, peer_options, replicas, reverse, search, session};
 use crate::msg;
@@ -34,13 +34,13 @@ use crate::standby;
 /// such as drbd.conf, so that it is not read again.
 pub(crate) fn send(
     context: Context<'_>,
-    this_host: HostStateCache,
+    this_host: &HostState,
     domu: &DomuName,
     to: &HostName,
     options: &CheckedOptions,
 ) -> CommandResult {
     let mut session = start_session_to(context, &this_host.host, domu, to)?;
-    session.known_host = Some(this_host);
+    session.known_host = Some(this_host.clone());
     let snapshots = inspect(&mut session)?;
     send_inspected(session, snapshots, to, options)
 }

@@ -27,7 +27,7 @@ use crate::core::report::exit::{Failure, failed};
 use crate::core::report::names::{DomuName, HostName, ResourceName};
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::host::context::Context;
-use crate::host::observe::inspect::{DrbdState, HostStateCache};
+use crate::host::observe::inspect::{DrbdState, HostState};
 use crate::host::store::domu_lock;
 use crate::msg;
 use crate::peer::{PeerError, RemoteHost, ssh};
@@ -63,8 +63,8 @@ pub(crate) struct Session<'a> {
     /// The resources that the snapshots of both hosts have to show. [`Session::snapshot_from`] adds
     /// those that it finds here, so a resource stays in view when the domain has gone.
     resources: Vec<ResourceName>,
-    /// What hardly ever changes, such as drbd.conf. The next inspection need not read it again.
-    pub known_host: Option<HostStateCache>,
+    /// The last state of this host. The next inspection reuses parts of it, such as drbd.conf.
+    pub known_host: Option<HostState>,
     /// DRBD as of the last snapshot that included the disks. It saves the steps here some reading.
     drbd: Option<DrbdState>,
     /// The domU's replicas from the same snapshot, also for the steps here. Their options follow

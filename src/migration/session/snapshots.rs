@@ -41,7 +41,7 @@ impl<'a> Session<'a> {
     fn read_host_state(&mut self) -> CommandResult<HostState> {
         let (system, toolstack) = (self.context.system, self.context.toolstack);
         let host_state = match self.known_host.take() {
-            Some(cache) => cache.inspect(system),
+            Some(known) => known.inspect_again_keeping_drbd_conf(system),
             None => inspect::host_state(system, toolstack),
         };
         host_state.map_err(|error| self.inspection_failure(error))
@@ -53,7 +53,7 @@ impl<'a> Session<'a> {
         let system = self.context.system;
         let purpose = SnapshotPurpose::Sending;
         let here = host_state.snapshot(system, &self.domu, &self.resources, purpose);
-        self.known_host = Some(host_state.to_cache_with_drbd_conf());
+        self.known_host = Some(host_state.clone());
         self.drbd = Some(host_state.drbd.clone());
         let here = here.map_err(|error| self.inspection_failure(error))?;
         self.replicas.replace(here.replicas.clone());
@@ -64,7 +64,7 @@ impl<'a> Session<'a> {
     /// Like `snapshot_from`, but without disks, DRBD options and config. So what the session
     /// remembers of the replicas stays as it was.
     pub(crate) fn domains_snapshot_from(&mut self, host_state: &HostState) -> DomuSnapshot {
-        self.known_host = Some(host_state.to_cache_with_drbd_conf());
+        self.known_host = Some(host_state.clone());
         host_state.snapshot_of_domains(self.context.system, &self.domu)
     }
 

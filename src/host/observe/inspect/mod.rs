@@ -5,10 +5,9 @@
 //! DRBD can be missing or broken: that is noted in [`DrbdState::read_errors`]. Without the list of
 //! domains, the table or the state file there is no [`HostState`].
 //!
-//! A command that inspects the host again and again keeps a [`HostStateCache`] in between, with the
-//! parts that hardly ever change.
+//! A later inspection goes through [`HostState::inspect_again`], which reuses the parts that hardly
+//! ever change.
 
-mod cache;
 mod error;
 
 use crate::core::config::migrate_tab::Table;
@@ -25,18 +24,18 @@ use crate::drbd;
 use crate::host::observe::config_search::ConfigIndex;
 use crate::host::observe::domu_configs::ConfigReader;
 use crate::host::observe::drbd_state::options_in_force;
-use crate::host::observe::{bridges, hostname};
-use crate::host::store::state_file;
+use crate::host::observe::{bridges, cluster_drbd, hostname};
+use crate::host::store::{migrate_tab, state_file};
 use crate::system::System;
-use crate::xen;
+use crate::xen::{self, XenError};
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 use std::rc::Rc;
 
 pub(crate) use crate::host::observe::domu_snapshot::SnapshotPurpose;
 pub(crate) use crate::host::observe::drbd_state::drbd_state;
 pub(crate) use crate::host::observe::drbd_state::{DrbdState, parse_drbd_conf, read_drbd_conf};
-pub(crate) use cache::HostStateCache;
 pub(crate) use error::InspectError;
 
 /// The state of this host that is the same for all its domUs.
@@ -108,10 +107,9 @@ pub(crate) fn host_state(
 ) -> Result<HostState, InspectError> {
     let host = hostname::host(system)?;
     // Listing the domains is also the test of whether a toolstack answers.
-    let try_toolstack =
-        |toolstack| HostStateCache::new(&host, toolstack).read_domains_and_drbd_conf(system);
+    let try_toolstack = |toolstack| read_domains_and_drbd_conf(system, &host, toolstack);
     let (toolstack, (domains, drbd)) = xen::query_first_toolstack(wanted, try_toolstack)?;
-    HostStateCache::new(&host, toolstack).into_host_state(system, domains, drbd)
+    HostState::complete(system, &host, toolstack, domains, drbd)
 }
 
 /// Like `host_state`, but without DRBD, for a question that is only about domains and the state
@@ -123,7 +121,7 @@ pub(crate) fn host_state_without_drbd(
     let host = hostname::host(system)?;
     let (toolstack, domains) =
         xen::query_first_toolstack(wanted, |toolstack| xen::domains(system, toolstack))?;
-    HostStateCache::new(&host, toolstack).into_host_state(system, domains, DrbdState::unread())
+    HostState::complete(system, &host, toolstack, domains, DrbdState::unread())
 }
 
 /// Like `host_state`, but without a call of the toolstack, for a question about the configs.
@@ -132,10 +130,87 @@ pub(crate) fn host_state_without_domains(
     host: &HostName,
     drbd: DrbdState,
 ) -> Result<HostState, InspectError> {
-    HostStateCache::new(host, Toolstack::Xl).into_host_state(system, Vec::new(), drbd)
+    HostState::complete(system, host, Toolstack::Xl, Vec::new(), drbd)
+}
+
+/// Lists the domains and reads drbd.conf, with both programs running at the same time.
+fn read_domains_and_drbd_conf(
+    system: &dyn System,
+    host: &HostName,
+    toolstack: Toolstack,
+) -> Result<(Vec<Domain>, DrbdState), XenError> {
+    // Without `--toolstack`, `xm` is tried first, and most hosts do not have it. So drbd.conf is
+    // read only after `xm` has answered.
+    if toolstack == Toolstack::Xm {
+        let domains = xen::domains(system, toolstack)?;
+        return Ok((domains, read_drbd_conf(system, host)));
+    }
+    let calls = [xen::argv::list(toolstack), drbd::argv::dump_xml()];
+    let mut answers = system.run_all(&calls, calls.len());
+    let (domain_list, dump) = (answers.remove(0), answers.remove(0));
+    let domains = xen::parse_domains(toolstack, domain_list)?;
+    Ok((domains, parse_drbd_conf(system, host, dump)))
 }
 
 impl HostState {
+    /// Adds the table, the state file and DRBD's replicas to what the caller has read.
+    fn complete(
+        system: &dyn System,
+        host: &HostName,
+        toolstack: Toolstack,
+        domains: Vec<Domain>,
+        mut drbd: DrbdState,
+    ) -> Result<HostState, InspectError> {
+        cluster_drbd::use_last_conf(system, &mut drbd);
+        Ok(HostState {
+            table: migrate_tab::read(system)?,
+            state_file: state_file::read(system, host)?,
+            domains,
+            drbd: drbd.with_current_replicas(system).with_tiebreakers(system),
+            interfaces: system.list(Path::new(bridges::FOLDER)).unwrap_or_default(),
+            host: host.clone(),
+            toolstack,
+            info: Rc::default(),
+            config_reader: ConfigReader::default(),
+            lazy: Rc::default(),
+            drbd_options: OnceCell::new(),
+            is_for_many_domus: false,
+        })
+    }
+
+    /// Reads all anew but the host's name, the parsed configs and `xl info`, whose free memory stays
+    /// that of the first time. Fails if the toolstack has been replaced meanwhile.
+    pub(crate) fn inspect_again(&self, system: &dyn System) -> Result<HostState, InspectError> {
+        let (domains, drbd) = read_domains_and_drbd_conf(system, &self.host, self.toolstack)?;
+        self.successor(system, domains, drbd)
+    }
+
+    /// Like `inspect_again`, but also keeps drbd.conf, unless it could not be read. This is for a
+    /// command that has only just read it.
+    pub(crate) fn inspect_again_keeping_drbd_conf(
+        &self,
+        system: &dyn System,
+    ) -> Result<HostState, InspectError> {
+        if !self.drbd.read_errors.is_empty() {
+            return self.inspect_again(system);
+        }
+        let domains = xen::domains(system, self.toolstack)?;
+        self.successor(system, domains, self.drbd.clone())
+    }
+
+    fn successor(
+        &self,
+        system: &dyn System,
+        domains: Vec<Domain>,
+        drbd: DrbdState,
+    ) -> Result<HostState, InspectError> {
+        Ok(HostState {
+            info: self.info.clone(),
+            config_reader: self.config_reader.clone(),
+            ..HostState::complete(system, &self.host, self.toolstack, domains, drbd)?
+        })
+    }
+
     /// The network bridges, which are read only once.
     pub(crate) fn bridges(&self, system: &dyn System) -> &Bridges {
         self.lazy
