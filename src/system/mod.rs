@@ -82,8 +82,9 @@ pub trait System {
         Ok(self.run(call)?.code().unwrap_or(1))
     }
 
-    /// Sets a time of [`System::clock`] at which [`System::run`] ends any program that still runs.
-    /// This is for a process that would itself be killed if it answered too late.
+    /// Sets a time of [`System::clock`] at which [`System::run`] ends any program that still runs,
+    /// and so do [`System::run_all`] and [`System::run_beside`]. This is for a process that would
+    /// itself be killed if it answered too late.
     fn set_program_deadline(&self, _deadline: Duration) {}
 
     /// Runs programs in parallel, at most `max_parallel` at a time. The answers are in the order of

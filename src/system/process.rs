@@ -15,9 +15,10 @@ use crate::system::files;
 use crate::system::real::RealSystem;
 use crate::system::running::{self, ChildProgram};
 use crate::system::service;
-use crate::system::{Call, CallError, CallResult, ExitStatus, Input, Output};
+use crate::system::{Call, CallError, CallResult, ExitStatus, Input, Output, System};
 use rustix::fs::Access;
 use rustix::process::{Pid, PidfdFlags};
+use std::borrow::Cow;
 use std::env;
 use std::ffi::{OsStr, OsString};
 use std::fmt;
@@ -49,11 +50,26 @@ pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// monitor. A signal to this process does not end the program either; the caller decides what to do
 /// about it.
 pub(crate) fn run(real: &RealSystem, call: &Call) -> CallResult {
+    let call = &limited_by_deadline(real, call)?;
     if call.hides_lock_from_children {
         service::run_through_lock_keeper(real, call)
     } else {
         run_command(real, call, service::command_or_bound_helper(real, call)?)
     }
+}
+
+/// The call with no more time than is left until the deadline of this process.
+fn limited_by_deadline<'a>(real: &RealSystem, call: &'a Call) -> Result<Cow<'a, Call>, CallError> {
+    let Some(deadline) = *real.deadline.lock().unwrap_or_else(PoisonError::into_inner) else {
+        return Ok(Cow::Borrowed(call));
+    };
+    let time_left = deadline.saturating_sub(real.clock());
+    if time_left.is_zero() {
+        let (call, why) = (call.to_string(), "no time is left".to_string());
+        return Err(CallError::NotStarted { call, why });
+    }
+    let limit = call.limit.map_or(time_left, |limit| limit.min(time_left));
+    Ok(Cow::Owned(call.clone().with_time_limit(limit)))
 }
 
 /// For a program that a second process is to start. That process could not report that the program

@@ -97,17 +97,7 @@ impl System for RealSystem {
     }
 
     fn run(&self, call: &Call) -> CallResult {
-        let deadline = *self.deadline.lock().unwrap_or_else(PoisonError::into_inner);
-        let Some(deadline) = deadline else {
-            return process::run(self, call);
-        };
-        let time_left = deadline.saturating_sub(self.clock());
-        if time_left.is_zero() {
-            let (call, why) = (call.to_string(), "no time is left".to_string());
-            return Err(CallError::NotStarted { call, why });
-        }
-        let limit = call.limit.map_or(time_left, |limit| limit.min(time_left));
-        process::run(self, &call.clone().with_time_limit(limit))
+        process::run(self, call)
     }
 
     fn hand_over(&self, call: &Call) -> Result<i32, CallError> {

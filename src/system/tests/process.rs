@@ -79,6 +79,18 @@ fn several_run_side_by_side_and_answer_in_their_order() {
 }
 
 #[test]
+fn the_deadline_also_ends_programs_that_run_side_by_side() {
+    let (_root, real) = system();
+    let slow = sh("exec sleep 20");
+    real.set_program_deadline(real.clock() + Duration::from_millis(100));
+    let answers = real.run_all(&[slow.clone(), slow], 2);
+    assert!(answers.iter().all(Result::is_err), "{answers:?}");
+    real.set_program_deadline(Duration::ZERO);
+    let late = real.run_beside(&sh("true"), &mut || {});
+    assert!(matches!(late, Err(CallError::NotStarted { .. })));
+}
+
+#[test]
 fn a_program_gets_a_known_environment() {
     let (_root, mut real) = system();
     real.path = "/usr/bin:relative:/bin:/sbin".into();
