@@ -62,6 +62,15 @@ impl ConfigError {
         ConfigError::Refused(text)
     }
 
+    /// This error about the file at `path`, for an equal file at `other_path`.
+    pub(crate) fn for_same_text_at(&self, path: &str, other_path: &str) -> ConfigError {
+        let ConfigError::Refused(lines) = self else {
+            return self.clone();
+        };
+        let lines = lines.iter().map(|line| line.replace(path, other_path));
+        ConfigError::Refused(lines.collect())
+    }
+
     /// Adds the cause if it is a character that an editor has left in the file (CRLF, a byte order
     /// mark), which the toolstack does not name. Takes out passwords that the toolstack has quoted.
     pub fn with_cause_and_no_secrets(self, path: &str, bytes: &[u8]) -> ConfigError {

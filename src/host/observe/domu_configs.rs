@@ -8,7 +8,7 @@ use crate::core::domu_config::{CONFIG_COPIES_FOLDER, DomuConfig};
 use crate::core::protocol::hex;
 use crate::core::report::xen::Toolstack;
 use crate::host::store::parsed_configs;
-use crate::system::{Call, CallError, Output, System};
+use crate::system::{Call, System};
 use crate::xen::parse::xm_config;
 use crate::xen::{self, ConfigError};
 use sha2::{Digest, Sha256};
@@ -59,9 +59,6 @@ impl ConfigText {
     }
 }
 
-/// What each file defines, by its digest.
-type ConfigsByDigest = HashMap<String, Result<DomuConfig, ConfigError>>;
-
 /// The file, and what its plain text defines for `xm`.
 fn parse_xm_config(file: ConfigText) -> (ConfigText, Result<DomuConfig, ConfigError>) {
     let config = xm_config::config(&plain_text::normalized_text(&file.bytes));
@@ -74,7 +71,7 @@ fn parse_xm_config(file: ConfigText) -> (ConfigText, Result<DomuConfig, ConfigEr
 /// Parses config files, and keeps the results by the digest of each file. A file is parsed again
 /// only if it has changed, or was not understood. Clones share the results.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct ConfigReader(Rc<RefCell<ConfigsByDigest>>);
+pub(crate) struct ConfigReader(Rc<RefCell<HashMap<String, DomuConfig>>>);
 
 impl ConfigReader {
     /// What each of these files defines.
@@ -90,8 +87,6 @@ impl ConfigReader {
         if toolstack == Toolstack::Xm {
             return files.into_iter().map(parse_xm_config).collect();
         }
-        // Forget the failures, so that those files are tried again.
-        self.0.borrow_mut().retain(|_, config| config.is_ok());
         // Files with the same contents are read once.
         let mut seen_digests = HashSet::new();
         let mut unparsed = Vec::from_iter(&files);
@@ -99,13 +94,25 @@ impl ConfigReader {
         let call = |file: &&ConfigText| file.dry_run_call(system, toolstack);
         let calls: Vec<Call> = unparsed.iter().map(call).collect();
         let answers = system.run_all(&calls, MAX_PARALLEL_CALLS);
+        let mut failures = HashMap::new();
         for (file, answer) in unparsed.into_iter().zip(answers) {
-            self.cache_dry_run_output(system, toolstack, file, answer);
+            match xen::parse_config_output(toolstack, &file.path, answer) {
+                Ok(config) => {
+                    parsed_configs::save(system, &file.digest(), &config);
+                    self.0.borrow_mut().insert(file.digest(), config);
+                }
+                Err(error) => drop(failures.insert(file.digest(), (file.path.clone(), error))),
+            }
         }
-        // Every file is in the cache by now, with its config or its error.
-        let cache = self.0.borrow();
+        // Every file is in the cache or among the failures by now.
         let read = |file: ConfigText| {
-            let config = cache[&file.digest()].clone();
+            let digest = file.digest();
+            let config = match failures.get(&digest) {
+                Some((parsed_path, error)) => Err(error
+                    .for_same_text_at(parsed_path, &file.path)
+                    .with_cause_and_no_secrets(&file.path, &file.bytes)),
+                None => Ok(self.0.borrow()[&digest].clone()),
+            };
             (file, config)
         };
         files.into_iter().map(read).collect()
@@ -120,24 +127,29 @@ impl ConfigReader {
         let Some(config) = parsed_configs::read(system, &digest) else {
             return false;
         };
-        self.0.borrow_mut().insert(digest, Ok(config));
+        self.0.borrow_mut().insert(digest, config);
         true
     }
+}
 
-    /// Keeps the output of [`ConfigText::dry_run_call`].
-    fn cache_dry_run_output(
-        &self,
-        system: &dyn System,
-        toolstack: Toolstack,
-        file: &ConfigText,
-        answer: Result<Output, CallError>,
-    ) {
-        let config = xen::parse_config_output(toolstack, &file.path, answer);
-        let config =
-            config.map_err(|error| error.with_cause_and_no_secrets(&file.path, &file.bytes));
-        if let Ok(config) = &config {
-            parsed_configs::save(system, &file.digest(), config);
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::system::fake::FakeSystem;
+
+    #[test]
+    fn each_of_two_equal_faulty_files_has_its_own_path_in_its_error() {
+        let paths = ["/etc/xen/web.cfg", "/etc/xen/db.cfg"];
+        let error = |path| format!("{path}:1: config parsing error near `=': syntax error");
+        let call = format!("xl create -n -q {}", paths[0]);
+        let system = FakeSystem::new().answers(&call, 1, "", &error(paths[0]));
+        let files = paths.map(|path| ConfigText {
+            path: path.to_string(),
+            bytes: b"= 1\n".to_vec(),
+        });
+        let configs = ConfigReader::default().read(&system, Toolstack::Xl, files.to_vec());
+        for (path, (_, config)) in paths.into_iter().zip(configs) {
+            assert_eq!(config.unwrap_err().to_string(), error(path));
         }
-        self.0.borrow_mut().insert(file.digest(), config);
     }
 }
