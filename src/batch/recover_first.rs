@@ -18,7 +18,7 @@ use crate::core::report::names::DomuName;
 use crate::core::stored::state_file::{MigrationState, StateEntry};
 use crate::host::act::connections::stuck;
 use crate::host::context::Context;
-use crate::host::store::shutdown_mark;
+use crate::host::store::domu_lock::{lock_name, receive_lock_name};
 use crate::migration::recover;
 use crate::msg;
 use std::time::Duration;
@@ -168,9 +168,10 @@ impl BatchRun<'_> {
 /// Describes the process that holds one of the domU's locks on this host. If that process receives
 /// the domU, the source of the migration is named too.
 fn describe_lock_holder(context: Context<'_>, entry: &StateEntry) -> Option<Message> {
-    let (holder, source) = shutdown_mark::lock_holder_and_source(context, entry)?;
-    Some(match source {
-        Some(source) => msg!("migrating from {}: {}", source, holder),
-        None => msg!("locked by {}", holder),
-    })
+    let system = context.system;
+    if let Some(receiver) = system.lock_holder(&receive_lock_name(&entry.domu)) {
+        return Some(msg!("migrating from {}: {}", entry.host, receiver));
+    }
+    let holder = system.lock_holder(&lock_name(&entry.domu))?;
+    Some(msg!("locked by {}", holder))
 }

@@ -3,10 +3,9 @@
 use crate::core::report::names::{HostName, join};
 use crate::core::stored::state_file::StateEntry;
 use crate::host::context::Context;
-use crate::host::store::domu_lock::{lock_name, receive_lock_name};
+use crate::host::start_facts::domu_lock_holder;
 use crate::host::store::state_file;
 use crate::msg;
-use crate::system::LockHolder;
 use std::time::Duration;
 
 /// How long to wait for incoming migrations without `--deadline`.
@@ -35,7 +34,7 @@ pub(crate) fn wait_for_arrivals(context: Context<'_>, us: &HostName, until: Opti
         let mut entries = state_file.state_entries;
         entries.retain(|entry| entry.state.is_incoming());
         let now = system.clock();
-        let is_worked_on = |entry| lock_holder_and_source(context, entry).is_some();
+        let is_worked_on = |entry: &StateEntry| domu_lock_holder(system, &entry.domu).is_some();
         if entries.iter().any(is_worked_on) {
             last_busy = now;
         }
@@ -56,18 +55,4 @@ pub(crate) fn wait_for_arrivals(context: Context<'_>, us: &HostName, until: Opti
             return;
         }
     }
-}
-
-/// The process on this host that works on the domU, if there is one. If it receives the domU, the
-/// source of the migration is returned with it.
-pub(crate) fn lock_holder_and_source(
-    context: Context<'_>,
-    entry: &StateEntry,
-) -> Option<(LockHolder, Option<HostName>)> {
-    let system = context.system;
-    if let Some(receiver) = system.lock_holder(&receive_lock_name(&entry.domu)) {
-        return Some((receiver, Some(entry.host.clone())));
-    }
-    let holder = system.lock_holder(&lock_name(&entry.domu))?;
-    Some((holder, None))
 }

@@ -11,7 +11,7 @@
 
 mod arrivals;
 
-pub(crate) use arrivals::{lock_holder_and_source, wait_for_arrivals};
+pub(crate) use arrivals::wait_for_arrivals;
 
 use crate::core::report::command::OwnCommand;
 use crate::core::report::message::Message;
