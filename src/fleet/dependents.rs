@@ -20,7 +20,7 @@ pub(crate) fn dependents(
     host_state: &HostState,
     planned_uses: &[(ResourceName, HostName)],
 ) -> Result<Vec<Dependent>, InspectError> {
-    let facts = facts(host_state, planned_uses);
+    let mut facts = dependency_facts(host_state, planned_uses, None);
     if facts.dependents().is_empty() && !facts.may_have_unconnected_dependents() {
         return Ok(Vec::new());
     }
@@ -28,31 +28,20 @@ pub(crate) fn dependents(
     let here = own_inventory::from_host_state(context, host_state.clone(), all_domus, None)?;
     let request = FleetRequest::about(&here, &[], WithoutKey::AskNobody);
     let fleet = ask(context.system, here, &request, &facts.tiebreakers());
-    Ok(dependents_in(&fleet, host_state, planned_uses))
+    facts.fleet = Some(&fleet);
+    Ok(facts.dependents())
 }
 
-/// Like [`dependents`], for a caller that has asked all hosts and tiebreakers.
-pub(crate) fn dependents_in(
-    fleet: &Fleet,
-    host_state: &HostState,
-    planned_uses: &[(ResourceName, HostName)],
-) -> Vec<Dependent> {
-    let facts = DependencyFacts {
-        fleet: Some(fleet),
-        ..facts(host_state, planned_uses)
-    };
-    facts.dependents()
-}
-
-/// The facts that this host has without asking another one.
-pub(super) fn facts<'a>(
+/// The facts of this host. `fleet` has the answers of all hosts and tiebreakers, if they were asked.
+pub(crate) fn dependency_facts<'a>(
     host_state: &'a HostState,
     planned_uses: &'a [(ResourceName, HostName)],
+    fleet: Option<&'a Fleet>,
 ) -> DependencyFacts<'a> {
     DependencyFacts {
         replicas: &host_state.drbd.replicas,
         configured: &host_state.drbd.conf.resources,
         planned_uses,
-        fleet: None,
+        fleet,
     }
 }

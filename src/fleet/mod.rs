@@ -17,7 +17,7 @@ pub(crate) use ask::{
     FleetRequest, WithoutKey, ask, ask_about_dead, ask_all, ask_all_except_failed,
     ask_for_snapshots, ask_transitively, ask_with_optional_hosts, ask_witnesses, locate,
 };
-pub(crate) use dependents::{dependents, dependents_in};
+pub(crate) use dependents::{dependency_facts, dependents};
 pub(crate) use elsewhere::{
     advice_at_home, advice_through_home, other_host_of_domu, pass_command, redirect_to_right_host,
 };

@@ -22,7 +22,7 @@ mod transitive;
 pub(crate) use request::{FleetRequest, WithoutKey};
 pub(crate) use transitive::ask_transitively;
 
-use super::{dependents, local};
+use super::{dependency_facts, local};
 use crate::core::fleet::{Fleet, HostAnswer};
 use crate::core::inventory::{HostProblem, Inventory, InventoryScope, hosts_that_may_have_domus};
 use crate::core::report::names::{DomuName, HostName, add_missing, unique};
@@ -105,7 +105,7 @@ pub(crate) fn ask_all_except_failed(
     // `check` needs to know which domUs would lose their quorum, so the tiebreakers that DRBD here
     // is connected to are asked too. No migration is planned.
     let planned_uses = &[];
-    let tiebreakers = dependents::facts(host_state, planned_uses).tiebreakers();
+    let tiebreakers = dependency_facts(host_state, planned_uses, None).tiebreakers();
     Ok(ask(context.system, here, &request, &tiebreakers))
 }
 

@@ -143,7 +143,7 @@ fn dependents(
 ) {
     // `planned` has the hosts on which resources are assumed to be in use, beyond those of now.
     let dependents_with = |planned: &[(ResourceName, HostName)]| {
-        let mut dependents = fleet::dependents_in(fleet, host_state, planned);
+        let mut dependents = fleet::dependency_facts(host_state, planned, Some(fleet)).dependents();
         dependents.retain(Dependent::keeps_host_up);
         dependents
     };
