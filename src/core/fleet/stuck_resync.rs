@@ -6,7 +6,7 @@
 //! never stuck, however slow it is. A disk that lags behind without any resync counts too.
 
 use super::resync::{Position, is_in_resync};
-use super::{DiskOnHost, Domu, DomuProblem, Problem};
+use super::{DiskOnHost, Domu, DomuOnHost, DomuProblem, Problem};
 use crate::core::drbd::links::DrbdLink;
 use crate::core::drbd::{Disk, Peer, PeerVolume, Replica, Replication, Role};
 use crate::core::replication::forgotten_writes::{Behind, behind_after_reconnect};
@@ -278,9 +278,11 @@ impl<'a> Domu<'a> {
     /// A resync that is stuck, or else one that has stalled. It is reported once, although both of
     /// its ends may see it.
     pub(super) fn resync_problem(&self) -> Option<DomuProblem> {
+        // Only an inventory tells for how long a resync has not moved.
+        let inventory_of = |on: &DomuOnHost<'_>| self.fleet?.inventory_of(on.host);
         for found in self.standstills() {
             let on = self.on(found.end.host)?;
-            let still_for = on.disk(&found.end.replica.resource)?.resync_still_for;
+            let still_for = inventory_of(on).and_then(|it| it.still_resyncs.get(found.resource()));
             let seconds = still_for.and_then(|it| it.get(&found.peer.name));
             let has_lasted =
                 seconds.is_some_and(|it| found.is_stuck_after(Duration::from_secs(*it)));
@@ -297,7 +299,7 @@ impl<'a> Domu<'a> {
         }
         for on in &self.hosts {
             for disk in &on.disks {
-                if let Some(since) = disk.resync_stalled_since {
+                if let Some(&since) = inventory_of(on)?.stalled_resyncs.get(disk.name()) {
                     let problem = Problem::ResyncStalled(disk.name().clone(), since);
                     return Some(self.problem_on(on, problem));
                 }

@@ -167,8 +167,6 @@ impl<'a> InventoryIndex<'a> {
         disk.used_by = self.users.get(name).copied();
         disk.last_primary = inventory.last_primaries.get(name);
         disk.last_replicated = inventory.last_replicated.get(name).copied();
-        disk.resync_stalled_since = inventory.stalled_resyncs.get(name).copied();
-        disk.resync_still_for = inventory.still_resyncs.get(name);
         // A disk that comes from a snapshot may have its guests already.
         if let Some(guests) = inventory.guests_while_disconnected.get(name) {
             disk.guests_while_disconnected.get_or_insert(guests);

@@ -6,7 +6,6 @@ use crate::core::drbd::{NO_DISK, Replica, ResourceConfig, Role, Suspension};
 use crate::core::report::names::{DomuName, HostName, ResourceName};
 use crate::core::stored::last_primary::LastPrimary;
 use crate::core::stored::state_file::Moment;
-use std::collections::BTreeMap;
 
 /// Whether other domUs may use a disk at the same time. Only the roles of an exclusive disk tell
 /// where a domU is.
@@ -45,10 +44,6 @@ pub struct DiskOnHost<'a> {
     pub last_primary: Option<&'a LastPrimary>,
     /// If a connection is lost: when the disk was last seen UpToDate beside another.
     pub last_replicated: Option<Moment>,
-    /// Since when the resync has made no progress, if that is long.
-    pub resync_stalled_since: Option<Moment>,
-    /// For how many seconds the resync with each peer has not moved.
-    pub resync_still_for: Option<&'a BTreeMap<String, u64>>,
     /// The hosts that count as dead for it, by the declarations in this host's inventory.
     pub dead_hosts: Vec<&'a HostName>,
     /// The disk is only Consistent, although no absent host has newer data.
@@ -68,8 +63,6 @@ impl<'a> DiskOnHost<'a> {
             used_by: None,
             last_primary: None,
             last_replicated: None,
-            resync_stalled_since: None,
-            resync_still_for: None,
             dead_hosts: Vec::new(),
             is_consistent_but_newest: false,
             is_unwatched: false,
