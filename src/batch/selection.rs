@@ -12,7 +12,6 @@ use crate::core::stored::state_file::MigrationState;
 use crate::fleet::{self, KnownNames};
 use crate::host::observe::inspect::InspectError;
 use crate::host::placement;
-use crate::migration::migrate;
 
 impl BatchRun<'_> {
     /// The selected domUs without those of `--except`.
@@ -54,28 +53,12 @@ impl BatchRun<'_> {
     /// Refuses names that this host does not know, among the arguments and in `--except`.
     pub(crate) fn check_names(&self) -> Result<(), Failure> {
         // With no domUs for `ALL` to stand for, only the named ones are selected.
-        let named = self.request.selection.selected_domus([]);
-        for domu in &named {
+        for domu in &self.request.selection.selected_domus([]) {
             if !self.here.knows_domu(self.context.system, domu) {
-                return Err(self.unknown_name_failure(domu, &named));
+                return Err(fleet::domu_not_found(self.context, &self.here, domu));
             }
         }
         self.check_excepted_names()
-    }
-
-    /// The failure for `unknown`, which is one of the `named` domUs.
-    fn unknown_name_failure(&self, unknown: &DomuName, named: &[DomuName]) -> Failure {
-        let here = &self.here;
-        // Suppose that the operator names `web` and `dom0-beta`, where `web` is on this host and
-        // `dom0-beta` is a DRBD peer. Then the unknown name was meant as the target. The hosts that
-        // `web` may go to belong in its table entry, so a missing entry is what is reported.
-        if let Some(domu_here) = named.iter().find(|domu| here.has_domain(domu))
-            && here.table.entry(domu_here).is_none()
-            && here.drbd.peer_names().any(|host| host == unknown.as_str())
-        {
-            return migrate::no_entry_failure(self.context.system, here, domu_here);
-        }
-        fleet::domu_not_found(self.context, here, unknown)
     }
 
     /// Checks that `--except` names only domUs that the command would otherwise deal with.
