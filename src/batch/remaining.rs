@@ -1,12 +1,11 @@
 //! Finds the domains that are still on this host. `migrate ALL` reports them, because the operator
 //! may be about to reboot the host. A domU that is on its way here counts too.
 
+use crate::batch::run::BatchRun;
 use crate::core::report::names::DomuName;
 use crate::core::report::xen::Domain;
 use crate::core::snapshot::{DomainNameKind, domain_name_kind};
-use crate::core::stored::state_file::{MigrationState, StateEntry};
-use crate::host::observe::inspect::HostState;
-use crate::system::System;
+use crate::core::stored::state_file::StateEntry;
 
 /// A domain that is still on this host.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -40,63 +39,60 @@ impl RemainingDomain {
     }
 }
 
-/// All domains but Dom0, service domains, those being destroyed, the old domains that a migration
-/// leaves, and `except`.
-pub(super) fn remaining_domains(
-    system: &dyn System,
-    host_state: &HostState,
-    except: &[DomuName],
-) -> Vec<RemainingDomain> {
-    let state_entries = &host_state.state_file.state_entries;
-    let table = &host_state.table;
-    let table_domus = table.entries.iter().map(|entry| entry.domu.clone());
-    let mut known_domus: Vec<DomuName> = table_domus.chain(table.faulty_domus()).collect();
-    known_domus.extend(host_state.domus_of_other_homes(system));
-    let mut found: Vec<RemainingDomain> = Vec::new();
-    for domain in &host_state.domains {
-        if !domain.is_nameless_or_dying() && host_state.is_guest(system, domain) {
-            found.extend(classify_domain(domain, state_entries, &known_domus));
+impl BatchRun<'_> {
+    /// The domUs that are still here although `migrate ALL` should have emptied this host.
+    pub(super) fn remaining_domains(&self) -> Vec<RemainingDomain> {
+        if !self.request.empties_host() {
+            return Vec::new();
         }
+        let except = &self.request.selection.except;
+        let mut found = self.domains_here();
+        found.retain(|remaining| !except.iter().any(|domu| domu.as_str() == remaining.name));
+        found
     }
-    // A domU that is on its way here counts even before it has a domain.
-    for state_entry in state_entries {
-        let name = state_entry.domu.as_str();
-        if state_entry.state.is_incoming() && !found.iter().any(|remaining| remaining.name == name)
-        {
-            found.push(RemainingDomain::arriving(&state_entry.domu));
+
+    /// All domains but Dom0, service domains, those being destroyed, and the old domains that a
+    /// migration leaves.
+    pub(super) fn domains_here(&self) -> Vec<RemainingDomain> {
+        let state_entries = &self.here.state_file.state_entries;
+        let meant_by_all = self.domus_meant_by_all();
+        let mut found: Vec<RemainingDomain> = Vec::new();
+        for domain in &self.here.domains {
+            if !domain.is_nameless_or_dying() && self.here.is_guest(self.context.system, domain) {
+                found.extend(classify_domain(domain, state_entries, &meant_by_all));
+            }
         }
+        // A domU that is on its way here counts even before it has a domain.
+        for entry in state_entries {
+            if entry.state.is_incoming() && !found.iter().any(|it| it.name == entry.domu.as_str()) {
+                found.push(RemainingDomain::arriving(&entry.domu));
+            }
+        }
+        found
     }
-    found.retain(|remaining| !except.iter().any(|domu| domu.as_str() == remaining.name));
-    found
 }
 
 /// How a domain counts. `None` for the old domain of a domU that migrates or has migrated away.
-/// `known_domus` are those in the table, and those that this host has for other homes.
 fn classify_domain(
     domain: &Domain,
     state_entries: &[StateEntry],
-    known_domus: &[DomuName],
+    meant_by_all: &[DomuName],
 ) -> Option<RemainingDomain> {
     // Whose domain is it? A migration gives it a name such as `web--incoming`.
     let domu_and_name_kind = state_entries
         .iter()
         .map(|entry| &entry.domu)
-        .chain(known_domus)
+        .chain(meant_by_all)
         .find_map(|domu| domain_name_kind(domu, &domain.name).map(|kind| (domu, kind)));
     match domu_and_name_kind {
         Some((domu, DomainNameKind::Incoming)) => return Some(RemainingDomain::arriving(domu)),
         Some((_, DomainNameKind::MigratedAway | DomainNameKind::Migrating)) => return None,
         Some((_, DomainNameKind::Plain)) | None => {}
     }
-    let is_visiting_or_migrating = |entry: &StateEntry| {
-        entry.domu.as_str() == domain.name
-            && (entry.state == MigrationState::Visiting || entry.state.is_in_flight())
-    };
     Some(RemainingDomain {
         name: domain.name.clone(),
         abnormal_state: (!domain.state.is_executing()).then(|| domain.state.in_english()),
         is_arriving: false,
-        is_included_in_all: state_entries.iter().any(is_visiting_or_migrating)
-            || known_domus.iter().any(|domu| domu.as_str() == domain.name),
+        is_included_in_all: meant_by_all.iter().any(|domu| domu.as_str() == domain.name),
     })
 }

@@ -1,10 +1,8 @@
 //! Works out what the names, `ALL` and `--except` of a `migrate` or `reverse` stand for.
 //!
 //! Before a run, it refuses unknown names, lists the domUs to migrate, and has them inspected.
-//! After a `migrate ALL`, it lists the domUs that have stayed behind.
 
 use crate::batch::candidates::Candidates;
-use crate::batch::remaining::{self, RemainingDomain};
 use crate::batch::run::BatchRun;
 use crate::core::report::exit::Failure;
 use crate::core::report::names::DomuName;
@@ -28,7 +26,7 @@ impl BatchRun<'_> {
     }
 
     /// The domUs that `ALL` stands for in this command. A domU can be listed more than once.
-    fn domus_meant_by_all(&self) -> Vec<DomuName> {
+    pub(super) fn domus_meant_by_all(&self) -> Vec<DomuName> {
         if self.request.is_reverse {
             return self.domus_in_state_or_in_flight(MigrationState::Away);
         }
@@ -96,14 +94,5 @@ impl BatchRun<'_> {
             self.add_not_in_state_file(&mut candidates)?;
         }
         Ok(candidates)
-    }
-
-    /// The domUs that are still here although `migrate ALL` should have emptied this host.
-    pub(crate) fn remaining_domains(&self) -> Vec<RemainingDomain> {
-        if !self.request.empties_host() {
-            return Vec::new();
-        }
-        let except = &self.request.selection.except;
-        remaining::remaining_domains(self.context.system, &self.here, except)
     }
 }

@@ -8,7 +8,6 @@ use crate::batch::candidates::Candidates;
 use crate::batch::going_down::ReasonsToStayUp;
 use crate::batch::progress::BatchProgress;
 use crate::batch::recover_first::Recovery;
-use crate::batch::remaining;
 use crate::batch::result::BatchEnd;
 use crate::batch::run::{BatchRun, inspection_failure, retry_inspection};
 use crate::core::batch::{BatchPlan, BlockedDomu};
@@ -136,9 +135,10 @@ impl BatchRun<'_> {
     /// Whether a domU is neither here nor on its way from or to this host.
     fn is_elsewhere(&self, domu: &DomuName) -> bool {
         let entry = self.here.state_file.state_entry(domu);
-        let except = &[];
-        let remaining = remaining::remaining_domains(self.context.system, &self.here, except);
         !entry.is_some_and(|entry| entry.state.is_in_flight())
-            && !remaining.iter().any(|domain| domain.name == domu.as_str())
+            && !self
+                .domains_here()
+                .iter()
+                .any(|it| it.name == domu.as_str())
     }
 }
