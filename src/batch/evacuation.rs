@@ -6,7 +6,7 @@
 //! that can end by itself.
 
 use crate::batch::candidates::Candidates;
-use crate::batch::print_once::PrintOnce;
+use crate::batch::print_once::print_once;
 use crate::batch::progress::BatchProgress;
 use crate::batch::run::{BatchRun, INSPECTION_INTERVAL, inspection_failure, retry_inspection};
 use crate::core::batch::BatchPlan;
@@ -17,6 +17,7 @@ use crate::host::context::Context;
 use crate::host::observe::conflicts::ExternallyManagedDomus;
 use crate::host::store::shutdown_mark;
 use crate::msg;
+use crate::system::console::RedirectedConsole;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// After this many failures that no delay explains, a domU is not sent to the same host again.
@@ -58,9 +59,9 @@ impl BatchRun<'_> {
     ) -> CommandResult<()> {
         let context = self.context;
         // The inspections are repeated, and would print the same warnings each time.
-        let console = PrintOnce::new(context.console);
+        let say = print_once(context.console);
         let without_repeats = Context {
-            console: &console,
+            console: &RedirectedConsole::new(context.console, &say),
             ..context
         };
         let mut failed = FailedAttempts::default();

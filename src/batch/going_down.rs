@@ -14,7 +14,7 @@
 //! | `HostNotInspected` | yes | no |
 //! | `TiebreakerNotInspected`, `HostMayBeDown` | no, there is only a warning | no |
 
-use crate::batch::print_once::PrintOnce;
+use crate::batch::print_once::print_once;
 use crate::batch::run::{BatchRun, INSPECTION_INTERVAL, inspection_failure, retry_inspection};
 use crate::core::batch::BatchPlan;
 use crate::core::drbd::Role;
@@ -24,6 +24,7 @@ use crate::core::report::names::join;
 use crate::host::context::Context;
 use crate::host::observe::cluster_status;
 use crate::host::store::shutdown_mark;
+use crate::system::console::RedirectedConsole;
 use crate::system::{SleepEnd, To};
 use crate::{fleet, msg};
 
@@ -192,9 +193,9 @@ impl BatchRun<'_> {
     /// needs it. This is for a shutdown: an exit code cannot prevent that, but waiting delays it.
     pub(super) fn wait_while_needed(&mut self) -> CommandResult<ReasonsToStayUp> {
         // Each pass of the loop has the same warnings, which are to be printed only once.
-        let console = PrintOnce::new(self.context.console);
+        let say = print_once(self.context.console);
         let context = Context {
-            console: &console,
+            console: &RedirectedConsole::new(self.context.console, &say),
             ..self.context
         };
         let mut reasons = self.initial_reasons_to_stay_up()?;

@@ -1,37 +1,15 @@
-//! A console for repeated attempts: it prints no text twice.
+//! The output of repeated attempts, in which no text is printed twice.
 
-use crate::messages::Language;
 use crate::system::{Console, To};
-use indicatif::ProgressDrawTarget;
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 
-pub(super) struct PrintOnce<'a> {
-    console: &'a dyn Console,
-    printed: RefCell<BTreeSet<String>>,
-}
-
-impl<'a> PrintOnce<'a> {
-    pub(super) fn new(console: &'a dyn Console) -> PrintOnce<'a> {
-        PrintOnce {
-            console,
-            printed: RefCell::default(),
+/// A function for a `RedirectedConsole`, which passes each text on to `console` only once.
+pub(super) fn print_once(console: &dyn Console) -> impl Fn(To, &str) {
+    let printed = RefCell::new(BTreeSet::new());
+    move |to, text| {
+        if printed.borrow_mut().insert(text.to_string()) {
+            console.say(to, text);
         }
-    }
-}
-
-impl Console for PrintOnce<'_> {
-    fn say(&self, to: To, text: &str) {
-        if self.printed.borrow_mut().insert(text.to_string()) {
-            self.console.say(to, text);
-        }
-    }
-
-    fn language(&self) -> &Language {
-        self.console.language()
-    }
-
-    fn draw_target(&self) -> ProgressDrawTarget {
-        self.console.draw_target()
     }
 }

@@ -5,7 +5,7 @@
 //! a domU that has failed too often.
 
 use crate::batch::command;
-use crate::batch::print_once::PrintOnce;
+use crate::batch::print_once::print_once;
 use crate::batch::request::BatchRequest;
 use crate::batch::result::BatchEnd;
 use crate::batch::setbacks::RetryHistory;
@@ -31,9 +31,9 @@ pub(crate) fn run_with_retries(context: Context<'_>, request: &BatchRequest) -> 
         return attempt(context, request, &mut history).map(|end| end.exit);
     };
     let until = context.system.clock() + retry_time;
-    let console = PrintOnce::new(context.console);
+    let say = print_once(context.console);
     let context = Context {
-        console: &console,
+        console: &RedirectedConsole::new(context.console, &say),
         ..context
     };
     loop {
