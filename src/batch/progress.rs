@@ -5,7 +5,7 @@
 //! progress bars: one for each running migration, and one for the total.
 
 use crate::batch::result::BatchResult;
-use crate::core::batch::{BlockedDomu, PlannedMigration};
+use crate::core::batch::{BatchPlan, BlockedDomu, PlannedMigration};
 use crate::core::report::advice::Advice;
 use crate::core::report::event::Event;
 use crate::core::report::exit::Exit;
@@ -26,8 +26,9 @@ pub(super) struct BatchProgress<'a> {
     ended_count: usize,
     pub started_at: Duration,
     running: Vec<Worker>,
-    /// The memory of the domUs that have migrated, in MiB.
-    moved_mib: u64,
+    /// The memory of the planned migrations that have not failed, and of those that are done.
+    planned_bytes: u64,
+    moved_bytes: u64,
     /// How each migration has ended. The callers fill this in.
     pub result: BatchResult,
     /// What the failed migrations have printed, for the summary.
@@ -40,31 +41,26 @@ pub(super) struct BatchProgress<'a> {
 /// A process that migrates a domU.
 struct Worker {
     domu: DomuName,
+    /// Its length is the domU's memory, and its position the bytes sent so far. Later rounds of a
+    /// live migration can take that beyond the length.
     bar: ProgressBar,
     /// What it has printed so far.
     lines: Vec<(To, String)>,
-    /// The domU's memory, in bytes.
-    memory: u64,
-    /// The bytes sent so far. Later rounds of a live migration can take this beyond `memory`.
-    sent: u64,
 }
 
 impl<'a> BatchProgress<'a> {
-    pub(super) fn new(
-        context: Context<'a>,
-        planned_count: usize,
-        not_tried: Vec<BlockedDomu>,
-    ) -> BatchProgress<'a> {
+    pub(super) fn new(context: Context<'a>, not_tried: Vec<BlockedDomu>) -> BatchProgress<'a> {
         let bars = MultiProgress::with_draw_target(context.draw_target());
         // The first bar, so that it stays visible on a terminal with few lines.
         let total_bar = bars.add(progress_bar::total_bar());
         BatchProgress {
             context,
-            planned_count,
+            planned_count: 0,
             ended_count: 0,
             started_at: context.system.clock(),
             running: vec![],
-            moved_mib: 0,
+            planned_bytes: 0,
+            moved_bytes: 0,
             result: BatchResult::new(not_tried),
             failure_lines: vec![],
             bars,
@@ -72,39 +68,33 @@ impl<'a> BatchProgress<'a> {
         }
     }
 
-    /// Adds the migrations of a further plan to the total.
-    pub(super) fn expect_more(&mut self, count: usize) {
-        self.planned_count += count;
+    /// Adds the migrations of a plan to the total.
+    pub(super) fn expect(&mut self, plan: &BatchPlan) {
+        self.planned_count += plan.moves.len();
+        self.planned_bytes += plan.moves.iter().map(copied_bytes).sum::<u64>();
     }
 
     pub(super) fn on_migration_begun(&mut self, planned: &PlannedMigration) {
-        let (domu, memory) = (planned.domu.clone(), mib_to_bytes(planned.needed_mib));
-        let bar = progress_bar::migration_bar(domu.as_str(), memory);
+        let domu = planned.domu.clone();
+        let bar = progress_bar::migration_bar(domu.as_str(), copied_bytes(planned));
         let (from, to) = (planned.from.clone(), planned.to.clone());
         self.context.emit(Event::Begin { domu, from, to });
         self.running.push(Worker {
             domu: planned.domu.clone(),
             bar: self.bars.add(bar),
             lines: vec![],
-            memory,
-            sent: 0,
         });
         self.draw();
     }
 
-    /// Takes a line that the process of a migration has printed. With `--json` it is passed on.
-    /// Otherwise it moves the bar, or is kept until the migration ends.
-    pub(super) fn on_worker_line(&mut self, planned: &PlannedMigration, stream: To, line: &str) {
-        let event = Event::parse_line(line);
+    /// Takes an event of the process of a migration. With `--json` it is passed on. Otherwise it
+    /// moves the bar, or its text is kept until the migration ends.
+    pub(super) fn on_worker_event(&mut self, planned: &PlannedMigration, event: Event) {
         // Drop the worker's events about its plan, begin and end: this run reports those itself.
-        if let Some(
-            Event::Plan { .. } | Event::Begin { .. } | Event::End { .. } | Event::Done { .. },
-        ) = event
+        if let Event::Plan { .. } | Event::Begin { .. } | Event::End { .. } | Event::Done(_) = event
         {
             return;
         }
-        // A line that is no event, such as the output of a crash, is wrapped in one.
-        let event = event.unwrap_or_else(|| json::line_event(Some(&planned.domu), stream, line));
         if let Some(events) = self.context.events {
             return events(&event);
         }
@@ -117,12 +107,15 @@ impl<'a> BatchProgress<'a> {
                 memory_bytes,
                 ..
             } => {
-                (worker.sent, worker.memory) = (sent_bytes, memory_bytes);
+                worker.bar.set_position(sent_bytes);
                 self.context
                     .console
                     .report_progress(&worker.domu, sent_bytes, memory_bytes);
             }
-            Event::HandedOver { .. } => worker.sent = worker.sent.max(worker.memory),
+            Event::HandedOver { .. } => {
+                let sent = worker.bar.position().max(copied_bytes(planned));
+                worker.bar.set_position(sent);
+            }
             event => worker.lines.extend(json::line_of_event(event)),
         }
         self.draw();
@@ -136,6 +129,10 @@ impl<'a> BatchProgress<'a> {
         was_killed: bool,
     ) {
         self.ended_count += 1;
+        match exit {
+            Exit::Done => self.moved_bytes += copied_bytes(planned),
+            _ => self.planned_bytes -= copied_bytes(planned),
+        }
         let domu = &planned.domu;
         // With `--json` this event is the whole report. No bar is drawn, and no line was kept.
         if let Some(events) = self.context.events {
@@ -153,7 +150,6 @@ impl<'a> BatchProgress<'a> {
         self.bars.remove(&worker.bar);
         self.print_or_keep_lines(domu, worker.lines, exit);
         if exit == Exit::Done {
-            self.moved_mib += planned.needed_mib;
             // Forget what an earlier, failed attempt has printed.
             self.failure_lines.retain(|(failed, _)| failed != domu);
         } else if matches!(exit, Exit::Failed | Exit::Undecided) {
@@ -207,36 +203,20 @@ impl<'a> BatchProgress<'a> {
         if self.bars.is_hidden() {
             return;
         }
-        for worker in &self.running {
-            worker.bar.set_length(worker.memory);
-            worker.bar.set_position(worker.sent);
-        }
         let count = msg!("{} of {}", self.ended_count, self.planned_count);
         let count = self.context.console.language().text(&count);
         self.total_bar.set_prefix(count);
-        // The bar never moves back. If more domUs are planned later, it stays where it is until the
-        // estimate has caught up.
-        let position = self.estimated_position().max(self.total_bar.position());
-        self.total_bar.set_position(position);
-    }
-
-    /// The share of all memory that has been sent, as a position of the bar for the total. Assumes
-    /// that the domUs whose migrations have not begun are as large as the others.
-    fn estimated_position(&self) -> u64 {
-        let moved_bytes = mib_to_bytes(self.moved_mib);
-        let mut sent_bytes = moved_bytes;
-        let mut begun_bytes = moved_bytes;
-        for worker in &self.running {
-            sent_bytes += worker.sent.min(worker.memory);
-            begun_bytes += worker.memory;
+        let mut sent_bytes = self.moved_bytes;
+        for Worker { bar, .. } in &self.running {
+            sent_bytes += bar.position().min(bar.length().unwrap_or(0));
         }
-        // A migration that has failed counts here too, as one of size zero.
-        let begun_count = (self.ended_count + self.running.len()).max(1) as u64;
-        let total_bytes = (begun_bytes / begun_count * self.planned_count as u64).max(1);
-        (sent_bytes.saturating_mul(TOTAL_BAR_LENGTH) / total_bytes).min(TOTAL_BAR_LENGTH)
+        let position = sent_bytes.saturating_mul(TOTAL_BAR_LENGTH) / self.planned_bytes.max(1);
+        // The bar never moves back. If more domUs are planned later, it waits for them.
+        let position = position.max(self.total_bar.position());
+        self.total_bar.set_position(position);
     }
 }
 
-fn mib_to_bytes(mib: u64) -> u64 {
-    mib << 20
+fn copied_bytes(planned: &PlannedMigration) -> u64 {
+    planned.copied_mib << 20
 }

@@ -14,6 +14,7 @@ use crate::core::report::check::Check;
 use crate::core::report::event::Event;
 use crate::core::report::exit::Exit;
 use crate::host::store::{domu_lock, history};
+use crate::migration::json;
 use crate::msg;
 use crate::system::{LockSignal, To, WorkerEvent};
 use std::collections::BTreeSet;
@@ -31,6 +32,7 @@ impl BatchRun<'_> {
             self.tried_migrations
                 .insert((planned.domu.clone(), planned.to.clone()));
         }
+        progress.expect(plan);
         let mut dispatcher = Dispatcher {
             batch: &*self,
             plan,
@@ -69,7 +71,6 @@ impl BatchRun<'_> {
             self.context
                 .warn(msg!("{}: trying {}", planned.domu, planned.to));
         }
-        progress.expect_more(plan.moves.len());
         self.run_plan(plan, progress);
     }
 
@@ -165,22 +166,26 @@ impl Dispatcher<'_, '_, '_> {
     /// Takes a line that a worker has printed, on its standard output or its standard error.
     fn on_line(&mut self, worker: usize, stream: To, line: &str) {
         let planned = &self.plan.moves[self.begun[worker]];
-        match Event::parse_line(line) {
+        // A line that is no event, such as the output of a crash, is wrapped in one.
+        let wrapped = || json::line_event(Some(&planned.domu), stream, line);
+        let event = Event::parse_line(line).unwrap_or_else(wrapped);
+        match &event {
             // The memory is copied, so the link is free for the next migration.
-            Some(Event::HandedOver { .. }) => self.queues.mark_ended(self.begun[worker]),
-            Some(Event::Crashed { domu, to }) => {
+            Event::HandedOver { .. } => self.queues.mark_ended(self.begun[worker]),
+            Event::Crashed { domu, to } => {
                 self.queues.drop_waiting_for(planned.target_index);
                 self.cancel_others(planned);
-                self.progress.result.crashes.push((to, domu));
+                let crash = (to.clone(), domu.clone());
+                self.progress.result.crashes.push(crash);
             }
-            Some(Event::Text {
+            Event::Text {
                 cancelled: true, ..
-            }) => {
+            } => {
                 self.progress.result.cancelled.insert(planned.domu.clone());
             }
             _ => {}
         }
-        self.progress.on_worker_line(planned, stream, line);
+        self.progress.on_worker_event(planned, event);
     }
 
     /// Cancels the migrations that are under way to the host on which a domU has crashed. A worker

@@ -71,7 +71,7 @@ pub(crate) fn run(
     if request.is_shutdown {
         candidates.postpone_too_slow(&mut plan, &run.tried_migrations);
     }
-    let mut progress = BatchProgress::new(context, plan.moves.len(), not_tried);
+    let mut progress = BatchProgress::new(context, not_tried);
     let migrated = if run.wait_while_others_would_reset() {
         progress.result.not_begun.extend(plan.domus());
         Ok(())
