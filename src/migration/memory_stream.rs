@@ -99,8 +99,11 @@ pub(super) fn warn_of_options_needing_our_transport(
     options: WireOptions,
     has_max_pause: bool,
 ) {
-    for name in options_needing_send_stream(options) {
-        warn_that_option_has_no_effect(context, name);
+    if options.compress == Some(Compression::Always) {
+        warn_that_option_has_no_effect(context, "compress");
+    }
+    if options.limit().is_some() {
+        warn_that_option_has_no_effect(context, "bwlimit");
     }
     if has_max_pause {
         warn_that_option_has_no_effect(context, "max-pause");
@@ -114,13 +117,6 @@ pub(super) fn warn_that_option_has_no_effect(context: Context<'_>, option: &str)
         option
     );
     context.warn_asker(text);
-}
-
-/// The names of the options that a plain stream does not fulfil.
-fn options_needing_send_stream(options: WireOptions) -> impl Iterator<Item = &'static str> {
-    let compress = (options.compress == Some(Compression::Always)).then_some("compress");
-    let bwlimit = options.limit().map(|_| "bwlimit");
-    compress.into_iter().chain(bwlimit)
 }
 
 /// Reports to `-v` and `--json` what went over the wire.

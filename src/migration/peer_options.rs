@@ -37,13 +37,14 @@ fn of_request(max_pause: Option<MaxPause>, ignore: &[Check], wire: WireOptions) 
 pub(super) fn write(
     context: Context<'_>,
     host_state: &HostState,
-    there: &DomuSnapshot,
+    here: &DomuSnapshot,
     ignored: &[Check],
 ) -> Vec<String> {
-    let (typed, domu) = (context.migrate_flags, &there.domu);
-    let toolstack_words = toolstack_options(context, host_state, domu);
-    let max_pause = typed.max_pause.or(max_pause_of_entry(host_state, domu));
-    let flags = of_request(max_pause, ignored, typed.wire);
+    let typed = context.migrate_flags;
+    let toolstack_words = toolstack_options(context, host_state, &here.domu);
+    // The `--max-pause` of the table entry holds even if its other options are ignored.
+    let in_entry = here.max_pause.as_ref().and_then(|it| it.parse().ok());
+    let flags = of_request(typed.max_pause.or(in_entry), ignored, typed.wire);
     [toolstack_words, flags.arguments()].concat()
 }
 
@@ -96,14 +97,6 @@ fn toolstack_options(context: Context<'_>, host_state: &HostState, domu: &DomuNa
         context.warn(msg!("Warning: options of the entry are ignored: {}", bad));
     }
     migrate_options::default_options(toolstack)
-}
-
-/// The `--max-pause` of the domU's table entry. It holds even if the other options are ignored.
-fn max_pause_of_entry(host_state: &HostState, domu: &DomuName) -> Option<MaxPause> {
-    let entry = host_state.table.entry(domu)?;
-    migrate_options::written_max_pause(&entry.options)?
-        .parse()
-        .ok()
 }
 
 #[cfg(test)]

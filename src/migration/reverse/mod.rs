@@ -125,7 +125,7 @@ fn fetch_live(
     ignored: &[Check],
 ) -> CommandResult {
     let (context, us, domu, there) = (session.context, &here.host, &here.domu, &found.there);
-    let words = peer_options::write(context, host_state, there, ignored);
+    let words = peer_options::write(context, host_state, here, ignored);
     if is_checked_here(context, there) {
         // The options are read as the peer will read them.
         let (options, sent) = peer_options::read(there.toolstack, &words)

@@ -13,7 +13,6 @@ use crate::core::action::{Action, ReceiveChecks};
 use crate::core::config::migrate_options::CheckedOptions;
 use crate::core::config::settings::SettingsFile;
 use crate::core::migration::{Migration, plan};
-use crate::core::pause::MaxPause;
 use crate::core::report::message::Message;
 use crate::core::report::names::HostName;
 use crate::core::report::xen::Toolstack;
@@ -59,11 +58,6 @@ pub(crate) fn run<'a>(
     progress: &mut Progress<'a>,
 ) -> Result<bool, TransferFailure> {
     let (context, to) = (session.context, &migration.to);
-    // The target's table entry may limit the pause, too. A target that has asked for the domU has
-    // sent its options with the request, so its table entry is not read.
-    let max_pause_there = there
-        .filter(|_| context.asked_by.is_none())
-        .and_then(|there| pause::max_pause_in_entry(context, there));
     let plan = plan::plan(here, there, migration);
     // Every plan ends with `SendDomu`, so neither of these two returns is reached.
     let [before @ .., last] = &plan[..] else {
@@ -79,7 +73,7 @@ pub(crate) fn run<'a>(
     }
     context.step(session::step_line(last, &here.host, to));
 
-    let transport = own_transport(session, here, there, migration, checks, max_pause_there);
+    let transport = own_transport(session, here, there, migration, checks);
     let call = migrate_call(here, to, &options.words, transport.as_deref());
 
     hotplug_tasks::spawn_demote_after_migration(context, here);
@@ -111,9 +105,13 @@ fn own_transport(
     there: Option<&DomuSnapshot>,
     migration: &Migration,
     checks: &ReceiveChecks,
-    max_pause_there: Option<MaxPause>,
 ) -> Option<String> {
     let (context, flags) = (session.context, session.context.migrate_flags);
+    // The target's table entry may limit the pause, too. A target that has asked for the domU has
+    // sent its options with the request, so its table entry is not read.
+    let max_pause_there = there
+        .filter(|_| context.asked_by.is_none())
+        .and_then(|there| pause::max_pause_in_entry(context, there));
     let settings = settings::read(context, SettingsFile::Migrate);
     let wire_options = flags.wire.or(settings.wire);
     // The first limit that is set holds. `flags` are from the command line or a peer's request.
