@@ -122,20 +122,6 @@ impl Planner {
         self.requests.push(request(source, target_options));
     }
 
-    /// Adds a domU, unless it could not migrate even if it were the only one.
-    pub(crate) fn add_if_possible_alone(
-        &mut self,
-        source: &DomuSnapshot,
-        target_options: Vec<TargetOption>,
-    ) -> Result<(), BlockedDomu> {
-        let mut alone = self.plan_for_one(source, &target_options);
-        if let Some(blocked) = alone.blocked_domus.pop() {
-            return Err(blocked);
-        }
-        self.add(source, target_options);
-        Ok(())
-    }
-
     /// Adds a domU that gets only the memory that the others leave, unless it cannot migrate then.
     pub(crate) fn add_if_it_fits(
         &mut self,

@@ -69,7 +69,9 @@ impl HostFacts<'_> {
                 }
             }
             // A domU that could not migrate even alone is left out. It has a finding of its own.
-            let _ = planner.add_if_possible_alone(here, targets);
+            if planner.plan_for_one(here, &targets).can_migrate_all() {
+                planner.add(here, targets);
+            }
         }
         planner.plan()
     }
