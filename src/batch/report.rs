@@ -1,5 +1,5 @@
-//! Prints what a `migrate` or `reverse` of several domUs has to say: the plan before it begins, the
-//! refusal if it cannot, and the summary at the end.
+//! Prints what a `migrate` or `reverse` of several domUs has to say: the plan before it begins, and
+//! the summary at the end.
 //!
 //! The plan has a *move* for each domU that will migrate. A domU that was selected but cannot
 //! migrate is *blocked*, by *objections* against each of its hosts. If `context.events` is set, a
@@ -18,10 +18,9 @@ use crate::core::batch::{BatchPlan, BlockedDomu, emptied_target_warning};
 use crate::core::report::advice::Advice;
 use crate::core::report::command::OwnCommand;
 use crate::core::report::event::{Event, PlannedMove, SkippedDomu};
-use crate::core::report::exit::{Exit, Failure};
+use crate::core::report::exit::Exit;
 use crate::core::report::message::Message;
 use crate::core::report::names::{HostName, join, unique};
-use crate::migration::checks::exit_of_refusal;
 use crate::migration::events::describe_refused;
 use crate::migration::{checks, progress, session};
 use crate::msg;
@@ -244,47 +243,11 @@ impl BatchRun<'_> {
 
     /// Prints these blocked domUs, each with its objections.
     pub(crate) fn print_not_migrated(&self, blocked: &[BlockedDomu]) {
-        let text = self.describe_objections(blocked);
+        let (us, verb) = (&self.here.host, self.request.verb());
+        let text = checks::describe_refusals(self.context, us, verb, blocked);
         if !text.is_empty() && self.context.events.is_none() {
             self.context.err(msg!("Not migrated:{}", text));
         }
-    }
-
-    /// The failure of a run that is refused, with all objections to each blocked domU. `recovered`
-    /// says that this run has already recovered interrupted migrations, and so has changed
-    /// something.
-    pub(super) fn refusal(&self, plan: &BatchPlan, recovered: bool) -> Failure {
-        let so_far = if recovered {
-            msg!("no changes after the recovery above")
-        } else {
-            msg!("no changes made")
-        };
-        let (blocked, others) = (plan.blocked_domus.len(), plan.moves.len());
-        let mut text = match (&plan.blocked_domus[..], others) {
-            ([one], 0) => msg!("Cannot migrate {} ({}):", one.domu, so_far),
-            _ => {
-                let total = domu_count(blocked + others);
-                msg!("Cannot migrate {} of {} ({}):", blocked, total, so_far)
-            }
-        };
-        text += self.describe_objections(&plan.blocked_domus);
-        if others > 0 {
-            text += msg!("\nTo migrate the others, add: --partial");
-        }
-        let mut exits = plan.blocked_domus.iter().map(exit_of_refusal);
-        // The exit codes "unreachable" and "refused" both promise that nothing was changed.
-        let exit = if recovered {
-            Exit::Failed
-        } else if exits.all(|exit| exit == Exit::Unreachable) {
-            Exit::Unreachable
-        } else {
-            Exit::Refused
-        };
-        Failure::new(exit, text)
-    }
-
-    fn describe_objections(&self, blocked: &[BlockedDomu]) -> Message {
-        checks::describe_refusals(self.context, &self.here.host, self.request.verb(), blocked)
     }
 }
 

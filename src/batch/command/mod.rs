@@ -26,7 +26,7 @@ use crate::host::context::Context;
 use crate::host::observe::inspect::HostState;
 use crate::host::remember::inspect_host;
 use crate::host::store::shutdown_mark;
-use crate::migration::{fail_if_cancelled, migrate as migrate_one};
+use crate::migration::{checks, fail_if_cancelled, migrate as migrate_one};
 
 /// How many plans a run makes at most. Each further one tries other hosts for the domUs that a host
 /// has refused.
@@ -115,7 +115,8 @@ impl BatchRun<'_> {
         if !is_refused {
             return Ok(());
         }
-        let mut failure = self.refusal(plan, recovery.was_tried);
+        let (us, verb) = (&self.here.host, self.request.verb());
+        let mut failure = checks::refusal_of_plan(self.context, us, verb, plan, recovery.was_tried);
         // A person must decide about an interrupted migration, and the exit code says so.
         if !recovery.undecided_domus.is_empty() {
             failure.exit = Exit::Undecided;

@@ -14,7 +14,7 @@
 mod refusals;
 mod warnings;
 
-pub(crate) use refusals::{describe_refusals, exit_of_refusal, refusal};
+pub(crate) use refusals::{describe_refusals, exit_of_refusal, refusal, refusal_of_plan};
 
 use crate::core::migration::precheck::{self, Objection};
 use crate::core::migration::{Migration, Transfer, plan};

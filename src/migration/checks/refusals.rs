@@ -2,7 +2,7 @@
 //! go to any of their hosts. The text ends with hints at `--ignore` and `--cold`, where those would
 //! help.
 
-use crate::core::batch::BlockedDomu;
+use crate::core::batch::{BatchPlan, BlockedDomu};
 use crate::core::migration::Migration;
 use crate::core::migration::precheck::{self, Objection};
 use crate::core::report::advice::Advice;
@@ -86,6 +86,44 @@ pub(super) fn refusal_with_hints(
         });
     }
     failure
+}
+
+/// The failure for a plan that is refused, with all objections to each blocked domU. `recovered`
+/// says that the command has recovered interrupted migrations, and so has changed something.
+pub(crate) fn refusal_of_plan(
+    context: Context<'_>,
+    us: &HostName,
+    verb: &str,
+    plan: &BatchPlan,
+    recovered: bool,
+) -> Failure {
+    let so_far = if recovered {
+        msg!("no changes after the recovery above")
+    } else {
+        msg!("no changes made")
+    };
+    let (blocked, others) = (plan.blocked_domus.len(), plan.moves.len());
+    let mut text = match (&plan.blocked_domus[..], others) {
+        ([one], 0) => msg!("Cannot migrate {} ({}):", one.domu, so_far),
+        _ => {
+            let total = msg!("{} domUs", blocked + others);
+            msg!("Cannot migrate {} of {} ({}):", blocked, total, so_far)
+        }
+    };
+    text += describe_refusals(context, us, verb, &plan.blocked_domus);
+    if others > 0 {
+        text += msg!("\nTo migrate the others, add: --partial");
+    }
+    let mut exits = plan.blocked_domus.iter().map(exit_of_refusal);
+    // The exit codes "unreachable" and "refused" both promise that nothing was changed.
+    let exit = if recovered {
+        Exit::Failed
+    } else if exits.all(|exit| exit == Exit::Unreachable) {
+        Exit::Unreachable
+    } else {
+        Exit::Refused
+    };
+    Failure::new(exit, text)
 }
 
 /// The text for the domUs that cannot migrate: each objection once, with all domUs that it

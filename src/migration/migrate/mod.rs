@@ -11,7 +11,7 @@ mod no_route;
 pub(crate) use no_route::{no_entry_failure, no_route_failure};
 
 use crate::core::batch::planner::{PlanRules, Planner};
-use crate::core::batch::{BlockedDomu, Drawbacks, PlannedMigration, emptied_target_warning};
+use crate::core::batch::{Drawbacks, PlannedMigration, emptied_target_warning};
 use crate::core::config::file_error::Fault;
 use crate::core::config::migrate_options::{BadOption, CheckedOptions};
 use crate::core::config::migrate_tab::{self, Table};
@@ -210,20 +210,13 @@ fn choose_target(
     // No host is without drawbacks. Take the best one, if there is any, and inspect it again.
     let mut plan = planner.plan_for_one(&source, &choices);
     let Some(planned) = plan.moves.pop() else {
-        return Err(refusal(session, &plan.blocked_domus[0]));
+        events::emit_refusal(context, &source.domu, &plan.blocked_domus[0].objections);
+        let (us, recovered) = (&session.us, false);
+        let refusal = checks::refusal_of_plan(context, us, "migrate", &plan, recovered);
+        return Err(refusal);
     };
     session.connect_peer(&planned.to);
     Ok((planned, send::inspect(session)?))
-}
-
-/// The failure for a domU that no host of its route accepts.
-fn refusal(session: &Session<'_>, refused: &BlockedDomu) -> Failure {
-    let (context, domu) = (session.context, &refused.domu);
-    events::emit_refusal(context, domu, &refused.objections);
-    let mut text = msg!("Cannot migrate {} ({}):", domu, msg!("no changes made"));
-    let refused_domus = std::slice::from_ref(refused);
-    text += checks::describe_refusals(context, &session.us, "migrate", refused_domus);
-    Failure::new(checks::exit_of_refusal(refused), text)
 }
 
 /// The failure for an option that cannot be used. It points at that word in the domU's entry, if
