@@ -61,14 +61,6 @@ impl MeasuredRound {
     pub(super) fn work_with(&self, processors: f64) -> f64 {
         self.capped_work + self.uncapped_seconds * processors
     }
-
-    /// How fast the guest has changed its memory during the round `before`, in bytes for each
-    /// second of work. This round carries those changes, so its size tells. The true rate may be
-    /// much higher, because a page counts once however often it was written.
-    pub(super) fn rate_during(&self, before: &MeasuredRound) -> f64 {
-        // The lower bound prevents a division by zero.
-        self.bytes as f64 / before.work().max(0.001)
-    }
 }
 
 /// A position that the target has confirmed, and when.

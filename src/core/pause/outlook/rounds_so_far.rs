@@ -105,12 +105,17 @@ impl<'a> RoundsSoFar<'a> {
         }
     }
 
-    /// The higher of the rates that the previous and the current round show. The guest is at least
-    /// so fast.
+    /// The rates that the previous and the current round show. The true one may be much higher,
+    /// because a page counts once however often it was written.
+    fn latest_rates(&self) -> [f64; 2] {
+        let previous_sample = self.sample(self.before_previous, self.previous);
+        [previous_sample, self.current_sample()].map(|sample| sample.size / sample.work)
+    }
+
+    /// The higher of the latest rates. The guest is at least so fast.
     pub(super) fn measured_rate(&self) -> f64 {
-        let by_previous = self.previous.rate_during(self.before_previous);
-        let by_current = self.current.rate_during(self.previous);
-        by_previous.max(by_current) / self.link_speed
+        let [by_previous, by_current] = self.latest_rates();
+        by_previous.max(by_current)
     }
 
     /// Whether the guest may be rewriting its whole working set in each round, and so may be much
@@ -128,8 +133,7 @@ impl<'a> RoundsSoFar<'a> {
         // Such a guest also changes nearly as much in a short round as in a long one. So its rate
         // seems to rise as the rounds get shorter. After a round with a cap that proves nothing:
         // any guest seems faster then, because it has written fewer pages twice.
-        let by_previous = self.previous.rate_during(self.before_previous);
-        let by_current = self.current.rate_during(self.previous);
+        let [by_previous, by_current] = self.latest_rates();
         by_current > SAME_WITHIN * by_previous && !self.previous.was_capped()
     }
 }
