@@ -7,7 +7,6 @@ use crate::core::drbd::{Fencing, Replica, ResourceConfig, Suspension};
 use crate::core::report::advice::Note;
 use crate::core::report::message::{Message, ToMessage};
 use crate::core::report::names::{HostName, ResourceName};
-use crate::core::report::stored_note::as_paragraphs;
 use crate::core::stored::failover_result::FailoverResult;
 use crate::core::stored::state_file::Moment;
 use crate::msg;
@@ -38,8 +37,15 @@ pub struct FenceRecord {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub result: Option<FailoverResult>,
     /// The obstacles in that result, as protocol 1 has them.
-    #[serde(rename = "complaints", with = "as_paragraphs")]
-    pub obstacles_as_text: Vec<Message>,
+    #[serde(rename = "complaints")]
+    pub obstacles_as_text: Vec<ObstacleText>,
+}
+
+/// An obstacle in English, which only a peer with 0.9.0 prints.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ObstacleText {
+    text: String,
+    command: Option<String>,
 }
 
 /// What a member says of the fence of a host that has pinged it.
@@ -86,7 +92,11 @@ impl FenceRecord {
     }
 
     pub(crate) fn note_result(&mut self, result: FailoverResult) {
-        self.obstacles_as_text = result.obstacles().iter().map(Note::to_message).collect();
+        let as_text = |note: &Note| ObstacleText {
+            text: note.to_message().english(),
+            command: None,
+        };
+        self.obstacles_as_text = result.obstacles().iter().map(as_text).collect();
         self.result = Some(result);
     }
 

@@ -35,42 +35,6 @@ pub(crate) mod as_lines {
     }
 }
 
-/// For `#[serde(with)]`: the messages in the record of a fence.
-pub(crate) mod as_paragraphs {
-    use crate::core::report::message::Message;
-    use crate::msg;
-    use serde::{Deserialize, Deserializer, Serialize, Serializer};
-
-    #[derive(Serialize, Deserialize)]
-    struct Paragraph {
-        text: String,
-        command: Option<String>,
-    }
-
-    pub(crate) fn serialize<S: Serializer>(
-        messages: &[Message],
-        serializer: S,
-    ) -> Result<S::Ok, S::Error> {
-        serializer.collect_seq(messages.iter().map(|message| Paragraph {
-            text: message.english(),
-            command: None,
-        }))
-    }
-
-    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(
-        deserializer: D,
-    ) -> Result<Vec<Message>, D::Error> {
-        let mut messages = Vec::new();
-        for Paragraph { text, command } in Vec::deserialize(deserializer)? {
-            messages.push(match command {
-                Some(command) => msg!("{}: {}", text, Message::command(command)),
-                None => Message::plain(text),
-            });
-        }
-        Ok(messages)
-    }
-}
-
 /// The parts of a message.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StoredMessage(Vec<StoredPart>);
