@@ -5,20 +5,15 @@ use crate::messages::layout;
 use clap::builder::{Resettable, StyledStr};
 use clap::{Arg, Command};
 
-/// A row of a table that is indented further than this has an empty first cell.
-const MAX_FIRST_CELL_INDENT: usize = 8;
-
 /// Returns the translation of a text, if there is one.
 pub type Translate<'a> = &'a dyn Fn(&str) -> Option<String>;
 
 /// The command line in another language. Names of verbs and options, and examples, are not
-/// translated.
+/// translated. `-h` and `--help` have the same texts, so clap's long forms are not needed.
 pub fn translated(command: Command, translate: Translate<'_>) -> Command {
     let after_help = |text: &StyledStr| translate_after_help(&text.to_string(), translate).into();
     let about = translate_text(command.get_about(), translate);
-    let long_about = translate_text(command.get_long_about(), translate);
     let after = Resettable::from(command.get_after_help().map(after_help));
-    let after_long = Resettable::from(command.get_after_long_help().map(after_help));
     // "VERB" stands for the subcommand in the usage line.
     let command = match translate("VERB") {
         Some(verb) => command.subcommand_value_name(leaked(verb)),
@@ -28,9 +23,7 @@ pub fn translated(command: Command, translate: Translate<'_>) -> Command {
         .mut_args(|arg| translate_argument(arg, translate))
         .mut_subcommands(|verb| translated(verb, translate))
         .about(about)
-        .long_about(long_about)
         .after_help(after)
-        .after_long_help(after_long)
 }
 
 fn translate_argument(arg: Arg, translate: Translate<'_>) -> Arg {
@@ -46,13 +39,12 @@ fn translate_argument(arg: Arg, translate: Translate<'_>) -> Arg {
         .map(|name| translate_value_name(name))
         .collect();
     let help = translate_text(arg.get_help(), translate);
-    let long_help = translate_text(arg.get_long_help(), translate);
     let arg = if names.is_empty() {
         arg
     } else {
         arg.value_names(names)
     };
-    arg.help(help).long_help(long_help)
+    arg.help(help)
 }
 
 /// Translates a text that clap lays out. It is looked up on one line, without its final period.
@@ -121,18 +113,11 @@ fn translate_table(rows: &[&str], translate: Translate<'_>) -> Vec<String> {
 
 /// Splits a row of a table into its cells, and translates them.
 fn translate_row(row: &str, translate: Translate<'_>) -> Vec<String> {
-    let mut cells: Vec<String> = row
-        .trim_start()
-        .split("  ")
+    row.split("  ")
         .map(str::trim)
         .filter(|cell| !cell.is_empty())
         .map(|cell| translate_cell(cell, translate))
-        .collect();
-    let indent = row.len() - row.trim_start().len();
-    if indent > MAX_FIRST_CELL_INDENT {
-        cells.insert(0, String::new());
-    }
-    cells
+        .collect()
 }
 
 /// Translates a cell. A number at the beginning of a cell, an exit code, is not translated.
