@@ -51,24 +51,19 @@ impl Fault {
     ///
     /// `text` is the whole file. A long line is shortened around the place. Characters that would
     /// move a terminal's cursor are shown as `?`, because the file may be hostile.
-    pub(crate) fn render(&self, path: &str, text: impl AsRef<[u8]>) -> Message {
-        let line = (self.line as usize)
-            .checked_sub(1)
-            .and_then(|n| text.as_ref().split(|b| *b == b'\n').nth(n));
-        self.render_with(path, line)
+    pub(crate) fn render(&self, path: &str, text: &str) -> Message {
+        self.render_in(path, &Vec::from_iter(text.lines()))
     }
 
-    /// Like [`Fault::render`], with the line of the file already found.
-    fn render_with(&self, path: &str, line: Option<&[u8]>) -> Message {
+    fn render_in(&self, path: &str, lines: &[&str]) -> Message {
         // `Message::command` keeps a line from being wrapped. Editors jump to a place only if it is
         // on one line with its message, and the mark has to stay under the text that it points to.
         let mut out = Message::command(format!("{}:", printable(path)));
         out += self.message();
+        let line = self.line.checked_sub(1).and_then(|n| lines.get(n as usize));
         let Some(line) = line.filter(|line| !line.trim_ascii().is_empty()) else {
             return out;
         };
-        let line = line.strip_suffix(b"\r").unwrap_or(line);
-        let line = String::from_utf8_lossy(line);
         // `at` is the place and `from` the first character shown, both counted from 0 in the line.
         let at = (self.column as usize)
             .saturating_sub(1)
@@ -101,16 +96,8 @@ impl fmt::Display for Fault {
 
 /// [`Fault::render`] for each fault, with one pass over the file.
 pub(crate) fn render_all(faults: &[Fault], path: &str, text: &str) -> Vec<Message> {
-    let lines: Vec<&str> = text.split('\n').collect();
-    faults
-        .iter()
-        .map(|fault| {
-            let line = (fault.line as usize)
-                .checked_sub(1)
-                .and_then(|n| lines.get(n));
-            fault.render_with(path, line.map(|line| line.as_bytes()))
-        })
-        .collect()
+    let lines = Vec::from_iter(text.lines());
+    faults.iter().map(|it| it.render_in(path, &lines)).collect()
 }
 
 /// Sorts the faults by their place in the file.

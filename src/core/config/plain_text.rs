@@ -67,20 +67,12 @@ pub(crate) fn check_has_no_nul(line: &str, number: u32) -> Result<(), Fault> {
 /// The words of a line, each with its column from 1 (in characters).
 pub fn words_with_columns(line: &str) -> Vec<(u32, &str)> {
     let mut found = Vec::new();
-    // The column and the byte offset at which the current word begins.
-    let mut word_start = None;
-    for (index, (offset, c)) in line.char_indices().enumerate() {
-        match (c.is_whitespace(), word_start) {
-            (false, None) => word_start = Some((index as u32 + 1, offset)),
-            (true, Some((column, from))) => {
-                found.push((column, &line[from..offset]));
-                word_start = None;
-            }
-            _ => {}
+    let mut column = 1;
+    for word in line.split(char::is_whitespace) {
+        if !word.is_empty() {
+            found.push((column, word));
         }
-    }
-    if let Some((column, from)) = word_start {
-        found.push((column, &line[from..]));
+        column += word.chars().count() as u32 + 1;
     }
     found
 }
