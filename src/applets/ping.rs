@@ -4,8 +4,7 @@
 //! named. If the login fails, it looks for the cause. `setup` uses some of these steps too.
 
 use crate::core::login;
-use crate::core::login::LoginObstacle;
-use crate::core::report::advice::{Advice, Note};
+use crate::core::report::advice::Advice;
 use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::{CommandResult, Exit, Failure};
 use crate::core::report::names::HostName;
@@ -72,10 +71,10 @@ fn diagnose_failure(
 ) -> Failure {
     if error.is_key_denied() {
         let facts = failed_login::facts(&RemoteHost::new(system, us, host));
-        if let Some(obstacle) = login::obstacle(&facts) {
+        if let Some(obstacle) = login::obstacle(&facts, host) {
             let failure = Failure::new(Exit::Unreachable, error.message());
             let show_line = OwnCommand::Setup(host.as_str()).as_see();
-            return failure.with_cause(note_of_obstacle(&obstacle, host, show_line));
+            return failure.with_cause(obstacle.note_with(show_line));
         }
     }
     let wrong_port = failed_login::wrong_port(system, host, &error);
@@ -84,20 +83,6 @@ fn diagnose_failure(
         Some(note) => failure.with_cause(note),
         None => failure,
     }
-}
-
-/// What keeps the key from working on `host`. `show_line` is advised if the operator needs the
-/// key's line to remove that.
-pub(super) fn note_of_obstacle(
-    obstacle: &LoginObstacle,
-    host: &HostName,
-    show_line: Advice,
-) -> Note {
-    let mut note = obstacle.note(host);
-    if obstacle.needs_authorized_keys_line() {
-        note.advice.push(show_line);
-    }
-    note
 }
 
 /// Fails if the answer to a ping of `host` has come from this host, or from one with another name.

@@ -150,8 +150,8 @@ impl PeerSetup<'_> {
         {
             let mut facts = failed_login::facts(&self.remote());
             facts.sshd_there = root.sshd_settings();
-            let cause = match login::obstacle(&facts) {
-                Some(obstacle) => self.explain(&obstacle, &line),
+            let cause = match login::obstacle(&facts, self.peer) {
+                Some(obstacle) => self.explain(obstacle, &line),
                 None => login::note_for_unexplained_denial(self.peer, facts.source_address),
             };
             return Err(Failure::new(Exit::Unreachable, error.message()).with_cause(cause));
@@ -184,8 +184,8 @@ impl PeerSetup<'_> {
         let mut cause = failed_login::wrong_port(context.system, peer, error);
         if error.is_key_denied() {
             let facts = failed_login::facts(&self.remote());
-            if let Some(obstacle) = login::obstacle(&facts) {
-                let cause = self.explain(&obstacle, line);
+            if let Some(obstacle) = login::obstacle(&facts, peer) {
+                let cause = self.explain(obstacle, line);
                 return Failure::new(Exit::Unreachable, error.message()).with_cause(cause);
             }
             cause = Some(login::note_for_unexplained_denial(
@@ -219,13 +219,13 @@ impl PeerSetup<'_> {
 
     /// The note for an obstacle. This also prints the key's line if the operator needs it to remove
     /// the obstacle.
-    fn explain(&self, obstacle: &LoginObstacle, line: &str) -> Note {
-        if obstacle.needs_authorized_keys_line() {
+    fn explain(&self, obstacle: LoginObstacle, line: &str) -> Note {
+        if obstacle.needs_key_line {
             self.context
                 .out(msg!("The key's line for {}:\n", self.peer));
             self.context.console.say(To::Machine, line);
         }
-        obstacle.note(self.peer)
+        obstacle.note
     }
 }
 

@@ -5,7 +5,6 @@ use super::cluster::steps::ClusterStep;
 use super::way_back::obstacle_of_own_sshd;
 use super::{cluster, defaults, drbd_files, harden, key, retired};
 use crate::applets::init;
-use crate::applets::ping::note_of_obstacle;
 use crate::cli::common::{BadValue, Verbosity};
 use crate::cli::xen_migrate;
 use crate::core::cluster::plan::MemberFacts;
@@ -233,8 +232,8 @@ fn cause_of_failed_login(system: &dyn System, us: &HostName, host: &HostName) ->
         return failed_login::wrong_port(system, host, &error);
     }
     let facts = failed_login::facts(&remote);
-    Some(match login::obstacle(&facts) {
-        Some(obstacle) => note_of_obstacle(&obstacle, host, OwnCommand::PrintKeyLines.as_see()),
+    Some(match login::obstacle(&facts, host) {
+        Some(obstacle) => obstacle.note_with(OwnCommand::PrintKeyLines.as_see()),
         None => login::note_for_unexplained_denial(host, facts.source_address),
     })
 }

@@ -7,7 +7,6 @@
 
 use super::steps::{SetupStep, StepReport};
 use super::{PeerSetup, program_here};
-use crate::applets::ping::note_of_obstacle;
 use crate::core::login::key_lines::key_line;
 use crate::core::login::{self, AUTHORIZED_KEYS};
 use crate::core::report::advice::{Advice, Note};
@@ -75,8 +74,8 @@ pub(super) fn obstacle_of_own_sshd(
     us: &HostName,
     show_line: Advice,
 ) -> Option<Note> {
-    let obstacle = login::obstacle_in_settings(&failed_login::sshd_here(system)?)?;
-    Some(note_of_obstacle(&obstacle, us, show_line))
+    let obstacle = login::obstacle_in_settings(&failed_login::sshd_here(system)?, us)?;
+    Some(obstacle.note_with(show_line))
 }
 
 /// Adds the host key of this host's sshd to the peer's known_hosts. Without it, ssh there would ask

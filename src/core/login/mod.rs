@@ -11,6 +11,7 @@ pub(crate) mod sshd;
 pub(crate) mod trace;
 
 use crate::core::report::advice::{Advice, Note};
+use crate::core::report::message::Message;
 use crate::core::report::names::{HostName, unique};
 use crate::msg;
 use sshd::SshdSettings;
@@ -42,100 +43,93 @@ pub(crate) struct LoginFacts {
 }
 
 /// A reason for a denied login that the usual line in authorized_keys does not remove.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum LoginObstacle {
-    RootForbidden,
-    NeedsSecondMethod,
-    /// `from=` lacks this address.
-    AddressNotListed(IpAddr),
-    /// sshd reads root's keys from this file instead.
-    OtherKeyFile(String),
-    /// This host's sshd reads root's keys from this file, and the peer's settings are not known.
-    OtherKeyFileHere(String),
+#[derive(Debug)]
+pub(crate) struct LoginObstacle {
+    pub note: Note,
+    /// The line for authorized_keys must be added or changed.
+    pub needs_key_line: bool,
 }
 
-/// Tells the reason for a denied login from the facts. `None`: they show none.
-pub(crate) fn obstacle(facts: &LoginFacts) -> Option<LoginObstacle> {
+/// Tells from the facts why `host` has denied the login. `None`: they show no reason.
+pub(crate) fn obstacle(facts: &LoginFacts, host: &HostName) -> Option<LoginObstacle> {
     match facts.verdict {
         // sshd checks `PermitRootLogin` only after it has found the key.
-        KeyVerdict::KnownButDenied => return Some(LoginObstacle::RootForbidden),
-        KeyVerdict::PartialSuccess => return Some(LoginObstacle::NeedsSecondMethod),
+        KeyVerdict::KnownButDenied => return Some(root_is_forbidden(host)),
+        KeyVerdict::PartialSuccess => {
+            let what = msg!("sshd on {} asks root for more than a key.", host);
+            return Some(in_sshd_config(what, "AuthenticationMethods publickey"));
+        }
         KeyVerdict::Accepted => return None,
         // sshd has no line for the key and this address, or was not reached.
         KeyVerdict::Unknown => {}
     }
     if facts.is_known_over_other_family {
-        return facts.source_address.map(LoginObstacle::AddressNotListed);
+        let address = facts.source_address?;
+        return Some(in_key_line(
+            msg!("{} knows the key, but not from {}.", host, address),
+            msg!("Add that address to from= in the key's line there."),
+        ));
     }
     if let Some(there) = &facts.sshd_there {
-        return obstacle_in_settings(there);
+        return obstacle_in_settings(there, host);
     }
-    let file = facts.sshd_here.as_ref()?.other_key_file.clone()?;
-    Some(LoginObstacle::OtherKeyFileHere(file))
+    let file = facts.sshd_here.as_ref()?.other_key_file.as_ref()?;
+    Some(in_key_line(
+        msg!(
+            "sshd on this host reads root's keys from {} (AuthorizedKeysFile).",
+            file
+        ),
+        msg!(
+            "Put the key's line into that file on {}, unless its sshd differs.",
+            host
+        ),
+    ))
 }
 
-/// What keeps a key in [`AUTHORIZED_KEYS`] from working with these settings.
-pub(crate) fn obstacle_in_settings(sshd: &SshdSettings) -> Option<LoginObstacle> {
+/// What keeps a key in [`AUTHORIZED_KEYS`] from working with these settings of `host`.
+pub(crate) fn obstacle_in_settings(sshd: &SshdSettings, host: &HostName) -> Option<LoginObstacle> {
     if sshd.forbids_root {
-        return Some(LoginObstacle::RootForbidden);
+        return Some(root_is_forbidden(host));
     }
-    sshd.other_key_file.clone().map(LoginObstacle::OtherKeyFile)
+    let file = sshd.other_key_file.as_ref()?;
+    Some(in_key_line(
+        msg!(
+            "sshd on {} reads root's keys from {} (AuthorizedKeysFile).",
+            host,
+            file
+        ),
+        msg!("Put the key's line into that file."),
+    ))
+}
+
+fn root_is_forbidden(host: &HostName) -> LoginObstacle {
+    let what = msg!("sshd on {} does not let root log in.", host);
+    in_sshd_config(what, "PermitRootLogin forced-commands-only")
+}
+
+fn in_sshd_config(what: Message, setting: &str) -> LoginObstacle {
+    let advice = msg!("Set {} in its sshd_config, and reload sshd.", setting);
+    LoginObstacle {
+        note: Note::new(what, [Advice::Do(advice)]),
+        needs_key_line: false,
+    }
+}
+
+fn in_key_line(what: Message, advice: Message) -> LoginObstacle {
+    LoginObstacle {
+        note: Note::new(what, [Advice::Do(advice)]),
+        needs_key_line: true,
+    }
 }
 
 impl LoginObstacle {
-    /// Whether the line for authorized_keys must be added or changed.
-    pub(crate) fn needs_authorized_keys_line(&self) -> bool {
-        !matches!(
-            self,
-            LoginObstacle::RootForbidden | LoginObstacle::NeedsSecondMethod
-        )
-    }
-
-    /// Explains the obstacle, with advice. `host` is the one that denies the login.
-    pub(crate) fn note(&self, host: &HostName) -> Note {
-        match self {
-            LoginObstacle::RootForbidden => Note::new(
-                msg!("sshd on {} does not let root log in.", host),
-                [in_sshd_config("PermitRootLogin forced-commands-only")],
-            ),
-            LoginObstacle::NeedsSecondMethod => Note::new(
-                msg!("sshd on {} asks root for more than a key.", host),
-                [in_sshd_config("AuthenticationMethods publickey")],
-            ),
-            LoginObstacle::AddressNotListed(address) => Note::new(
-                msg!(
-                    "{} knows the key, but not from {}.",
-                    host,
-                    address.to_string()
-                ),
-                [Advice::Do(msg!(
-                    "Add that address to from= in the key's line there."
-                ))],
-            ),
-            LoginObstacle::OtherKeyFile(file) => Note::new(
-                msg!(
-                    "sshd on {} reads root's keys from {} (AuthorizedKeysFile).",
-                    host,
-                    file
-                ),
-                [Advice::Do(msg!("Put the key's line into that file."))],
-            ),
-            LoginObstacle::OtherKeyFileHere(file) => Note::new(
-                msg!(
-                    "sshd on this host reads root's keys from {} (AuthorizedKeysFile).",
-                    file
-                ),
-                [Advice::Do(msg!(
-                    "Put the key's line into that file on {}, unless its sshd differs.",
-                    host
-                ))],
-            ),
+    /// The note, which also advises `show_line` if the operator needs the key's line.
+    pub(crate) fn note_with(mut self, show_line: Advice) -> Note {
+        if self.needs_key_line {
+            self.note.advice.push(show_line);
         }
+        self.note
     }
-}
-
-fn in_sshd_config(setting: &str) -> Advice {
-    Advice::Do(msg!("Set {} in its sshd_config, and reload sshd.", setting))
 }
 
 /// Where to find the reason for a denial that has no known obstacle. "The line" in the texts is
@@ -252,10 +246,10 @@ mod tests {
             sshd_here: Some(elsewhere),
             ..LoginFacts::default()
         };
-        let guess = LoginObstacle::OtherKeyFileHere("/etc/ssh/keys/root".into());
-        assert_eq!(obstacle(&facts), Some(guess));
+        let guess = obstacle(&facts, &host("b")).unwrap().note.what.english();
+        assert!(guess.contains("this host reads root's keys from /etc/ssh/keys/root "));
         facts.sshd_there = Some(SshdSettings::default());
-        assert_eq!(obstacle(&facts), None);
+        assert!(obstacle(&facts, &host("b")).is_none());
     }
 
     #[test]
