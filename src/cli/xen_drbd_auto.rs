@@ -111,15 +111,6 @@ pub struct StartOptions {
     pub jobs: NonZeroU8,
 }
 
-impl Default for StartOptions {
-    fn default() -> StartOptions {
-        StartOptions {
-            trust_quorum: false,
-            jobs: NonZeroU8::MIN,
-        }
-    }
-}
-
 #[derive(Debug, Subcommand)]
 pub enum XenDrbdAutoVerb {
     /// Start all domUs that are safe to start, wait for the others
