@@ -55,47 +55,35 @@ pub(crate) struct ConnectPermit(());
 pub(crate) struct ConnectRefusal {
     resource: ResourceName,
     loser: Message,
-    danger: Danger,
+    /// What could make DRBD overwrite the loser, in a few words.
+    danger: Message,
+    /// That is an `after-sb` option.
+    is_by_policy: bool,
     /// The resource has DRBD's option `quorum`, which can overwrite a side even without a policy.
     has_quorum_option: bool,
 }
 
-/// What could make DRBD overwrite one side of a split brain.
-#[derive(Debug, Clone, PartialEq, Eq)]
-enum Danger {
-    /// An `after-sb` option with its value, such as `after-sb-1pri discard-secondary`.
-    Policy(String),
-    /// The side has no quorum, and the other one may have it.
-    NoQuorum,
-    /// The side would connect with `--discard-my-data`.
-    Discard,
-}
-
 impl ConnectRefusal {
-    fn new(loser: &LinkEnd, winner: &LinkEnd, danger: Danger) -> ConnectRefusal {
+    fn new(loser: &LinkEnd, winner: &LinkEnd, danger: Message) -> ConnectRefusal {
         ConnectRefusal {
             resource: loser.resource.clone(),
             loser: loser.host.clone(),
             danger,
+            is_by_policy: false,
             has_quorum_option: loser.quorum.is_some() || winner.quorum.is_some(),
         }
     }
 
     pub(crate) fn is_by_policy(&self) -> bool {
-        matches!(self.danger, Danger::Policy(_))
+        self.is_by_policy
     }
 
     pub(crate) fn message(&self) -> Message {
-        let why = match &self.danger {
-            Danger::Policy(policy) => Message::plain(policy.clone()),
-            Danger::NoQuorum => msg!("it has no quorum"),
-            Danger::Discard => Message::plain("--discard-my-data"),
-        };
         msg!(
             "connecting {} could overwrite the changes of {} ({})",
             self.resource,
             self.loser,
-            why
+            self.danger
         )
     }
 }
@@ -108,7 +96,8 @@ pub(crate) fn may_connect(
     intent: ConnectIntent,
 ) -> Result<ConnectPermit, ConnectRefusal> {
     if intent == ConnectIntent::DiscardUnchanged && this_end.may_have_changes() {
-        return Err(ConnectRefusal::new(this_end, other_end, Danger::Discard));
+        let danger = Message::plain("--discard-my-data");
+        return Err(ConnectRefusal::new(this_end, other_end, danger));
     }
     // An end without a disk has nothing to lose or to impose.
     if this_end.is_diskless || other_end.is_diskless {
@@ -150,7 +139,10 @@ fn check_policies(loser: &LinkEnd, winner: &LinkEnd) -> Result<(), ConnectRefusa
             for winner_role in winner.possible_roles() {
                 if let Some(danger) = danger_of_policies(policies, loser_role, winner_role, winner)
                 {
-                    return Err(ConnectRefusal::new(loser, winner, danger));
+                    return Err(ConnectRefusal {
+                        is_by_policy: true,
+                        ..ConnectRefusal::new(loser, winner, danger)
+                    });
                 }
             }
         }
@@ -164,7 +156,7 @@ fn danger_of_policies(
     loser_role: &Role,
     winner_role: &Role,
     winner: &LinkEnd,
-) -> Option<Danger> {
+) -> Option<Message> {
     let roles = [loser_role, winner_role].into_iter();
     // The number of Primaries selects the option: `after-sb-0pri`, `-1pri` or `-2pri`.
     let option = AFTER_SB[roles.filter(|role| **role == Role::Primary).count()];
@@ -177,7 +169,7 @@ fn danger_of_policies(
         _ => false,
     };
     let is_dangerous = policies.can_discard_changes(option) && !is_loser_spared;
-    is_dangerous.then(|| Danger::Policy(format!("{option} {policy}")))
+    is_dangerous.then(|| Message::plain(format!("{option} {policy}")))
 }
 
 /// Refuses if DRBD could overwrite the changes of `loser` because it has no quorum.
@@ -196,7 +188,7 @@ fn check_quorum(loser: &LinkEnd, winner: &LinkEnd) -> Result<(), ConnectRefusal>
     // A split brain takes two: the winner must have changes, or a data generation of its own.
     let may_be_split = winner.may_have_own_generation || winner.may_have_changes();
     if is_outvoted && can_lose && may_be_split {
-        return Err(ConnectRefusal::new(loser, winner, Danger::NoQuorum));
+        return Err(ConnectRefusal::new(loser, winner, msg!("it has no quorum")));
     }
     Ok(())
 }
