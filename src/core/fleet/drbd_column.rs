@@ -4,7 +4,7 @@
 
 use super::{DiskOnHost, Domu, DomuOnHost, Location, is_resyncing};
 use crate::core::drbd::{Disk, Role};
-use crate::core::replication::write_reach::WriteReach;
+use crate::core::replication::write_reach;
 use crate::core::report::table_cell::{Color, TableCell};
 use crate::msg;
 
@@ -103,10 +103,10 @@ impl<'a> Domu<'a> {
             if let Some(disk_there) = on_host.disk(disk.name())
                 && disk_there.is_primary()
             {
-                primaries.push(WriteReach::of(on_host.host, &disk_there.links));
+                primaries.push((on_host.host, disk_there.links.clone()));
             }
         }
-        WriteReach::any_diverged(&primaries)
+        write_reach::any_diverged(&primaries)
     }
 
     /// Whether a migration has enabled dual-primary mode on a host. A setting in drbd.conf does not

@@ -8,58 +8,32 @@
 use crate::core::drbd::links::DrbdLink;
 use crate::core::report::names::HostName;
 
-/// The hosts that get the writes of one host, and those that miss them.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct WriteReach {
-    /// The writer. In this file, "this host" means that one.
-    host: HostName,
-    /// The other hosts that have a disk, and to which this host is connected.
-    reached: Vec<HostName>,
-    /// The hosts that have a disk, and to which this host is not connected.
-    missed: Vec<HostName>,
-    /// This host is not connected to a disk for which drbd.conf names no host. That could be any
-    /// disk.
-    misses_unnamed: bool,
+/// Whether two of these writers, each with its links, have data that the other lacks.
+pub(crate) fn any_diverged(writers: &[(&HostName, Vec<DrbdLink<'_>>)]) -> bool {
+    writers.iter().any(|(one, links)| {
+        let mut others = writers.iter().filter(|(other, _)| other != one);
+        others.any(|(other, its_links)| {
+            misses(links, other, its_links) && misses(its_links, one, links)
+        })
+    })
 }
 
-impl WriteReach {
-    pub(crate) fn of(host: &HostName, links: &[DrbdLink<'_>]) -> WriteReach {
-        let mut reach = WriteReach {
-            host: host.clone(),
-            reached: Vec::new(),
-            missed: Vec::new(),
-            misses_unnamed: false,
-        };
-        for link in links.iter().filter(|link| !link.is_diskless) {
-            if link.is_connected() {
-                reach.reached.extend(link.host().cloned());
-            } else {
-                reach.missed.extend(link.hosts.iter().cloned());
-                reach.misses_unnamed |= link.hosts.is_empty();
-            }
-        }
-        reach
+/// Whether the host with these `links` is cut off from a disk that gets the writes of `writer`: the
+/// disk of `writer` itself, or that of a third host. Never so if the two are connected.
+fn misses(links: &[DrbdLink<'_>], writer: &HostName, links_of_writer: &[DrbdLink<'_>]) -> bool {
+    if reaches(links, writer) {
+        return false;
     }
+    let gets_its_writes = |host: &HostName| host == writer || reaches(links_of_writer, host);
+    let mut missed = links
+        .iter()
+        .filter(|it| !it.is_diskless && !it.is_connected());
+    // A disk for which drbd.conf names no host could be any disk.
+    missed.any(|link| link.hosts.is_empty() || link.hosts.iter().any(gets_its_writes))
+}
 
-    /// Whether two of these writers each have data that the other lacks.
-    pub(crate) fn any_diverged(writers: &[WriteReach]) -> bool {
-        writers
-            .iter()
-            .any(|one| writers.iter().any(|other| one.has_diverged_from(other)))
-    }
-
-    fn has_diverged_from(&self, other: &WriteReach) -> bool {
-        // `any_diverged` also compares each writer with itself.
-        self.host != other.host && self.misses(other) && other.misses(self)
-    }
-
-    /// Whether this host is cut off from a disk that gets the writes of `writer`: the disk of
-    /// `writer` itself, or that of a third host. Never so if the two writers are connected.
-    fn misses(&self, writer: &WriteReach) -> bool {
-        if self.reached.contains(&writer.host) {
-            return false;
-        }
-        let mut written_to = writer.reached.iter().chain([&writer.host]);
-        self.misses_unnamed || written_to.any(|host| self.missed.contains(host))
-    }
+/// Whether the disk of `host` gets the writes that go over these links.
+fn reaches(links: &[DrbdLink<'_>], host: &HostName) -> bool {
+    let mut hosts = links.iter().filter_map(DrbdLink::connected_host_with_disk);
+    hosts.any(|it| it == host)
 }

@@ -6,7 +6,7 @@ use crate::core::drbd::{Replica, Role};
 use crate::core::fleet::failed_disk_problem;
 use crate::core::inventory::HostProblem;
 use crate::core::migration::split_brain::{self, ResourceProblem};
-use crate::core::replication::shared::SharedSplitBrain;
+use crate::core::replication::shared::{SharedSide, SharedSplitBrain};
 use crate::core::report::advice::Note;
 use crate::core::report::command::OwnCommand;
 use crate::core::report::names::{DomuName, HostName, ResourceName};
@@ -70,14 +70,13 @@ impl LocalStatus {
         let guests = self
             .host_state
             .guests_while_disconnected(system, |other| other == name);
-        let mut split = SharedSplitBrain::new(name);
-        split.add_host(
-            &self.host_state.host,
-            &resource.replica,
-            Some(&resource.configured),
-            guests.get(name).map(Vec::as_slice),
-        );
-        split.into_split_brain().map(ResourceProblem::from)
+        let side = SharedSide {
+            host: &self.host_state.host,
+            replica: &resource.replica,
+            file: Some(&resource.configured),
+            guests: guests.get(name).map(Vec::as_slice),
+        };
+        SharedSplitBrain::between(name, &[side]).map(ResourceProblem::from)
     }
 
     /// The problems of the stray replicas that have lost their disk.

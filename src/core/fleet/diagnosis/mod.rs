@@ -30,7 +30,7 @@ use super::order::Urgency;
 use super::{DiskOnHost, Domu, DomuOnHost, DomuProblem, Location, Problem, Trait};
 use crate::core::host_facts::lock_holder::LockHolderState;
 use crate::core::replication::connect;
-use crate::core::replication::shared::SharedSplitBrain;
+use crate::core::replication::shared::{SharedSide, SharedSplitBrain};
 use crate::core::report::advice::Advice;
 use crate::core::report::names::{DomuName, ResourceName, add_missing, unique};
 use crate::core::snapshot::DomuSnapshot;
@@ -196,18 +196,18 @@ impl<'a> Domu<'a> {
         let shared = self.disks().filter(|disk| disk.is_shared());
         let mut found = Vec::new();
         for name in unique(shared.map(DiskOnHost::name)) {
-            let mut split = SharedSplitBrain::new(name);
+            let mut sides = Vec::new();
             for on in &self.hosts {
                 if let Some(disk) = on.disk(name) {
-                    split.add_host(
-                        on.host,
-                        disk.replica,
-                        disk.configured,
-                        disk.guests_while_disconnected,
-                    );
+                    sides.push(SharedSide {
+                        host: on.host,
+                        replica: disk.replica,
+                        file: disk.configured,
+                        guests: disk.guests_while_disconnected,
+                    });
                 }
             }
-            let problem = split.into_split_brain().map(Problem::SharedSplit);
+            let problem = SharedSplitBrain::between(name, &sides).map(Problem::SharedSplit);
             found.extend(problem.map(|problem| self.problem_on(self.here(), problem)));
         }
         found

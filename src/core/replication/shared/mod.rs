@@ -6,7 +6,7 @@
 
 mod split_brain;
 
-pub(crate) use split_brain::SharedSplitBrain;
+pub(crate) use split_brain::{SharedSide, SharedSplitBrain};
 
 use crate::core::drbd::links::{DrbdLink, links};
 use crate::core::drbd::{ConfiguredPeer, Disk, Replica, ResourceConfig, Role};

@@ -5,8 +5,7 @@
 
 use crate::core::drbd::links::{DrbdLink, links};
 use crate::core::drbd::{Replica, ResourceConfig};
-use crate::core::replication::connect;
-use crate::core::replication::write_reach::WriteReach;
+use crate::core::replication::{connect, write_reach};
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, HostName, ResourceName, join};
@@ -18,131 +17,108 @@ use std::collections::BTreeMap;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SharedSplitBrain {
     pub resource: ResourceName,
-    sides: BTreeMap<HostName, SplitBrainSide>,
+    note: Note,
 }
 
-/// One host of a split brain on a shared resource.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-struct SplitBrainSide {
+/// A shared resource as one host has reported it.
+pub(crate) struct SharedSide<'a> {
+    pub host: &'a HostName,
+    pub replica: &'a Replica,
+    /// The resource in that host's drbd.conf.
+    pub file: Option<&'a ResourceConfig>,
     /// The domUs that run there on the resource. `None`: that host has not reported them.
-    guests: Option<Vec<DomuName>>,
-    /// How to connect it. A side has this advice exactly if it is StandAlone.
-    reconnect: Option<Advice>,
-    /// The hosts that get its writes. `None`: that host has not reported them.
-    write_reach: Option<WriteReach>,
+    pub guests: Option<&'a [DomuName]>,
 }
 
 impl SharedSplitBrain {
     /// The split brain of a resource as these hosts show it, if it has one.
     pub(crate) fn of(name: &ResourceName, snapshots: &[&DomuSnapshot]) -> Option<SharedSplitBrain> {
-        let mut split = SharedSplitBrain::new(name);
+        let mut sides = Vec::new();
         for snapshot in snapshots {
             // A host that does not know the resource as shared lists it among the domU's own.
             if let Some(resource) = snapshot.shared_replica(name).or(snapshot.replica(name)) {
                 let guests = snapshot.guests_while_disconnected.get(name);
-                let (replica, file) = (&resource.replica, Some(&resource.configured));
-                split.add_host(&snapshot.host, replica, file, guests.map(Vec::as_slice));
+                sides.push(SharedSide {
+                    host: &snapshot.host,
+                    replica: &resource.replica,
+                    file: Some(&resource.configured),
+                    guests: guests.map(Vec::as_slice),
+                });
             }
         }
-        split.into_split_brain()
+        SharedSplitBrain::between(name, &sides)
     }
 
-    /// Begins without sides. Call [`Self::add_host`] for each host, and then
-    /// [`Self::into_split_brain`] to learn whether there is a split brain at all.
-    pub(crate) fn new(resource: &ResourceName) -> SharedSplitBrain {
-        SharedSplitBrain {
-            resource: resource.clone(),
-            sides: BTreeMap::new(),
-        }
-    }
-
-    /// Adds the side of a host that has reported. Each host with a disk to which it is not
-    /// connected becomes a side too, of which nothing is known until it is added itself. `file` is
-    /// the resource in the host's drbd.conf.
-    pub(crate) fn add_host(
-        &mut self,
-        host: &HostName,
-        replica: &Replica,
-        file: Option<&ResourceConfig>,
-        guests: Option<&[DomuName]>,
-    ) {
-        let links = &links(replica, file);
-        let side = self.sides.entry(host.clone()).or_default();
-        side.guests = guests.map(<[DomuName]>::to_vec);
-        side.write_reach = Some(WriteReach::of(host, links));
-        if replica.is_standalone() {
-            let standalone = links.iter().filter(|link| link.is_standalone());
-            let command = connect::commands_for_links(&replica.resource, file, standalone);
-            let by_hand = Advice::If(msg!("it was only disconnected by hand"), command);
-            // If it is not safe to connect, other advice takes the place of that command.
-            side.reconnect =
-                Some(connect::guard_adjust_advice(by_hand, file, Some(replica)).on(host));
-        }
-        let disconnected = links
-            .iter()
-            .filter(|link| !link.is_connected() && !link.is_diskless);
-        for host in disconnected.filter_map(DrbdLink::host) {
-            self.sides.entry(host.clone()).or_default();
-        }
-    }
-
-    /// Returns the split brain. `None`: no side is StandAlone and their data has not diverged, so
-    /// DRBD can be expected to reconnect by itself.
-    pub(crate) fn into_split_brain(self) -> Option<SharedSplitBrain> {
-        (self.is_standalone() || self.has_diverged()).then_some(self)
-    }
-
-    fn is_standalone(&self) -> bool {
-        self.sides.values().any(|side| side.reconnect.is_some())
-    }
-
-    /// Whether two sides with guests each have data that the other lacks. DRBD finds such a split
-    /// brain only when the link is back.
-    fn has_diverged(&self) -> bool {
+    /// `None`: no side is StandAlone and their data has not diverged, so DRBD can be expected to
+    /// reconnect by itself.
+    pub(crate) fn between(name: &ResourceName, sides: &[SharedSide<'_>]) -> Option<Self> {
+        let mut guests = BTreeMap::new();
+        let mut reconnects = BTreeMap::new();
         let mut writers = Vec::new();
-        for side in self.sides.values() {
-            if side.guests.as_ref().is_some_and(|it| !it.is_empty()) {
-                writers.extend(side.write_reach.clone());
+        for side in sides {
+            let links = links(side.replica, side.file);
+            guests.insert(side.host.clone(), side.guests);
+            // A host with a disk that is not connected is a side too, even if it has not reported.
+            let disconnected = links
+                .iter()
+                .filter(|it| !it.is_connected() && !it.is_diskless);
+            for host in disconnected.filter_map(DrbdLink::host) {
+                guests.entry(host.clone()).or_insert(None);
+            }
+            if side.replica.is_standalone() {
+                reconnects.insert(side.host, side.how_to_reconnect(&links));
+            }
+            if side.guests.is_some_and(|it| !it.is_empty()) {
+                writers.push((side.host, links));
             }
         }
-        WriteReach::any_diverged(&writers)
+        let sides = Message::join(guests.into_iter().map(describe_side), "; ");
+        let what = if !reconnects.is_empty() {
+            msg!(
+                "the shared resource {} is StandAlone, probably a split brain ({})",
+                name,
+                sides
+            )
+        } else if write_reach::any_diverged(&writers) {
+            // DRBD finds such a split brain only when the link is back.
+            msg!(
+                "the shared resource {} is not connected, probably a split brain ({})",
+                name,
+                sides
+            )
+        } else {
+            return None;
+        };
+        let mut advice = vec![Advice::discard_neither_side()];
+        advice.extend(reconnects.into_values());
+        advice.dedup();
+        Some(SharedSplitBrain {
+            resource: name.clone(),
+            note: Note::new(what, advice),
+        })
     }
 
     /// What to tell the operator. This never advises to discard a side: guests that have ended
     /// since may have written there.
     pub(crate) fn note(&self) -> Note {
-        let sides = self.sides.iter().map(|(host, side)| side.describe(host));
-        let sides = Message::join(sides, "; ");
-        let what = if self.is_standalone() {
-            msg!(
-                "the shared resource {} is StandAlone, probably a split brain ({})",
-                self.resource,
-                sides
-            )
-        } else {
-            msg!(
-                "the shared resource {} is not connected, probably a split brain ({})",
-                self.resource,
-                sides
-            )
-        };
-        let mut advice = vec![Advice::discard_neither_side()];
-        advice.extend(
-            self.sides
-                .values()
-                .filter_map(|side| side.reconnect.clone()),
-        );
-        advice.dedup();
-        Note::new(what, advice)
+        self.note.clone()
     }
 }
 
-impl SplitBrainSide {
-    fn describe(&self, host: &HostName) -> Message {
-        match self.guests.as_deref() {
-            None => msg!("{}: not known", host),
-            Some([]) => msg!("{} runs no domU on it", host),
-            Some(guests) => msg!("{} runs {}", host, join(guests, ", ")),
-        }
+impl SharedSide<'_> {
+    fn how_to_reconnect(&self, links: &[DrbdLink<'_>]) -> Advice {
+        let standalone = links.iter().filter(|link| link.is_standalone());
+        let command = connect::commands_for_links(&self.replica.resource, self.file, standalone);
+        let by_hand = Advice::If(msg!("it was only disconnected by hand"), command);
+        // If it is not safe to connect, other advice takes the place of that command.
+        connect::guard_adjust_advice(by_hand, self.file, Some(self.replica)).on(self.host)
+    }
+}
+
+fn describe_side((host, guests): (HostName, Option<&[DomuName]>)) -> Message {
+    match guests {
+        None => msg!("{}: not known", host),
+        Some([]) => msg!("{} runs no domU on it", host),
+        Some(guests) => msg!("{} runs {}", host, join(guests, ", ")),
     }
 }
