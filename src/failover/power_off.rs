@@ -6,7 +6,7 @@
 use super::{driver, report, tell_cluster};
 use crate::core::cluster::attributes::NodeAttributes;
 use crate::core::fleet::{Consent, Fleet};
-use crate::core::power::{LevelReading, Power, TrustedLevels, has_power};
+use crate::core::power::{LevelReading, Power, has_power};
 use crate::core::report::advice::Advice;
 use crate::core::report::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::report::names::{DomuName, HostName, join};
@@ -53,17 +53,16 @@ pub(super) fn run(
         let readings = guard.read(&ways);
         run.print_risks_of_switching(host, &readings);
         // For a host that was off already, the operator vouches.
-        let trusted = if has_power(&readings) == Some(false) {
+        let is_vouched_for = has_power(&readings) == Some(false);
+        if is_vouched_for {
             run.check_operator_vouches(host)?;
             silence_limit = SILENCE_LIMIT_IF_OFF_ALREADY;
-            TrustedLevels::all(&ways)
         } else {
             run.check_domus_could_start(host)?;
             guard.check_no_switch_is_swapped(host).map_err(by_hand)?;
             default_reason = "switched off with --power-off";
-            TrustedLevels::seen_on(&readings)
-        };
-        victims.push((host, ways, trusted));
+        }
+        victims.push((host, ways, is_vouched_for));
     }
     // The one question covers the failover that follows.
     let mut confirmed = job.clone();
@@ -88,8 +87,8 @@ pub(super) fn run(
     // The cluster finds the switch off too, and may be quicker to start the domUs.
     tell_cluster::keep_excepted_off(context.system, job, &fleet)?;
 
-    for (position, (host, ways, trusted)) in victims.into_iter().enumerate() {
-        let outcome = power::switch_off(context, &ways, trusted, &mut guard);
+    for (position, (host, ways, is_vouched_for)) in victims.into_iter().enumerate() {
+        let outcome = power::switch_off(context, &ways, is_vouched_for, &mut guard);
         let outcome = outcome.map_err(|failure| match position {
             0 => failure,
             _ => power::after_switching(failure, dead),

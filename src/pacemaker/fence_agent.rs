@@ -6,7 +6,7 @@
 use crate::core::cluster::failed_fence::FailedFence;
 use crate::core::cluster::lead;
 use crate::core::cluster::switch_check::LevelCheck;
-use crate::core::power::{FencingLevel, LevelReading, TrustedLevels, has_power};
+use crate::core::power::{FencingLevel, LevelReading, has_power};
 use crate::core::report::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::report::message::Message;
 use crate::core::report::names::HostName;
@@ -167,8 +167,8 @@ fn switch_off(context: Context<'_>, host: &HostName) -> CommandResult<()> {
     )?;
 
     let answering: Vec<&FencingLevel> = readings.iter().map(|reading| reading.way).collect();
-    let trusted = TrustedLevels::seen_on(&readings);
-    match power::switch_off(context, &answering, trusted, &mut guard)? {
+    let has_other_proof = false;
+    match power::switch_off(context, &answering, has_other_proof, &mut guard)? {
         SwitchResult::Off => Ok(()),
         SwitchResult::Unconfirmed(more) => {
             reasons.extend(more);

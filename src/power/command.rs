@@ -6,7 +6,7 @@ use super::SwitchResult;
 use super::guard::{self, Guard};
 use crate::cli::power::{PowerArgs, PowerOrder};
 use crate::core::power::agent::Order;
-use crate::core::power::{FencingLevel, LevelReading, Power, PowerTable, TrustedLevels, has_power};
+use crate::core::power::{FencingLevel, LevelReading, Power, PowerTable, has_power};
 use crate::core::report::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::report::names::HostName;
 use crate::host::context::Context;
@@ -105,8 +105,8 @@ fn switch_off(
         ))?;
     }
     // The host has just answered, and is asked again afterwards.
-    if super::switch_off(context, ways, TrustedLevels::all(ways), &mut guard)? != SwitchResult::Off
-    {
+    let has_other_proof = true;
+    if super::switch_off(context, ways, has_other_proof, &mut guard)? != SwitchResult::Off {
         return Err(failed(msg!("No switch confirms that {} is off.", host)));
     }
     let after = guard::ask_about_emptied(context, host)

@@ -10,7 +10,7 @@ pub(crate) mod guard;
 use crate::core::fleet::{Fleet, NoAnswer};
 use crate::core::power::agent::{self, Order};
 use crate::core::power::{
-    FencingLevel, LevelReading, POWER_TAB, Power, PowerTable, Switch, TrustedLevels,
+    FencingLevel, LevelReading, POWER_TAB, Power, PowerTable, Switch, has_gone_off, has_power,
 };
 use crate::core::report::advice::Advice;
 use crate::core::report::command::OwnCommand;
@@ -80,15 +80,16 @@ pub(crate) fn read<'a>(system: &dyn System, ways: &[&'a FencingLevel]) -> Vec<Le
 }
 
 /// Tries the ways of one host in order, until its switches say that it is off. Prints why a way
-/// has failed.
+/// has failed. A way must have been seen on, unless `has_other_proof` that the host is off.
 pub(crate) fn switch_off<'a>(
     context: Context<'_>,
     ways: &[&'a FencingLevel],
-    mut trusted: TrustedLevels<'a>,
-    guard: &mut Guard<'_>,
+    has_other_proof: bool,
+    guard: &mut Guard<'a>,
 ) -> CommandResult<SwitchResult> {
     let system = context.system;
     let mut reasons = Vec::new();
+    let mut earlier = guard.read(ways);
     for (position, way) in ways.iter().enumerate() {
         match guard.allow_order(&way.host) {
             Err(failure) if position > 0 => return Err(after_switching(failure, &way.host)),
@@ -102,8 +103,8 @@ pub(crate) fn switch_off<'a>(
         let complaints = give_order(system, way, Order::Off);
         // An agent can fail and have switched all the same.
         let readings = read(system, ways);
-        trusted.add_seen_on(&readings);
-        if trusted.prove_off(&readings) {
+        let is_credible = has_other_proof || has_gone_off(&earlier, &readings);
+        if is_credible && has_power(&readings) == Some(false) {
             context.out(msg!("{} is off.", way.host));
             system.log(&format!("{} is off", way.host));
             return Ok(SwitchResult::Off);
@@ -119,6 +120,7 @@ pub(crate) fn switch_off<'a>(
             context.err(reason.clone());
             reasons.push(reason);
         }
+        earlier.extend(readings);
     }
     Ok(SwitchResult::Unconfirmed(reasons))
 }

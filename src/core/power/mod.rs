@@ -85,10 +85,6 @@ pub(crate) struct LevelReading<'a> {
     pub answers: Vec<Power>,
 }
 
-/// The ways whose "off" is believed. An unused outlet is off too, so a way must have been seen on,
-/// unless something else will show that the host is off.
-pub(crate) struct TrustedLevels<'a>(Vec<&'a FencingLevel>);
-
 impl PowerTable {
     pub(crate) fn ways_of(&self, host: &HostName) -> Vec<&FencingLevel> {
         let ways = self.ways.iter();
@@ -248,31 +244,11 @@ impl LevelReading<'_> {
     }
 }
 
-impl<'a> TrustedLevels<'a> {
-    pub(crate) fn all(ways: &[&'a FencingLevel]) -> TrustedLevels<'a> {
-        TrustedLevels(ways.to_vec())
-    }
-
-    pub(crate) fn seen_on(readings: &[LevelReading<'a>]) -> TrustedLevels<'a> {
-        let mut trusted = TrustedLevels(Vec::new());
-        trusted.add_seen_on(readings);
-        trusted
-    }
-
-    pub(crate) fn add_seen_on(&mut self, readings: &[LevelReading<'a>]) {
-        for reading in readings {
-            if reading.answers.contains(&Power::On) {
-                self.0.push(reading.way);
-            }
-        }
-    }
-
-    /// Whether these readings of all ways prove that their host is off.
-    pub(crate) fn prove_off(&self, readings: &[LevelReading<'_>]) -> bool {
-        let is_trusted = |way: &FencingLevel| self.0.iter().any(|trusted| ptr::eq(*trusted, way));
-        has_power(readings) == Some(false)
-            && readings.iter().any(|it| it.is_off() && is_trusted(it.way))
-    }
+/// Whether one of the ways that are off `now` was on in an `earlier` reading. An unused outlet is off
+/// too, so only that shows that a switch has cut something.
+pub(crate) fn has_gone_off(earlier: &[LevelReading<'_>], now: &[LevelReading<'_>]) -> bool {
+    let mut seen_on = earlier.iter().filter(|it| it.answers.contains(&Power::On));
+    seen_on.any(|on| now.iter().any(|it| ptr::eq(it.way, on.way) && it.is_off()))
 }
 
 /// Whether a host has power, by all its ways. `None`: no switch tells.
