@@ -33,10 +33,9 @@ use crate::core::stored::rename::HostRename;
 use crate::host::context::Context;
 use crate::host::store::state_file;
 use crate::msg;
-use crate::peer::addresses::{self, SourceAddressError};
 use crate::peer::root_login::RootLogin;
 use crate::peer::root_program::program_here;
-use crate::peer::{PeerError, PeerFault, RemoteHost, failed_login, ssh};
+use crate::peer::{PeerError, PeerFault, RemoteHost, addresses, failed_login, ssh};
 use crate::system::To;
 
 /// `setup` for one peer.
@@ -165,7 +164,10 @@ impl PeerSetup<'_> {
     fn line(&self, rights: KeyRights) -> CommandResult<String> {
         let from = match &self.args.from {
             Some(addresses) => addresses.clone(),
-            None => our_addresses(self.context, self.peer)?,
+            None => join(
+                addresses::source_addresses(self.context.system, self.peer)?,
+                ",",
+            ),
         };
         let program = self.program_on_peer();
         Ok(key_line(
@@ -226,23 +228,6 @@ impl PeerSetup<'_> {
             self.context.console.say(To::Machine, line);
         }
         obstacle.note
-    }
-}
-
-/// The addresses from which this host connects to the peer, separated by commas for `from=`.
-fn our_addresses(context: Context<'_>, peer: &HostName) -> CommandResult<String> {
-    match addresses::source_addresses(context.system, peer) {
-        Ok(sources) => Ok(join(sources, ",")),
-        Err(SourceAddressError::UnresolvedName(name)) => {
-            let failure = Failure::new(Exit::Unreachable, msg!("{} has no address", name));
-            Err(failure.with_advice(ssh::no_such_host_advice(peer)))
-        }
-        Err(SourceAddressError::Other(why)) => Err(failed(msg!(
-            "unknown from which address this host connects to {}: {}\n  Name it: {} --from ADDRESS",
-            peer,
-            why,
-            OwnCommand::Setup(peer.as_str())
-        ))),
     }
 }
 
