@@ -11,7 +11,7 @@ use crate::host::context::Context;
 use crate::host::peers::roles;
 use crate::host::stale_generations::own_notes;
 use crate::hotplug::caller::XlProcess;
-use crate::hotplug::reservation::{self, Reservation, ReservedFor};
+use crate::hotplug::reservation::{self, ReservedFor};
 use crate::hotplug::resource::LockedResource;
 use crate::xen;
 use crate::xen::store::{self, Backend};
@@ -45,8 +45,7 @@ pub(super) fn remove(context: Context<'_>, path: &str) -> Result<(), Message> {
         }
     }
     if let Some(purpose) = reason_to_reserve(&resource, backend, minor) {
-        let reserved = Reservation::new(system, purpose, minor, backend.mode);
-        return reservation::make(context, &resource, reserved);
+        return reservation::make(context, &resource, purpose, minor, backend.mode);
     }
     if resource.is_kept_for_restart() {
         return Ok(());

@@ -50,22 +50,6 @@ pub(super) struct Reservation {
 }
 
 impl Reservation {
-    /// A reservation for the toolstack that has called this process.
-    pub(super) fn new(
-        system: &dyn System,
-        purpose: ReservedFor,
-        minor: u32,
-        mode: DiskAccessMode,
-    ) -> Reservation {
-        Reservation {
-            purpose,
-            minor,
-            mode,
-            xl: XlProcess::parent(system),
-            since: Moment::from(system.now()),
-        }
-    }
-
     /// Whether the disk may still be attached, so that the resource has to stay Primary.
     pub(crate) fn is_valid(&self, system: &dyn System) -> bool {
         match self.xl {
@@ -111,16 +95,25 @@ pub(super) fn is_for_reboot(resource: &LockedResource<'_>, minor: u32) -> bool {
         .any(|r| r.is_for(xl, minor) && r.purpose == ReservedFor::Reboot && r.is_valid(system))
 }
 
-/// Saves a reservation, and starts the process in the background that demotes the resource if the
-/// disk is not attached after all.
+/// Saves a reservation for the toolstack that has called this process, and starts the process in the
+/// background that demotes the resource if the disk is not attached after all.
 pub(super) fn make(
     context: Context<'_>,
     resource: &LockedResource<'_>,
-    new: Reservation,
+    purpose: ReservedFor,
+    minor: u32,
+    mode: DiskAccessMode,
 ) -> Result<(), Message> {
+    let xl = XlProcess::parent(context.system);
     let mut reservations = read(context.system, resource.name());
-    reservations.retain(|old| !old.is_for(new.xl, new.minor));
-    reservations.push(new);
+    reservations.retain(|old| !old.is_for(xl, minor));
+    reservations.push(Reservation {
+        purpose,
+        minor,
+        mode,
+        xl,
+        since: Moment::from(context.system.now()),
+    });
     write(resource, &reservations)?;
     let task = ["release".to_string(), resource.name().to_string()];
     Ok(hotplug_tasks::spawn(context, task)?)

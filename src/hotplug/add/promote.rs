@@ -9,7 +9,7 @@ use crate::core::start::claim::Proof;
 use crate::core::start::hotplug::{AttachDecision, has_primary_peer, no_primary_peer_message};
 use crate::host::act::actions;
 use crate::host::observe::login_sessions;
-use crate::hotplug::reservation::{self, Reservation, ReservedFor};
+use crate::hotplug::reservation::{self, ReservedFor};
 use crate::msg;
 use crate::start::promotion::{check_promoted, promote, set_fencing};
 use crate::system::To;
@@ -80,8 +80,8 @@ impl NewDisk<'_> {
     /// resource and restores its options.
     fn claim_and_attach(&mut self, proof: Proof) -> Result<(), Message> {
         let system = self.system;
-        let reserved = Reservation::new(system, ReservedFor::Claim, self.minor, self.backend.mode);
-        reservation::make(self.context, &self.resource, reserved)?;
+        let (purpose, mode) = (ReservedFor::Claim, self.backend.mode);
+        reservation::make(self.context, &self.resource, purpose, self.minor, mode)?;
         let promoted = self.promote_under_fencing(proof);
         let attached = promoted.and_then(|()| self.hand_to_xen());
         // Wherever this returns early, the reservation stays, so that the background process cleans up.
