@@ -6,7 +6,6 @@
 use super::declare::save_declaration;
 use super::job::{Job, Work};
 use super::one::{self, End, Start};
-use super::report::question_of_death;
 use super::{FailoverRun, cluster_checks, note_end_of_cleanup, survey, warn_of_maintenance};
 use crate::core::failover::Declaration;
 use crate::core::fleet::{DiskOnHost, Domu, Fleet, Orphans};
@@ -158,8 +157,10 @@ fn declare_absent_hosts(context: Context<'_>, job: &Job, domu: &DomuName) -> Com
             context.err(warning);
         }
         if !job.is_confirmed && !job.is_dry_run {
-            let is_on_old_data = false;
-            context.confirm(&question_of_death(hosts, is_on_old_data))?;
+            context.confirm(&msg!(
+                "Is {} dead, and shall domUs start without it? [y/N]",
+                dead
+            ))?;
             // The operator may have taken long to answer, and the host may be back by now.
             if !survey::may_still_be_dead(context, hosts) {
                 continue;

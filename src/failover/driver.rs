@@ -9,7 +9,6 @@
 //! This host keeps nothing about the failover, so the command can be repeated on any host.
 
 use super::job::{FencedBy, Job};
-use super::report::{question, question_of_death};
 use super::silence::responded_message;
 use super::survey;
 use crate::core::failover::{Plan, may_be_orphan};
@@ -100,16 +99,26 @@ impl FailoverRun<'_> {
     fn confirm(&self, plan: &Plan<'_>) -> CommandResult<Job> {
         let job = self.job;
         let dead = join(&job.dead, ", ");
-        if self.offered_shares(&plan.room).is_empty() && plan.to_tell.is_empty() {
+        let starts_nothing = self.offered_shares(&plan.room).is_empty();
+        let mut why = msg!("How do you know that {} is off? (logged)", dead);
+        let question = if starts_nothing && plan.to_tell.is_empty() {
             return Ok(job.clone());
-        }
-        let is_on_old_data = !plan.needing_consent().is_empty();
-        let (why, question) = if job.fenced_by == FencedBy::Nobody {
-            let why = msg!("What has happened to {}? (logged)", dead);
-            (why, question(msg!("Start them there"), is_on_old_data))
+        } else if job.fenced_by == FencedBy::Nobody {
+            why = msg!("What has happened to {}? (logged)", dead);
+            if plan.needing_consent().is_empty() {
+                msg!("Start them there? [y/N]")
+            } else {
+                msg!("Start them there, even on old data? [y/N]")
+            }
+        } else if starts_nothing {
+            msg!("Is {} dead, and shall domUs start without it? [y/N]", dead)
+        } else if plan.on_old_data.is_empty() {
+            msg!("Is {} dead, and shall they be started? [y/N]", dead)
         } else {
-            let why = msg!("How do you know that {} is off? (logged)", dead);
-            (why, question_of_death(&job.dead, is_on_old_data))
+            msg!(
+                "Is {} dead, and shall they be started, even on old data? [y/N]",
+                dead
+            )
         };
         let mut job = job.with_reason(self.context, &why)?;
         if !job.is_dry_run && !job.is_confirmed {

@@ -3,7 +3,7 @@
 //!
 //! The failover that follows is the usual one. It still probes the hosts before each start.
 
-use super::{driver, report, tell_cluster};
+use super::{driver, tell_cluster};
 use crate::core::cluster::attributes::NodeAttributes;
 use crate::core::fleet::{Consent, Fleet};
 use crate::core::power::{LevelReading, Power, has_power};
@@ -126,9 +126,14 @@ impl FailoverRun<'_> {
         }
         self.warn_of_old_data(&on_old_data);
         let hosts = join(&job.dead, ", ");
-        let what = msg!("Switch {} off, and start its domUs elsewhere", hosts);
-        let question = report::question(what, !on_old_data.is_empty());
-        self.context.confirm(&question)?;
+        self.context.confirm(&if on_old_data.is_empty() {
+            msg!("Switch {} off, and start its domUs elsewhere? [y/N]", hosts)
+        } else {
+            msg!(
+                "Switch {} off, and start its domUs elsewhere, even on old data? [y/N]",
+                hosts
+            )
+        })?;
         Ok(on_old_data)
     }
 

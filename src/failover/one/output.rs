@@ -8,7 +8,6 @@ use crate::core::start::DiskDoubt;
 use crate::core::stored::state_file::{MigrationState, StateEntry};
 use crate::failover::facts::CheckedFailover;
 use crate::failover::job::Job;
-use crate::failover::report;
 use crate::host::context::Context;
 use crate::host::store::config_copies;
 use crate::msg;
@@ -16,18 +15,19 @@ use crate::system::To;
 
 /// The one question of the failover of a domU.
 pub(super) fn question(checked: &CheckedFailover<'_>) -> Message {
-    let is_on_old_data = !checked.plan.needs_consent_for.is_empty();
-    let domu = &checked.snapshot.domu;
-    let what = match checked.hosts_relied_on() {
-        [] => msg!("Start {} here", domu),
-        [host] if !is_on_old_data => msg!("Is {} switched off", host),
-        dead => msg!(
-            "Is {} dead, and shall {} start here",
-            join(dead, ", "),
+    let (domu, plan) = (&checked.snapshot.domu, &checked.plan);
+    let dead = join(checked.hosts_relied_on(), ", ");
+    match (!dead.is_empty(), plan.needs_consent_for.is_empty()) {
+        (true, true) if plan.dead_hosts.len() == 1 => msg!("Is {} switched off? [y/N]", dead),
+        (true, true) => msg!("Are all of these switched off: {}? [y/N]", dead),
+        (true, false) => msg!(
+            "Is {} dead, and shall {} be started on old or doubtful data? [y/N]",
+            dead,
             domu
         ),
-    };
-    report::question(what, is_on_old_data)
+        (false, true) => msg!("Go ahead? [y/N]"),
+        (false, false) => msg!("Shall {} be started on old or doubtful data? [y/N]", domu),
+    }
 }
 
 /// Prints what the operator should know before the domU is started.

@@ -42,21 +42,6 @@ fn print_note(context: Context<'_>, to: To, note: &Note) {
     }
 }
 
-/// The one question of any failover. A yes to it is also the consent to old data, if it says so.
-pub(super) fn question(what: Message, is_on_old_data: bool) -> Message {
-    if is_on_old_data {
-        msg!("{}, even on old data? [y/N]", what)
-    } else {
-        msg!("{}? [y/N]", what)
-    }
-}
-
-pub(super) fn question_of_death(dead: &[HostName], is_on_old_data: bool) -> Message {
-    let dead = join(dead, ", ");
-    let what = msg!("Is {} dead, and shall domUs start without it", dead);
-    question(what, is_on_old_data)
-}
-
 impl FailoverRun<'_> {
     /// For a domU that stays down on purpose.
     pub(super) fn report_left_off(&mut self, domu: &DomuName, why: Note) {
