@@ -234,20 +234,33 @@ fn headline(job: &DiskJob, survey: &Survey) -> Message {
 
 fn print_volumes(context: Context<'_>, planned: &PlannedJob, survey: &Survey) {
     for (host, step) in &planned.volume_tasks {
-        print_volume_step(context, host, step);
+        print_volume_step(context, host, step, survey);
     }
     for remark in remarks(&planned.job, survey) {
         context.out(msg!("  {}", remark));
     }
 }
 
-pub(super) fn print_volume_step(context: Context<'_>, host: &HostName, step: &DiskStep) {
+pub(super) fn print_volume_step(
+    context: Context<'_>,
+    host: &HostName,
+    step: &DiskStep,
+    survey: &Survey,
+) {
     context.out(match step {
         DiskStep::CreateVolume(name, size) => {
             msg!("  {}: create the volume {} with {}", host, name, size)
         }
         DiskStep::ExtendVolume(name, size) => {
-            msg!("  {}: extend the volume {} to {}", host, name, size)
+            let volume = survey.find(host).and_then(|it| it.volume(name));
+            let more = Size(size.0.saturating_sub(volume.map_or(0, |it| it.size.0)));
+            msg!(
+                "  {}: extend the volume {} by {} to {}",
+                host,
+                name,
+                more,
+                size
+            )
         }
         DiskStep::LeaveBehind(name) => msg!("  {}: keep the old {} under another name", host, name),
         DiskStep::DeleteVolume(name) => msg!("  {}: delete the volume {}", host, name),

@@ -157,7 +157,7 @@ pub(super) fn print_steps(hosts: &DiskHosts<'_>, removal: &Removal) {
     }
     for (host, steps) in &removal.steps {
         for step in steps {
-            output::print_volume_step(context, host, step);
+            output::print_volume_step(context, host, step, &hosts.survey);
         }
     }
 }
