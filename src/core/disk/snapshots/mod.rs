@@ -80,13 +80,13 @@ impl<'a> FoundSnapshot<'a> {
         self.saved.is_complete && !self.is_deleted
     }
 
-    /// Whether a host that does not answer may have a copy.
+    /// Whether a host that does not answer may have a copy. The origins are counted, because hosts
+    /// that were installed from one image have the same uuids.
     pub(crate) fn may_have_unseen_copy(&self, survey: &Survey) -> bool {
-        let is_seen = |origin: &String| {
-            let mut volumes = survey.hosts.iter().flat_map(|host| &host.volumes);
-            volumes.any(|it| it.uuid.as_ref() == Some(origin))
-        };
-        !self.saved.origins.iter().all(is_seen)
+        let origins = &self.saved.origins;
+        let volumes = survey.hosts.iter().flat_map(|host| &host.volumes);
+        let uuids = volumes.filter_map(|it| it.uuid.as_ref());
+        uuids.filter(|uuid| origins.contains(uuid)).count() < origins.len()
     }
 
     pub(crate) fn copies_of(&self, disk: &SnapshotDisk) -> impl Iterator<Item = &SnapshotCopy<'a>> {

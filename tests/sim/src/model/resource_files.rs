@@ -8,6 +8,7 @@ use crate::model::lvm::{EXTENT_BYTES, Group, LogicalVolume};
 use crate::model::{Conf, Files, Fleet, PeerLink, Replica, Resource, VolumeConf};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use xen_drbd::core::drbd::{Connection, DrbdVersion, Fencing};
 
 const FOLDER: &str = "/etc/drbd.d";
@@ -145,6 +146,8 @@ impl Fleet {
                         metadata_end: Some(DISK_BYTES + EXTENT_BYTES),
                         noted_end: DISK_BYTES + EXTENT_BYTES,
                         has_held_data: true,
+                        uuid: BuildHasherDefault::<DefaultHasher>::new()
+                            .hash_one((name, &volume.disk)),
                         ..LogicalVolume::default()
                     });
                 }

@@ -90,7 +90,16 @@ impl Fleet {
             }
         })?;
         if text.is_empty() {
-            for (guest, beat) in self.beats_at(host, device).unwrap_or_default() {
+            let mut beats = self.beats_at(host, device).unwrap_or_default();
+            // A guest that has got its name since the snapshot has no heartbeat in it.
+            if let Some((resource, _)) = self.volume_at(host, device) {
+                for (name, guest) in &self.guests {
+                    if guest.resources.first() == Some(&resource) {
+                        beats.entry(name.clone()).or_default();
+                    }
+                }
+            }
+            for (guest, beat) in beats {
                 let acknowledged = self.acknowledged.entry(guest).or_default();
                 *acknowledged = beat.min(*acknowledged);
             }
