@@ -113,18 +113,21 @@ pub(super) fn install(
             let (exit, what) = match code {
                 Some(SSH_ERROR) | None => (
                     Exit::Unreachable,
-                    format!("root's own ssh to {peer} did not work"),
+                    msg!("root's own ssh to {} did not work", peer),
                 ),
                 Some(_) => (
                     Exit::Failed,
-                    format!(
-                        "on {peer} the line could not be written to /root/.ssh/authorized_keys"
+                    msg!(
+                        "on {} the line could not be written to /root/.ssh/authorized_keys",
+                        peer
                     ),
                 ),
             };
-            let text = format!(
-                "{what} ({}, see above)\n  Add the line by hand: {again}",
-                output.status
+            let text = msg!(
+                "{} ({}, see above)\n  Add the line by hand: {}",
+                what,
+                output.status.to_string(),
+                again
             );
             return Err(Failure::new(exit, text));
         }
