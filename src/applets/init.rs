@@ -55,8 +55,8 @@ fn restore_and_propose(context: Context<'_>, args: &InitArgs) -> CommandResult {
         return Err(failed(Message::plain(why)));
     }
     let mut domus = candidate_domus(context, &host_state);
-    let (all_domus, asker) = (InventoryScope::default(), None);
-    let here = own_inventory::from_host_state(context, host_state.clone(), &all_domus, asker)?;
+    let all_domus = InventoryScope::default();
+    let here = own_inventory::from_host_state(context, host_state.clone(), &all_domus)?;
     // Ask the other hosts about all domUs too.
     let request = FleetRequest::about(&here, &[], WithoutKey::AskNobody);
     let mut fleet = fleet::ask(system, here, &request, &[]);

@@ -9,7 +9,6 @@ use super::one::{self, End, Start};
 use super::{FailoverRun, cluster_checks, note_end_of_cleanup, survey, warn_of_maintenance};
 use crate::core::failover::Declaration;
 use crate::core::fleet::{DiskOnHost, Domu, Fleet, Orphans};
-use crate::core::inventory::InventoryScope;
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::{CommandResult, Exit};
@@ -140,8 +139,7 @@ fn name_domus_still_down(
 /// For a domU that runs here already. The hosts that its next start would wait for are declared dead,
 /// for all running domUs. The operator is asked about each host.
 fn declare_absent_hosts(context: Context<'_>, job: &Job, domu: &DomuName) -> CommandResult {
-    let look_here = || own_inventory::inspect(context, &InventoryScope::default(), None);
-    let before = Fleet::local(look_here()?);
+    let before = Fleet::local(own_inventory::inspect(context)?);
     let mut result = FailoverResult::default();
     for dead in before.domu(domu).here().absent_hosts_not_declared_dead() {
         let hosts = slice::from_ref(&dead);
@@ -171,7 +169,7 @@ fn declare_absent_hosts(context: Context<'_>, job: &Job, domu: &DomuName) -> Com
         let declaration = declaration_for(&fleet, hosts, &domus);
         FailoverRun::new(context, job, &fleet, &mut result).declare_and_repair(&declaration);
     }
-    let now = Fleet::local(look_here()?);
+    let now = Fleet::local(own_inventory::inspect(context)?);
     let mut run = FailoverRun::new(context, job, &now, &mut result);
     for found in now.domu(domu).problems() {
         if found.problem.is_frozen_domu() && run.result.is_complete() && !job.is_dry_run {

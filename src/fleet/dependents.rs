@@ -25,7 +25,7 @@ pub(crate) fn dependents(
         return Ok(Vec::new());
     }
     let all_domus = &InventoryScope::default();
-    let here = own_inventory::from_host_state(context, host_state.clone(), all_domus, None)?;
+    let here = own_inventory::from_host_state(context, host_state.clone(), all_domus)?;
     let request = FleetRequest::about(&here, &[], WithoutKey::AskNobody);
     let fleet = ask(context.system, here, &request, &facts.tiebreakers());
     facts.fleet = Some(&fleet);

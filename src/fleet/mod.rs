@@ -22,7 +22,8 @@ pub(crate) use elsewhere::{
     advice_at_home, advice_through_home, other_host_of_domu, pass_command, redirect_to_right_host,
 };
 pub(crate) use local::{
-    LocalStatus, full_inventory, inventory_for_failover, known_domus, unmanaged_domains,
+    LocalStatus, full_inventory, inventory_for_failover, inventory_for_peer, known_domus,
+    unmanaged_domains,
 };
 pub(crate) use table_faults::table_faults;
 pub(crate) use unknown_names::{

@@ -4,7 +4,7 @@
 //! [`add_failover_refusals`] then adds which domUs a failover could not start here.
 
 use crate::core::inventory::{Inventory, InventoryScope};
-use crate::core::report::names::{HostName, ResourceName};
+use crate::core::report::names::ResourceName;
 use crate::core::report::stored_note::StoredNote;
 use crate::core::start::{Decision, PeerAnswers, StartCause};
 use crate::host::context::Context;
@@ -15,24 +15,19 @@ use crate::host::start_facts::WantedStart;
 use crate::host::store::{autostart_files, resyncs};
 use crate::system::System;
 
-/// Inspects this host. `asker`: the peer that has asked for this.
-pub(crate) fn inspect(
-    context: Context<'_>,
-    scope: &InventoryScope,
-    asker: Option<&HostName>,
-) -> Result<Inventory, InspectError> {
-    from_host_state(context, inspect_host(context)?, scope, asker)
+/// Inspects this host and all its domUs.
+pub(crate) fn inspect(context: Context<'_>) -> Result<Inventory, InspectError> {
+    from_host_state(context, inspect_host(context)?, &InventoryScope::default())
 }
 
-/// Like `inspect`, from a [`HostState`] that was read before.
+/// The inventory of what is in `scope`, from a [`HostState`] that was read before.
 pub(crate) fn from_host_state(
     context: Context<'_>,
     host_state: HostState,
     scope: &InventoryScope,
-    asker: Option<&HostName>,
 ) -> Result<Inventory, InspectError> {
     resyncs::note_progress(context.system, &host_state.drbd.replicas);
-    take_inventory(context, &host_state, scope, asker, |_| true)
+    take_inventory(context, &host_state, scope, None, |_| true)
 }
 
 /// The inventory of all domUs, for the start of one. Reading DRBD's metadata runs a program for

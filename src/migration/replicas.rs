@@ -164,8 +164,7 @@ pub(super) fn survey_connected_hosts(
     if hosts.is_empty() {
         return Ok(None);
     }
-    let asking_peer = None;
-    let here = fleet::full_inventory(context, &InventoryScope::default(), asking_peer)
+    let here = fleet::full_inventory(context, &InventoryScope::default())
         .map_err(|error| failed(error.message_after_changes()))?;
     // A request that names no domU is about all. Without a migration key, no host is asked.
     let request = FleetRequest::about(&here, &[], WithoutKey::AskNobody);

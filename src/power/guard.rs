@@ -7,7 +7,6 @@
 use crate::core::cluster::lead::OwnData;
 use crate::core::cluster::status::{ClusterStatus, NodeState};
 use crate::core::fleet::{Fleet, NoAnswer};
-use crate::core::inventory::InventoryScope;
 use crate::core::power::{FencingLevel, LevelReading, POWER_TAB, Power, PowerTable, has_power};
 use crate::core::report::advice::Note;
 use crate::core::report::exit::{CommandResult, Exit, Failure, failed};
@@ -241,7 +240,7 @@ pub(crate) fn own_data(system: &dyn System) -> CommandResult<OwnData> {
 }
 
 pub(super) fn ask_about_emptied(context: Context<'_>, host: &HostName) -> CommandResult<Fleet> {
-    let here = own_inventory::inspect(context, &InventoryScope::default(), None)?;
+    let here = own_inventory::inspect(context)?;
     let request = FleetRequest::about(&here, &[], WithoutKey::AskNobody);
     let hosts = slice::from_ref(host);
     Ok(fleet::ask(context.system, here, &request, hosts))
@@ -255,7 +254,7 @@ fn ask_and_refuse_needed(context: Context<'_>, host: &HostName) -> CommandResult
 
 /// Asks all hosts, and has each probe the dead ones. A refused login is a sign of life too.
 pub(crate) fn ask_about_dead(context: Context<'_>, all_dead: &[HostName]) -> CommandResult<Fleet> {
-    let here = own_inventory::inspect(context, &InventoryScope::default(), None)?;
+    let here = own_inventory::inspect(context)?;
     Ok(fleet::ask_about_dead(context.system, here, all_dead))
 }
 

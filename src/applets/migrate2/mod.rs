@@ -206,7 +206,7 @@ fn answer(
         }
         (RequestKind::Inventory(scope), Some(peer)) => Answer::Survey(Box::new(Inventory {
             accepts_commands: key.fleet,
-            ..fleet::full_inventory(context, &scope, Some(peer))?
+            ..fleet::inventory_for_peer(context, &scope, peer)?
         })),
         (RequestKind::Run(_) | RequestKind::Cancel(..), Some(peer)) if !key.fleet => {
             return Err(msg!("the key of {} may not run commands here", peer));

@@ -245,7 +245,7 @@ fn test(
     explains_denials: bool,
     report: &mut StepReport,
 ) -> Result<(), Message> {
-    let here = fleet::full_inventory(context, &InventoryScope::default(), None)?;
+    let here = fleet::full_inventory(context, &InventoryScope::default())?;
     let request = FleetRequest::about(&here, &[], WithoutKey::AskNobody);
     let mut fleet = fleet::ask(context.system, here, &request, hosts);
     report.denied_by = fleet.hosts_that_deny_the_key();

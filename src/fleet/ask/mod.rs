@@ -37,14 +37,11 @@ use crate::host::peers::Peers;
 use crate::system::System;
 use std::slice;
 
-/// The `asker` of this host's own inventory: no peer has asked for it.
-const NO_ASKER: Option<&HostName> = None;
-
 /// Asks all hosts about these domUs, or about all domUs if there are no names. Those that answer
 /// are then asked, as witnesses, whether they can reach the silent ones. It also saves what they
 /// know of old data, and ends the declarations of dead hosts that respond.
 pub(crate) fn ask_all(context: Context<'_>, domus: &[DomuName]) -> Result<Fleet, InspectError> {
-    let here = local::full_inventory(context, &InventoryScope::of_domus(domus), NO_ASKER)?;
+    let here = local::full_inventory(context, &InventoryScope::of_domus(domus))?;
     let request = FleetRequest::about(&here, domus, WithoutKey::AskNobody);
     let mut fleet = ask(context.system, here, &request, &[]);
     let silent: Vec<HostName> = fleet
@@ -70,7 +67,7 @@ pub(crate) fn ask_about_dead(system: &dyn System, here: Inventory, dead: &[HostN
 /// Asks the hosts with the disks of a domU about it, and all hosts only if none of those has it.
 pub(crate) fn locate(context: Context<'_>, domu: &DomuName) -> Result<Fleet, InspectError> {
     let domus = slice::from_ref(domu);
-    let here = local::full_inventory(context, &InventoryScope::of_domus(domus), NO_ASKER)?;
+    let here = local::full_inventory(context, &InventoryScope::of_domus(domus))?;
     let mut hosts = here.peers.clone();
     hosts.retain(|host| here.may_have_disk_on(domu, host));
     let request = FleetRequest::about(&here, domus, WithoutKey::AskNobody);
@@ -91,7 +88,7 @@ pub(crate) fn ask_all_except_failed(
     host_state: &HostState,
     earlier: &[HostAnswer],
 ) -> Result<Fleet, InspectError> {
-    let here = local::full_inventory(context, &InventoryScope::default(), NO_ASKER)?;
+    let here = local::full_inventory(context, &InventoryScope::default())?;
     let failed = earlier.iter().filter(|asked| asked.answer.is_err());
     let surveyed = context.survey.iter().map(|inventory| HostAnswer {
         host: inventory.host.clone(),
@@ -121,7 +118,7 @@ pub(crate) fn ask_for_snapshots(
         domus: vec![(snapshot.domu.clone(), resources)],
         includes_health: false,
     };
-    let mut here = own_inventory::from_host_state(context, host_state.clone(), &scope, NO_ASKER)?;
+    let mut here = own_inventory::from_host_state(context, host_state.clone(), &scope)?;
     here.snapshots = vec![snapshot.clone()];
     // A plain inventory has a snapshot of a domU only if there is something unusual about it. With
     // `health`, which asks for all that `check` needs, it has one for each.

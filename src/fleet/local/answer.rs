@@ -11,26 +11,26 @@ use crate::host::context::Context;
 use crate::host::observe::cluster_status;
 use crate::host::observe::generations;
 use crate::host::observe::inspect::{HostState, InspectError};
-use crate::host::store::notifier;
-use crate::host::store::record;
+use crate::host::observe::inventory::take_inventory;
+use crate::host::remember::inspect_host;
+use crate::host::store::{notifier, record, resyncs};
 use crate::msg;
 use crate::system::System;
 use std::collections::HashMap;
 
-/// The answer of this host to `status --fleet`, `where`, `failover` and `check`. `asker`: the peer
-/// that has sent the request, or `None` on the host where the command runs.
-pub(crate) fn full_inventory(
+/// The answer of this host to a peer's `status --fleet`, `where`, `failover` or `check`.
+pub(crate) fn inventory_for_peer(
     context: Context<'_>,
     scope: &InventoryScope,
-    asker: Option<&HostName>,
+    peer: &HostName,
 ) -> Result<Inventory, InspectError> {
-    // An inventory with the health, as for `check`, is made separately. It needs the
-    // domUs' block devices, and `inventory_for_status` leaves those out.
-    if scope.includes_health {
-        own_inventory::inspect(context, scope, asker)
-    } else {
-        inventory_for_status(context, scope)
+    if !scope.includes_health {
+        return full_inventory(context, scope);
     }
+    // The health needs the domUs' block devices, and `full_inventory` leaves those out.
+    let host_state = inspect_host(context)?;
+    resyncs::note_progress(context.system, &host_state.drbd.replicas);
+    take_inventory(context, &host_state, scope, Some(peer), |_| true)
 }
 
 /// What a failover here plans with. It is built like the answer to a failover elsewhere, but guests
@@ -48,7 +48,7 @@ pub(crate) fn inventory_for_failover(
 
 /// The inventory with what `status` and `failover` need besides: problems, the snapshots of unusual
 /// domUs, and what this host could start.
-fn inventory_for_status(
+pub(crate) fn full_inventory(
     context: Context<'_>,
     scope: &InventoryScope,
 ) -> Result<Inventory, InspectError> {

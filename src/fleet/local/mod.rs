@@ -13,7 +13,7 @@ mod domus;
 mod host_problems;
 mod stray_replicas;
 
-pub(crate) use answer::{full_inventory, inventory_for_failover};
+pub(crate) use answer::{full_inventory, inventory_for_failover, inventory_for_peer};
 pub(crate) use domus::{known_domus, unmanaged_domains};
 
 use crate::core::domu_config::BOOT_FOLDER;
@@ -91,9 +91,7 @@ impl LocalStatus {
         if scope.domus.is_empty() && drbd.replicas.len() > 1 {
             drbd.metadata = Rc::new(ReadAhead::of(&drbd.conf.resources, &drbd.replicas));
         }
-        let asker = None;
-        let mut inventory =
-            own_inventory::from_host_state(context, host_state.clone(), scope, asker)?;
+        let mut inventory = own_inventory::from_host_state(context, host_state.clone(), scope)?;
         let old_copies = old_copies::all(context.system, &host_state.host, &host_state.drbd);
         let gone = inventory.drop_old_copies(&old_copies);
         listed.retain(|domu| !gone.contains(domu));

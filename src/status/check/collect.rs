@@ -43,9 +43,7 @@ pub(crate) fn run_checks(
         domus: domus.iter().map(|it| (it.domu.clone(), vec![])).collect(),
         includes_health: true,
     };
-    let asking_peer = None;
-    let mut here =
-        own_inventory::from_host_state(context, host_state.clone(), &scope, asking_peer)?;
+    let mut here = own_inventory::from_host_state(context, host_state.clone(), &scope)?;
     let time_before = Moment::from(context.system.now()).0;
     let mut answers = peers::ask(context, &host_state, &here, &domus, args, checks_all);
     snapshots::add_disks_of_peers(context, &host_state, &mut here, &answers)?;
