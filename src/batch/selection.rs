@@ -7,7 +7,7 @@ use crate::batch::run::BatchRun;
 use crate::core::report::exit::Failure;
 use crate::core::report::names::DomuName;
 use crate::core::stored::state_file::MigrationState;
-use crate::fleet::{self, KnownNames};
+use crate::fleet;
 use crate::host::observe::inspect::InspectError;
 use crate::host::placement;
 
@@ -50,24 +50,18 @@ impl BatchRun<'_> {
 
     /// Refuses names that this host does not know, among the arguments and in `--except`.
     pub(crate) fn check_names(&self) -> Result<(), Failure> {
+        let selection = &self.request.selection;
         // With no domUs for `ALL` to stand for, only the named ones are selected.
-        for domu in &self.request.selection.selected_domus([]) {
+        for domu in selection.selected_domus([]).iter().chain(&selection.except) {
             if !self.here.knows_domu(self.context.system, domu) {
                 return Err(fleet::domu_not_found(self.context, &self.here, domu));
             }
         }
-        self.check_excepted_names()
-    }
-
-    /// Checks that `--except` names only domUs that the command would otherwise deal with.
-    fn check_excepted_names(&self) -> Result<(), Failure> {
         let selected = self.named_or_all_domus();
-        fleet::check_except_option(
-            self.context,
-            &self.request.selection.except,
-            KnownNames::Here(&self.here),
-            |domu| selected.contains(domu) || self.is_also_covered_by_all(domu),
-        )
+        fleet::warn_of_needless_exceptions(self.context, &selection.except, |domu| {
+            selected.contains(domu) || self.is_also_covered_by_all(domu)
+        });
+        Ok(())
     }
 
     /// Whether a command with `ALL` deals with this domU even if it is not among the selected ones.

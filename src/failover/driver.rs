@@ -17,7 +17,7 @@ use crate::core::report::exit::{CommandResult, Exit, Failure};
 use crate::core::report::names::{DomuName, HostName, join, unique};
 use crate::core::stored::failover_result::{DomuOutcome, FailoverResult};
 use crate::failover::FailoverRun;
-use crate::fleet::{self, KnownNames};
+use crate::fleet;
 use crate::host::context::Context;
 use crate::msg;
 
@@ -81,8 +81,8 @@ fn make_plan<'a>(context: Context<'_>, job: &mut Job, fleet: &'a Fleet) -> Comma
         let is_affected = |domu: &DomuName| {
             on_failed_disks.is_some() || may_be_orphan(&fleet.domu(domu), &job.dead)
         };
-        let known = KnownNames::InFleet(fleet);
-        fleet::check_except_option(context, &job.except, known, is_affected)?;
+        fleet::check_except_option(fleet, &job.except)?;
+        fleet::warn_of_needless_exceptions(context, &job.except, is_affected);
     }
     // One of `--dead` may be mistyped, or be known only to the other dead hosts.
     for host in &job.dead {

@@ -13,7 +13,6 @@ use crate::core::report::names::{DomuName, HostName, join};
 use crate::core::stored::failover_result::{DomuOutcome, FailoverResult};
 use crate::failover::FailoverRun;
 use crate::failover::job::Job;
-use crate::fleet::KnownNames;
 use crate::host::context::Context;
 use crate::host::observe::cluster_status;
 use crate::power::SwitchResult;
@@ -44,7 +43,7 @@ pub(super) fn run(
 
     let (mut guard, fleet) = Guard::for_dead(context, &table, &job.dead)?;
     // An error in the command must come before the power is cut, not after it.
-    fleet::check_except_option(context, &job.except, KnownNames::InFleet(&fleet), |_| true)?;
+    fleet::check_except_option(&fleet, &job.except)?;
     let run = FailoverRun::new(context, job, &fleet, result);
     let mut silence_limit = SILENCE_LIMIT;
     let mut default_reason = "--power-off found it off already";

@@ -27,6 +27,6 @@ pub(crate) use local::{
 };
 pub(crate) use table_faults::table_faults;
 pub(crate) use unknown_names::{
-    KnownNames, check_except_option, check_host_name, domu_not_found, first_unknown_domu,
-    refuse_host_as_domu,
+    check_except_option, check_host_name, domu_not_found, first_unknown_domu, refuse_host_as_domu,
+    warn_of_needless_exceptions,
 };

@@ -16,42 +16,30 @@ use crate::host::observe::inspect::HostState;
 use crate::host::store::{domu_lists, remembered_fleet};
 use crate::msg;
 
-/// Where a command finds its domUs: on this host alone, or on all hosts that it has asked.
-#[derive(Clone, Copy)]
-pub(crate) enum KnownNames<'a> {
-    Here(&'a HostState),
-    InFleet(&'a Fleet),
-}
-
 /// Refuses an `--except` that names no domU: after a typing error, the domU that was meant would
-/// not be left out. Warns of a domU that the command would leave alone anyway, by `is_affected`.
-pub(crate) fn check_except_option(
-    context: Context<'_>,
-    except: &[DomuName],
-    known: KnownNames<'_>,
-    is_affected: impl Fn(&DomuName) -> bool,
-) -> Result<(), Failure> {
+/// not be left out.
+pub(crate) fn check_except_option(fleet: &Fleet, except: &[DomuName]) -> Result<(), Failure> {
     for domu in except {
-        match known {
-            KnownNames::Here(host_state) if !host_state.knows_domu(context.system, domu) => {
-                return Err(domu_not_found(context, host_state, domu));
-            }
-            KnownNames::Here(_) => {}
-            KnownNames::InFleet(fleet) => {
-                // These are the fleet's domUs, and those of `except` of which some host has only a
-                // config. A name that no host knows is not among them.
-                let domus = fleet.domus_including(except).into_iter();
-                let names: Vec<DomuName> = domus.map(|domu| domu.name).collect();
-                if !names.contains(domu) {
-                    return Err(Failure::new(Exit::Usage, unknown_domu(domu, &names)));
-                }
-            }
+        // These are the fleet's domUs, and those of `except` of which some host has only a config.
+        // A name that no host knows is not among them.
+        let domus = fleet.domus_including(except).into_iter();
+        let names: Vec<DomuName> = domus.map(|domu| domu.name).collect();
+        if !names.contains(domu) {
+            return Err(Failure::new(Exit::Usage, unknown_domu(domu, &names)));
         }
     }
+    Ok(())
+}
+
+/// Warns of each domU of `--except` that the command would leave alone anyway.
+pub(crate) fn warn_of_needless_exceptions(
+    context: Context<'_>,
+    except: &[DomuName],
+    is_affected: impl Fn(&DomuName) -> bool,
+) {
     for domu in except.iter().filter(|domu| !is_affected(domu)) {
         context.warn(msg!("Warning: --except {} has no effect.", domu));
     }
-    Ok(())
 }
 
 /// The first of these names that no host knows, and that was not last seen on a silent one.

@@ -23,7 +23,7 @@ use crate::cli::xen_migrate::RebalanceArgs;
 use crate::core::fleet::{Domu, Fleet, is_resyncing};
 use crate::core::report::exit::{CommandResult, Exit, combined_exit};
 use crate::core::report::names::{DomuName, HostName};
-use crate::fleet::{self, KnownNames};
+use crate::fleet;
 use crate::host::act::connections::stuck;
 use crate::host::context::Context;
 use crate::host::observe::conflicts::ExternallyManagedDomus;
@@ -47,9 +47,9 @@ pub(crate) fn run(context: Context<'_>, args: &RebalanceArgs) -> CommandResult {
 
 fn rebalance(context: Context<'_>, args: &RebalanceArgs) -> CommandResult {
     let fleet = ask_after_running_recoveries(context, args)?;
-    fleet::check_except_option(context, &args.except, KnownNames::InFleet(&fleet), |domu| {
-        away_from_home(&fleet.domu(domu)).is_some()
-    })?;
+    fleet::check_except_option(&fleet, &args.except)?;
+    let is_away = |domu: &DomuName| away_from_home(&fleet.domu(domu)).is_some();
+    fleet::warn_of_needless_exceptions(context, &args.except, is_away);
     // All hosts have just been asked, so tell those that have missed a `stop` or `start`.
     let has_sent_marks = !args.dry_run && marks::resend_missed_in_fleet(context, &fleet);
     match rebalance_fleet(context, fleet, args)? {
