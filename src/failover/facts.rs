@@ -275,8 +275,7 @@ fn ask_hosts(
         }],
         // Even a login that is refused shows that a host is not dead.
         without_key: WithoutKey::ConnectAnyway,
-        earlier_failures: job.earlier_failures(),
-        surveyed: Vec::new(),
+        known_answers: job.earlier_failures(),
         said_to_be_dead: job.hosts_to_probe(),
     };
     let mut to_ask = job.dead.clone();

@@ -67,7 +67,7 @@ pub(super) fn look_again(
     let here = own_inventory(context, job, &host_state)?;
     let failures = before.others.iter().filter(|it| absent.contains(&it.host));
     let request = FleetRequest {
-        earlier_failures: failures.cloned().chain(job.earlier_failures()).collect(),
+        known_answers: failures.cloned().chain(job.earlier_failures()).collect(),
         ..FleetRequest::about(&here, &[], WithoutKey::ConnectAnyway)
     };
     Ok(fleet::ask(context.system, here, &request, absent))
@@ -86,7 +86,7 @@ pub(super) fn ask_for_job(
         survey_after_fence(context, &mut job, here)?
     } else {
         let request = FleetRequest {
-            earlier_failures: job.earlier_failures(),
+            known_answers: job.earlier_failures(),
             said_to_be_dead: job.hosts_to_probe(),
             ..FleetRequest::about(&here, &[], WithoutKey::ConnectAnyway)
         };

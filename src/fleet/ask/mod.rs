@@ -95,8 +95,7 @@ pub(crate) fn ask_all_except_failed(
         answer: Ok(inventory.clone()),
     });
     let request = FleetRequest {
-        earlier_failures: failed.cloned().collect(),
-        surveyed: surveyed.collect(),
+        known_answers: failed.cloned().chain(surveyed).collect(),
         ..FleetRequest::about(&here, &[], WithoutKey::AskNobody)
     };
     // `check` needs to know which domUs would lose their quorum, so the tiebreakers that DRBD here

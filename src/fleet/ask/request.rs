@@ -9,10 +9,9 @@ pub(crate) struct FleetRequest {
     /// One request is sent for each scope. Only `check` has several: see [`Inventory::merged_with`].
     pub scopes: Vec<InventoryScope>,
     pub without_key: WithoutKey,
-    /// The hosts that have already failed to answer this command. They are not waited for again.
-    pub earlier_failures: Vec<HostAnswer>,
-    /// The answers that the same request has got on another host. They stand in for new ones.
-    pub surveyed: Vec<HostAnswer>,
+    /// These hosts are not asked: they have failed earlier in this command, or have answered the
+    /// same request of another host.
+    pub known_answers: Vec<HostAnswer>,
     /// Each host is also asked whether it can reach these, which are said to be dead. That takes as
     /// long as waiting for them here, so the two waits overlap.
     pub said_to_be_dead: Vec<HostName>,
@@ -52,8 +51,7 @@ impl FleetRequest {
         FleetRequest {
             scopes,
             without_key,
-            earlier_failures: Vec::new(),
-            surveyed: Vec::new(),
+            known_answers: Vec::new(),
             said_to_be_dead: Vec::new(),
         }
     }

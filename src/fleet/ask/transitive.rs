@@ -98,8 +98,7 @@ fn ask_unless_known(
     let mut answers = Vec::new();
     let mut to_ask = Vec::new();
     for host in hosts {
-        let mut known = request.earlier_failures.iter().chain(&request.surveyed);
-        match known.find(|known| known.host == *host) {
+        match request.known_answers.iter().find(|it| it.host == *host) {
             Some(known) => answers.push(known.clone()),
             None => to_ask.push(host.clone()),
         }
