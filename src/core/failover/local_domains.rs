@@ -6,23 +6,13 @@ use crate::core::report::command::OwnCommand;
 use crate::core::report::names::HostName;
 use crate::core::snapshot::DomuSnapshot;
 
-/// Which domains of the domU this host has before a failover.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum LocalDomains {
-    /// Nothing, or a domain that a migration has left, which is removed when all checks have
-    /// passed.
-    NoneThatCounts,
-    AlreadyRunning,
-}
-
-/// Judges the domU's domains on this host. Refuses if one is in the way of a failover.
-pub(crate) fn check_local_domains(here: &DomuSnapshot) -> Result<LocalDomains, Note> {
+/// Whether the domU's only domain on this host runs. Refuses any other that is in the way of a
+/// failover. One that a migration has left is not: it is removed when all checks have passed.
+pub(crate) fn is_already_running(here: &DomuSnapshot) -> Result<bool, Note> {
     match (&here.domains[..], &here.state_entry) {
-        ([], _) => Ok(LocalDomains::NoneThatCounts),
-        ([_], _) if here.running_domain().is_some() => Ok(LocalDomains::AlreadyRunning),
-        ([only], Some(entry)) if is_useless_migration_domain(&only.domain, entry) => {
-            Ok(LocalDomains::NoneThatCounts)
-        }
+        ([], _) => Ok(false),
+        ([_], _) if here.running_domain().is_some() => Ok(true),
+        ([only], Some(entry)) if is_useless_migration_domain(&only.domain, entry) => Ok(false),
         _ => {
             let recover = OwnCommand::Recover(&here.domu).as_fix();
             Err(Note::new(here.describe_domains(), [recover]))
@@ -34,7 +24,7 @@ pub(crate) fn check_local_domains(here: &DomuSnapshot) -> Result<LocalDomains, N
 /// only a useless domain of a migration. If there is any other, the advice first destroys them all.
 pub(crate) fn advice_if_dead(here: &DomuSnapshot, host: &HostName) -> Advice {
     let mut commands = Vec::new();
-    if check_local_domains(here) != Ok(LocalDomains::NoneThatCounts) {
+    if is_already_running(here) != Ok(false) {
         for local in &here.domains {
             commands.push(format!("{} destroy {}", here.toolstack, local.domain.id));
         }

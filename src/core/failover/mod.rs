@@ -6,7 +6,7 @@
 //!
 //! The caller of this module goes through these steps for one domU:
 //!
-//! 1. [`check_local_domains`] looks at the domains on this host.
+//! 1. [`is_already_running`] looks at the domains on this host.
 //! 2. [`decide`] usually names the hosts that have to be dead first. The caller asks the witnesses
 //!    about them, and adds their answers to the [`Fleet`].
 //! 3. [`decide`] is called again, and returns the [`FailoverPlan`].
@@ -32,8 +32,7 @@ pub(crate) use disks::{
     async_protocol_warning, dead_host_went_on_warning, unasked_tiebreaker_warnings,
 };
 pub(crate) use last_probe::{LastProbe, is_recent_probe};
-pub use local_domains::LocalDomains;
-pub(crate) use local_domains::{advice_if_dead, check_local_domains};
+pub(crate) use local_domains::{advice_if_dead, is_already_running};
 pub(crate) use plan::{Intent, Plan, may_be_orphan};
 pub(crate) use refusal::{needs_consent, not_named_dead, refusal};
 

@@ -270,15 +270,15 @@ fn writes_that_only_another_survivor_has_are_never_given_up() {
 fn only_a_copy_that_has_never_run_or_has_been_handed_over_is_removed() {
     let (_, mut here) = pair();
     here.domains = vec![copy(DomainNameKind::Incoming, "--p---")];
-    assert!(check_local_domains(&here).is_err());
+    assert!(is_already_running(&here).is_err());
     here.state_entry = Some(state_entry(MigrationState::Arriving));
-    assert_eq!(check_local_domains(&here), Ok(LocalDomains::NoneThatCounts));
+    assert_eq!(is_already_running(&here), Ok(false));
 
     here.state_entry = Some(state_entry(MigrationState::Leaving));
     here.domains = vec![copy(DomainNameKind::MigratedAway, "---ss-")];
-    assert_eq!(check_local_domains(&here), Ok(LocalDomains::NoneThatCounts));
+    assert_eq!(is_already_running(&here), Ok(false));
     here.domains = vec![copy(DomainNameKind::Plain, "---ss-")];
-    assert!(check_local_domains(&here).is_err());
+    assert!(is_already_running(&here).is_err());
 }
 
 #[test]

@@ -18,8 +18,7 @@ use super::queue::{QueuePlace, QueuedStart};
 use super::silence::SilenceCheck;
 use super::{cluster_checks, tell_cluster};
 use crate::core::failover::{
-    FailoverPlan, LocalDomains, check_confirmed, check_local_domains, needs_consent,
-    not_named_dead, refusal,
+    FailoverPlan, check_confirmed, is_already_running, needs_consent, not_named_dead, refusal,
 };
 use crate::core::fleet::{DomuOnHost, Fleet};
 use crate::core::report::advice::Advice;
@@ -96,7 +95,7 @@ pub(super) fn attempt(
     // Check the domains on this host. The domU's disks are not known until its config is found.
     let mut host_state = inspect_host(context)?;
     let first_snapshot = host_state.minimal_snapshot(system, domu, &[]);
-    if check_local_domains(&first_snapshot).map_err(refused)? == LocalDomains::AlreadyRunning {
+    if is_already_running(&first_snapshot).map_err(refused)? {
         if cause == StartCause::Failover && !job.is_dry_run {
             records::end_interrupted_stop(context, &first_snapshot);
         }
