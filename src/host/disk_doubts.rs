@@ -178,14 +178,15 @@ pub(crate) fn unverified_disks(
         .filter_map(|it| drbd.resource_without_options(it))
     {
         let name = here.name();
-        if drbd.is_old_by_merge(system, us, name) {
-            doubts.push(DiskDoubt::Merged(name.clone()));
-        }
         let mut theirs = others.iter().filter_map(|there| there.replica(name));
         let is_owed =
             drbd.owed_verify(system, name).is_some() || theirs.any(|it| it.owed_verify.is_some());
         let last_writer = || record::known(system).last_writers.get(name).cloned();
         doubts.extend(DiskDoubt::unverified(&here, is_owed, last_writer));
+        // This comes last, because the others name the host that has the better replica.
+        if drbd.is_old_by_merge(system, us, name) {
+            doubts.push(DiskDoubt::Merged(name.clone()));
+        }
     }
     doubts
 }

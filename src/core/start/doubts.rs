@@ -303,9 +303,10 @@ impl DiskDoubt {
             DiskDoubt::FenceMayStand(_) | DiskDoubt::OldCopy(_) | DiskDoubt::HalfWritten(_) => {
                 false
             }
-            // A failover needs consent for it, and an ordinary start is refused as `Unverified`. But
-            // Pacemaker may have chosen this host beside a better one.
-            DiskDoubt::Merged(_) => cause.is_failover() || !cause.is_for_cluster(),
+            // A failover needs consent for it. Pacemaker may have chosen this host beside a better one.
+            DiskDoubt::Merged(_) => {
+                cause.is_failover() || !(is_ordinary_start || cause.is_for_cluster())
+            }
             DiskDoubt::MaybeOldCopy(_) => is_cold_arrival,
             // A failover judges it like a disk that DRBD calls old.
             DiskDoubt::OldData(_) => cause.is_failover() || is_cold_arrival,
