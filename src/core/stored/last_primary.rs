@@ -90,6 +90,9 @@ pub(crate) fn update_writers(writers: &mut LastWriters, us: &HostName, seen: &Se
             writers.insert(replica.resource.clone(), us.clone());
         } else if let Some(host) = primary.and_then(DrbdLink::host) {
             writers.insert(replica.resource.clone(), host.clone());
+        } else if primary.is_some() {
+            // drbd.conf does not tell which host writes, but it is no longer this one.
+            writers.retain(|name, host| *name != replica.resource || host != us);
         }
     }
 }
