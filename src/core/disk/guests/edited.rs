@@ -4,6 +4,7 @@ use super::SurveyedGuest;
 use super::new_guest::{check_memory, known_cards};
 use crate::core::disk::checks::unfinished;
 use crate::core::disk::job::DiskJob;
+use crate::core::domu_config::disks::parse_script_target;
 use crate::core::domu_config::{DomuConfig, resolve_resource};
 use crate::core::report::advice::Note;
 use crate::core::report::command::OwnCommand;
@@ -102,7 +103,7 @@ fn check_is_detached(guest: &SurveyedGuest<'_>, target: &str) -> Result<(), Note
         return Ok(());
     };
     let is_attached = runner.paths_in_use.iter().any(|it| it == target)
-        || target.parse().is_ok_and(|name| runner.is_primary(&name));
+        || parse_script_target(target).is_ok_and(|(name, _)| runner.is_primary(&name));
     if !is_attached {
         return Ok(());
     }
