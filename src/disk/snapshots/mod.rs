@@ -9,12 +9,12 @@ pub(crate) use rollback::rollback;
 
 use super::hosts::DiskHosts;
 use super::serve::DiskOrder;
-use super::{HostSearch, is_agreed, refused, unchanged};
+use super::{HostSearch, is_agreed, unchanged};
 use crate::cli::disk::DiskConsent;
 use crate::cli::snapshot::SnapshotArgs;
 use crate::core::disk::plan::refusal;
 use crate::core::disk::snapshots::take::{self, SnapshotPlan, SnapshotWish};
-use crate::core::disk::snapshots::{FoundSnapshot, labeled, no_such_snapshot, of_domu, to_delete};
+use crate::core::disk::snapshots::{FoundSnapshot, labeled, of_domu, to_delete};
 use crate::core::report::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, HostName};
@@ -212,17 +212,9 @@ fn ask_and_delete(
     consent: DiskConsent,
 ) -> CommandResult {
     let (context, survey) = (hosts.context, &hosts.survey);
-    let found = to_delete(survey, domu, label);
-    if found.is_empty() && label.is_some() {
-        return Err(unchanged(refused(no_such_snapshot(domu, label))));
-    }
+    let found = to_delete(survey, domu, label).map_err(|why| unchanged(refusal(why)))?;
     for snapshot in &found {
         let label = &snapshot.saved.label;
-        // Even a lost one stays, because `status` looks for the mark only on disks with a snapshot.
-        if snapshot.is_half_written_back(survey) {
-            let why = snapshot.unfinished_rollback();
-            return Err(unchanged(refusal(why)));
-        }
         context.out(msg!("Delete the snapshot {} of {}.", label, snapshot.domu));
     }
     for host in survey.missing.keys() {

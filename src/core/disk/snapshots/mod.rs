@@ -102,7 +102,7 @@ impl<'a> FoundSnapshot<'a> {
         self.is_valid() && self.saved.disks.iter().all(has_copy)
     }
 
-    pub(crate) fn unfinished_rollback(&self) -> Note {
+    fn unfinished_rollback(&self) -> Note {
         let (domu, label) = (self.domu, &self.saved.label);
         let what = msg!("The rollback of {} to {} has not ended.", domu, label);
         if self.is_usable() {
@@ -177,6 +177,13 @@ pub(crate) fn of_domu<'a>(survey: &'a Survey, domu: &DomuName) -> Vec<FoundSnaps
     found
 }
 
+/// Those of a domU that had this name before. What `status` advises for them must not hit a later one.
+fn of_namesake<'a>(survey: &'a Survey, domu: &DomuName) -> Vec<FoundSnapshot<'a>> {
+    let mut found = all(survey);
+    found.retain(|it| it.saved.domu == *domu && it.domu != domu);
+    found
+}
+
 /// Those with this label, or all. A label can be there twice after a host has missed a deletion.
 pub(crate) fn labeled<'a>(
     survey: &'a Survey,
@@ -194,10 +201,34 @@ pub(crate) fn to_delete<'a>(
     survey: &'a Survey,
     domu: &DomuName,
     label: Option<&Label>,
-) -> Vec<FoundSnapshot<'a>> {
+) -> Result<Vec<FoundSnapshot<'a>>, Note> {
     let mut found = labeled(survey, domu, label);
     prefer(&mut found, |it| label.is_some() && it.is_deleted);
-    found
+    if found.is_empty() && label.is_some() {
+        return Err(no_such_snapshot(domu, label));
+    }
+    for other in of_namesake(survey, domu) {
+        if Some(&other.saved.label) == label && found.iter().any(|it| it.domu == domu) {
+            let what = msg!(
+                "First delete that snapshot of {}, which was once {}.",
+                other.domu,
+                domu
+            );
+            let list = OwnCommand::ListSnapshots(other.domu).as_see();
+            return Err(Note::new(what, [list]));
+        }
+    }
+    // Even a lost one stays, because `status` looks for the mark only on disks with a snapshot.
+    check_no_rollback_is_unfinished(&found, survey)?;
+    Ok(found)
+}
+
+fn check_no_rollback_is_unfinished(
+    found: &[FoundSnapshot<'_>],
+    survey: &Survey,
+) -> Result<(), Note> {
+    let begun = found.iter().find(|it| it.is_half_written_back(survey));
+    begun.map_or(Ok(()), |it| Err(it.unfinished_rollback()))
 }
 
 /// The one with this label. Without a label it is that of an unfinished rollback, or the newest.
@@ -206,6 +237,9 @@ pub(crate) fn usable<'a>(
     domu: &DomuName,
     label: Option<&Label>,
 ) -> Result<FoundSnapshot<'a>, Note> {
+    if label.is_none() {
+        check_no_rollback_is_unfinished(&of_namesake(survey, domu), survey)?;
+    }
     let mut found = labeled(survey, domu, label);
     found.retain(|it| !it.is_deleted);
     found.retain(|it| {
@@ -231,7 +265,7 @@ pub(crate) fn usable<'a>(
     Err(Note::new(what, [OwnCommand::ListSnapshots(domu).as_see()]))
 }
 
-pub(crate) fn no_such_snapshot(domu: &DomuName, label: Option<&Label>) -> Note {
+fn no_such_snapshot(domu: &DomuName, label: Option<&Label>) -> Note {
     match label {
         None => msg!("{} has no snapshot.", domu).into(),
         Some(label) => Note::new(
