@@ -5,6 +5,7 @@ use super::{Fleet, HostAnswer, NoAnswer, NoAnswerKind};
 use crate::core::drbd::{Connection, Disk, Peer, Replica, Role, UNNAMED_PEER};
 use crate::core::inventory::{ConfigSummary, Inventory, InventoryTableEntry};
 use crate::core::migration::testing::copy;
+pub(crate) use crate::core::report::names::host;
 use crate::core::report::names::{DomuName, HostName};
 use crate::core::snapshot::DomainNameKind;
 use crate::core::stored::state_file::{MigrationState, Moment, StateEntry};
@@ -12,10 +13,6 @@ use serde_json::{Value, json};
 
 #[derive(Debug, Clone)]
 pub(crate) struct TestHosts(pub Vec<Inventory>);
-
-pub(crate) fn host(name: &str) -> HostName {
-    name.parse().unwrap()
-}
 
 pub(crate) fn web() -> DomuName {
     "web".parse().unwrap()

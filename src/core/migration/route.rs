@@ -159,11 +159,8 @@ impl Migration {
 mod tests {
     use super::*;
     use crate::core::migration::testing::state_entry;
+    use crate::core::report::names::host;
     use crate::core::report::names::join;
-
-    fn host(name: &str) -> HostName {
-        name.parse().unwrap()
-    }
 
     fn entry(hosts: &[&str]) -> TableEntry {
         TableEntry {

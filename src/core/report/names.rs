@@ -274,6 +274,11 @@ fn check_resource(word: &str) -> Result<(), Message> {
 }
 
 #[cfg(test)]
+pub(crate) fn host(name: &str) -> HostName {
+    name.parse().unwrap()
+}
+
+#[cfg(test)]
 mod tests {
     use super::*;
 

@@ -378,6 +378,7 @@ impl RememberedFleet {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::core::report::names::host;
     use crate::core::stored::state_file::Moment;
 
     fn names<T: std::str::FromStr<Err: std::fmt::Debug>>(words: &str) -> Vec<T> {
@@ -385,10 +386,6 @@ mod tests {
             .split_whitespace()
             .map(|word| word.parse().unwrap())
             .collect()
-    }
-
-    fn host(name: &str) -> HostName {
-        name.parse().unwrap()
     }
 
     fn chain() -> RememberedFleet {

@@ -106,11 +106,8 @@ impl HostRename<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::core::report::names::host;
     use crate::core::stored::state_file;
-
-    fn host(name: &str) -> HostName {
-        name.parse().unwrap()
-    }
 
     #[test]
     fn only_the_peer_of_a_migration_key_changes() {
