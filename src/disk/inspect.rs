@@ -18,7 +18,7 @@ use crate::core::storage::lvm::VolumeName;
 use crate::core::storage::superblock::{AddedSpace, BitmapSlots};
 use crate::drbd;
 use crate::drbd::dump_xml::layout::parse_layout;
-use crate::host::act::services::{exists, read};
+use crate::host::act::services::read;
 use crate::host::context::Context;
 use crate::host::observe::block_layers::{sector_size, sectors_of};
 use crate::host::observe::inspect::{DrbdState, host_state, parse_drbd_conf};
@@ -270,7 +270,7 @@ fn add_metadata(system: &dyn System, host: &mut HostDisks) {
         {
             host.never_written.push(resource.clone());
         }
-        if exists(system, &promotion_mark(&resource)) {
+        if system.exists(&promotion_mark(&resource)) {
             host.left_promoted.push(resource);
         }
     }

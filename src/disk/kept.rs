@@ -4,7 +4,6 @@ use super::image::read_superblock;
 use super::lvm;
 use crate::core::report::size::Size;
 use crate::core::storage::lvm::LvmVolume;
-use crate::host::act::services::exists;
 use crate::host::observe::block_layers::sectors_of;
 use crate::system::System;
 
@@ -22,7 +21,7 @@ pub(crate) fn kept_generations(system: &dyn System, paths: &[&str]) -> Option<Ve
     }
     is_kept |= match lvm::volumes(system) {
         Ok(volumes) => volumes.iter().any(|it| may_be_unused_replica(system, it)),
-        Err(_) => exists(system, "/sbin/lvs"),
+        Err(_) => system.exists("/sbin/lvs"),
     };
     is_kept.then_some(generations)
 }

@@ -21,7 +21,7 @@ use crate::core::report::size::Size;
 use crate::core::storage::lvm::{LEFT_BEHIND_TAG, VolumeName};
 use crate::core::storage::superblock::AddedSpace;
 use crate::drbd::{self, DrbdFailureKind};
-use crate::host::act::services::{delete, exists, read, write};
+use crate::host::act::services::{delete, read, write};
 use crate::host::observe::hostname;
 pub(super) use crate::host::observe::programs::{output_of, query};
 use crate::host::placement::replica_move;
@@ -202,7 +202,7 @@ impl JobOnHost<'_> {
     /// The disk stays Primary for the next part. The mark leads to its demotion afterwards.
     fn copy_through_drbd(&self, image: &DiskImage, fill: &Fill) -> Result<(), Message> {
         let mark = promotion_mark(&self.job.resource);
-        if !exists(self.system, &mark) {
+        if !self.system.exists(&mark) {
             let replica = self.replica()?;
             if replica.role == Role::Primary || !replica.is_connected() {
                 return Err(has_changed(&replica));

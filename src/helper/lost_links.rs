@@ -14,7 +14,7 @@ use crate::core::report::names::{HostName, ResourceName, unique};
 use crate::core::storage::all_resources_of;
 use crate::drbd::get_gi::{self, ReadAhead};
 use crate::drbd::{argv, parse_show_all, replica_of, running_options};
-use crate::host::act::services::{delete, exists, write};
+use crate::host::act::services::{delete, write};
 use crate::host::context::Context;
 use crate::host::cut_links;
 use crate::host::observe::hostname;
@@ -62,7 +62,7 @@ pub(super) fn tell_standbys(context: Context<'_>) -> CommandResult<()> {
     while let Ok(lock) = system.lock(LOCK, "drbd-helper") {
         watch.follow_losses(context)?;
         drop(lock);
-        if !exists(system, NEW_EVENT) || system.is_stop_requested() {
+        if !system.exists(NEW_EVENT) || system.is_stop_requested() {
             break;
         }
     }
@@ -96,7 +96,7 @@ impl Watch<'_> {
             let is_done = self.handle_losses(&drbd) || system.clock() >= until;
             // The last wait is for the events that are still on their way.
             let is_stopped = context.sleep(INTERVAL) == SleepEnd::Interrupted;
-            if is_done || is_stopped || exists(system, NEW_EVENT) {
+            if is_done || is_stopped || system.exists(NEW_EVENT) {
                 return Ok(());
             }
             drbd = drbd.with_current_replicas(system);

@@ -11,7 +11,7 @@ use crate::core::snapshot::ResourceSnapshot;
 use crate::core::stored::stale_generations::{Entry, EntryCause};
 use crate::core::stored::state_file::Moment;
 use crate::drbd::{PeerConnection, get_gi, replica_of};
-use crate::host::act::services::{delete, exists, write};
+use crate::host::act::services::{delete, write};
 use crate::host::context::Context;
 use crate::host::observe::inspect::{DrbdState, host_state_without_domains};
 use crate::host::observe::{cluster_drbd, hostname};
@@ -126,13 +126,13 @@ impl<'a> EventLink<'a> {
 
     /// For `before-resync-target`.
     pub(super) fn refuses_resync(&self) -> bool {
-        let refuses = if exists(self.system, &self.path_of(ResyncAnswer::Refuse)) {
+        let refuses = if self.system.exists(&self.path_of(ResyncAnswer::Refuse)) {
             // The operator may have chosen since, or the first look may have failed.
             !self.inspect().is_ok_and(|it| {
                 unreplicated_writes::is_given_up(&it.resource.replica) || !self.is_guarded(&it)
             })
         } else {
-            !exists(self.system, &self.path_of(ResyncAnswer::Allow)) && self.is_third_a_danger()
+            !self.system.exists(&self.path_of(ResyncAnswer::Allow)) && self.is_third_a_danger()
         };
         if refuses {
             refused_resyncs::note(self.system, self.operand);
@@ -143,7 +143,7 @@ impl<'a> EventLink<'a> {
     /// For `after-resync-target`. A consent counts for one resync, and the data that has ended a split
     /// brain is the chosen one, also if the operator has typed DRBD's own commands.
     pub(super) fn finish_resync(&self) -> Result<(), Message> {
-        let has_ended_split_brain = exists(self.system, &self.path_of(ResyncAnswer::Allow));
+        let has_ended_split_brain = self.system.exists(&self.path_of(ResyncAnswer::Allow));
         self.forget_split_brain();
         let files = self.system.list(Path::new("/run")).unwrap_or_default();
         if !has_ended_split_brain && !files.iter().any(|it| it.starts_with(CONSENT_PREFIX)) {
@@ -262,7 +262,7 @@ impl<'a> EventLink<'a> {
     /// Whether it is a guest's resource, whose writes here the operator has not given up.
     fn is_guarded(&self, here: &Inspected) -> bool {
         let (system, name) = (self.system, here.name());
-        if exists(system, &consent_path(name)) {
+        if system.exists(&consent_path(name)) {
             return false;
         }
         if !domu_lists::domus_on(system, [&here.resource.replica].into_iter()).is_empty() {

@@ -10,7 +10,7 @@ use crate::core::snapshot::{OwedVerify, snapshot_was_merged};
 use crate::core::storage::lvm::VolumeName;
 use crate::core::storage::lvm_archive::{SeenMerges, group_and_number, merged_volumes};
 use crate::host::act::routine_verify;
-use crate::host::act::services::{delete_or_log, exists};
+use crate::host::act::services::delete_or_log;
 use crate::host::observe::inspect::DrbdState;
 use crate::host::store::{growing_disks, record};
 use crate::msg;
@@ -58,7 +58,7 @@ fn with_earlier(system: &dyn System, drbd: &DrbdState, mut merges: SeenMerges) -
     for name in &record.merges.resources {
         let may_differ =
             record.verifies.is_owed(name) || drbd.kernel_replica(name).is_none_or(has_marks);
-        if may_differ && !exists(system, &all_clear_path(name)) {
+        if may_differ && !system.exists(&all_clear_path(name)) {
             merges.resources.insert(name.clone());
         }
     }

@@ -9,7 +9,7 @@ use crate::core::report::names::{HostName, ResourceName, join};
 use crate::core::start::DiskDoubt;
 use crate::core::stored::former_replica::{FormerReplica, MoveNews};
 use crate::core::stored::stale_generations::OldGeneration;
-use crate::host::act::services::{exists, write};
+use crate::host::act::services::write;
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::{DrbdState, read_drbd_conf};
 use crate::host::stale_generations;
@@ -66,7 +66,7 @@ pub(crate) fn note_presence(system: &dyn System, resource: &ResourceName) {
 /// Whether this host was down in an unfinished move, so that an old copy was the last whole one.
 pub(crate) fn may_have_been_needed(system: &dyn System, resource: &ResourceName) -> bool {
     let jobs: Vec<UnfinishedDisk> = disk_jobs::read_all(system);
-    unfinished_move(&jobs, resource).is_some() && !exists(system, &presence_mark(resource))
+    unfinished_move(&jobs, resource).is_some() && !system.exists(&presence_mark(resource))
 }
 
 /// The records of all old copies here.

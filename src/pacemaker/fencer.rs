@@ -4,7 +4,7 @@
 //! device for good, and every fence fails. Pacemaker starts it again when it exits.
 
 use crate::core::report::message::Message;
-use crate::host::act::services::{delete, exists, write};
+use crate::host::act::services::{delete, write};
 use crate::host::context::Context;
 use crate::host::observe::cluster_status;
 use crate::msg;
@@ -28,7 +28,7 @@ pub(super) fn restart_if_needed(context: Context<'_>) -> Result<(), Message> {
     if cluster_status::has_fence_devices(system, &config)? {
         return allow_restart(system);
     }
-    if exists(system, RESTARTED_MARK) {
+    if system.exists(RESTARTED_MARK) {
         return Ok(());
     }
     // The fences are kept only in memory, and a new fencer gets them from the others after 30

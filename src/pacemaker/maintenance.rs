@@ -6,7 +6,7 @@ use crate::core::cluster::config::HOSTS_AGENT;
 use crate::core::cluster::maintenance::{ClusterMaintenance, END_IF_DUE};
 use crate::core::report::message::Message;
 use crate::core::stored::state_file::Moment;
-use crate::host::act::services::{delete, exists, run, write_unit_file};
+use crate::host::act::services::{delete, run, write_unit_file};
 use crate::host::context::Context;
 use crate::host::observe::{cluster_drbd, hostname};
 use crate::host::store::cluster_maintenance;
@@ -63,7 +63,7 @@ impl Place {
     }
 
     fn has_timer(&self, system: &dyn System) -> bool {
-        exists(system, &self.unit(TIMER))
+        system.exists(&self.unit(TIMER))
     }
 }
 

@@ -342,6 +342,11 @@ pub trait System {
     /// one.
     fn notify_service_manager(&self, state: &str);
 
+    /// Whether there is such a file. One that cannot be seen counts as missing.
+    fn exists(&self, path: &str) -> bool {
+        self.access(Path::new(path)).is_ok()
+    }
+
     /// Writes a line to the system's log, for decisions that must be found later.
     fn log(&self, line: &str);
 

@@ -7,7 +7,7 @@ use crate::core::config::settings::shell_value;
 use crate::core::inventory::xendomains::SAVE_SETTING;
 use crate::core::report::message::Message;
 use crate::core::report::names::{HostName, join};
-use crate::host::act::services::{exists, keep_copy, read, run, write};
+use crate::host::act::services::{keep_copy, read, run, write};
 use crate::host::observe::health::DISABLE_SENDPAGE_PARAMETER;
 use crate::host::observe::inventory::BLOCK_DRBD;
 use crate::host::observe::xendomains::{SETTINGS_FILES, USUAL_SAVE_FOLDER};
@@ -133,7 +133,7 @@ impl DefaultChange {
 /// Without the option, a link that fails during a write can keep a disk Primary until a reboot.
 fn disable_sendpage(system: &dyn System) -> Result<(), Message> {
     write(system, SENDPAGE_FILE, b"options drbd disable_sendpage=1\n")?;
-    if exists(system, DISABLE_SENDPAGE_PARAMETER) {
+    if system.exists(DISABLE_SENDPAGE_PARAMETER) {
         // A file in sysfs cannot be replaced, only written to.
         let tee = Call::new("tee", [system.real_path(DISABLE_SENDPAGE_PARAMETER)]);
         if !system.run(&tee.with_input(b"1".to_vec()))?.is_success() {

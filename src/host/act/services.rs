@@ -19,10 +19,6 @@ pub(crate) fn run(system: &dyn System, program: &str, words: &[&str]) -> Result<
     Err(msg!("{}: {}", call.to_string(), output.stderr.trim()))
 }
 
-pub(crate) fn exists(system: &dyn System, path: &str) -> bool {
-    system.access(Path::new(path)).is_ok()
-}
-
 pub(crate) fn file_error(path: &str) -> impl Fn(io::Error) -> Message {
     move |why| msg!("{}: {}", path, why)
 }
@@ -76,14 +72,14 @@ pub(crate) fn write_unit_file(system: &dyn System, path: &str, text: &str) -> Re
 
 /// Removes a file, if that is possible.
 pub(crate) fn discard(system: &dyn System, path: &str) {
-    if exists(system, path) {
+    if system.exists(path) {
         let _ = delete(system, path);
     }
 }
 
 /// Removes a file if it exists, and logs a failure.
 pub(crate) fn delete_or_log(system: &dyn System, path: &str) {
-    if exists(system, path) {
+    if system.exists(path) {
         system.log_error(delete(system, path));
     }
 }

@@ -7,7 +7,6 @@ use crate::core::cluster::qdevice::CERTIFICATE;
 use crate::core::cluster::watchdog::{
     MODULES_FILE, SBD_SETTINGS, SbdSettings, WatchdogDevice, XEN_DRIVER,
 };
-use crate::host::act::services::exists;
 use crate::host::observe::cluster_daemons::{self, QdeviceDaemon};
 use crate::host::observe::xendomains::file_name;
 use crate::system::System;
@@ -52,9 +51,9 @@ fn is_outdated(system: &dyn System, config: &ClusterConfig) -> bool {
     }
     let cib = system.read_text_or_empty(CIB);
     !(sbd_settings(system).has_our_values(config.watchdog_seconds())
-        && exists(system, SBD_LINK)
-        && exists(system, MODULES_FILE)
-        && (config.qdevice.is_none() || exists(system, CERTIFICATE))
+        && system.exists(SBD_LINK)
+        && system.exists(MODULES_FILE)
+        && (config.qdevice.is_none() || system.exists(CERTIFICATE))
         && FENCING_LEVELS.iter().all(|(id, _)| cib.contains(id)))
 }
 
@@ -63,16 +62,16 @@ pub(crate) fn sbd_settings(system: &dyn System) -> SbdSettings {
 }
 
 pub(crate) fn has_softdog(system: &dyn System) -> bool {
-    exists(system, "/sys/module/softdog/refcnt")
+    system.exists("/sys/module/softdog/refcnt")
 }
 
 pub(crate) fn is_sbd_running(system: &dyn System) -> bool {
-    exists(system, SBD_PID)
+    system.exists(SBD_PID)
 }
 
 /// With a disk, sbd is somebody else's work.
 pub(crate) fn uses_sbd_without_disk(system: &dyn System) -> bool {
-    (exists(system, SBD_LINK) || is_sbd_running(system)) && !sbd_settings(system).has_disk()
+    (system.exists(SBD_LINK) || is_sbd_running(system)) && !sbd_settings(system).has_disk()
 }
 
 pub(crate) fn watchdog_device(system: &dyn System) -> WatchdogDevice {
@@ -87,7 +86,7 @@ pub(crate) fn watchdog_device(system: &dyn System) -> WatchdogDevice {
     };
     WatchdogDevice {
         // With /dev/null, sbd runs without a watchdog.
-        exists: path != "/dev/null" && exists(system, &path),
+        exists: path != "/dev/null" && system.exists(&path),
         path,
         driver,
     }

@@ -13,7 +13,7 @@ use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, HostName};
 use crate::core::stored::domu_record::ReceivedConfig;
 use crate::core::stored::state_file::Moment;
-use crate::host::act::services::{delete, exists, read};
+use crate::host::act::services::{delete, read};
 use crate::host::context::Context;
 use crate::host::observe::domu_configs::ConfigText;
 use crate::host::store::domu_records;
@@ -61,12 +61,12 @@ pub(crate) fn save_offer(
 }
 
 pub(crate) fn has_copy(system: &dyn System, domu: &DomuName) -> bool {
-    exists(system, &copy_path(domu))
+    system.exists(&copy_path(domu))
 }
 
 /// Whether a config waits for `check --replace-config`.
 pub(crate) fn has_offer(system: &dyn System, domu: &DomuName) -> bool {
-    exists(system, &offer_path(domu))
+    system.exists(&offer_path(domu))
 }
 
 /// Removes the offer, if there is one. This is for when the peer's config has the same settings as
@@ -113,7 +113,7 @@ pub(crate) fn hide(system: &dyn System, domu: &DomuName) -> Result<(), Message> 
 /// is the offer. It is the copy if it has arrived before the operator wrote a config here.
 pub(crate) fn received_path(system: &dyn System, domu: &DomuName) -> Option<String> {
     let mut paths = [offer_path(domu), copy_path(domu)].into_iter();
-    paths.find(|path| exists(system, path))
+    paths.find(|path| system.exists(path))
 }
 
 /// Removes the copy, the offer and the hidden file, and clears the note of the received config.

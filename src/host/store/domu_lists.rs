@@ -13,7 +13,6 @@ use crate::core::report::names::{DomuName, HostName, ResourceName};
 use crate::core::standby::delivery::{OwnList, timer_problem};
 use crate::core::stored::domu_list::{ConfigTexts, DomuList, ReceivedLists};
 use crate::core::stored::state_file::Moment;
-use crate::host::act::services::exists;
 use crate::host::store::audit::FileAudit;
 use crate::host::store::brief_lock::brief_lock;
 use crate::host::store::json_file::{JsonFile, owners};
@@ -51,7 +50,7 @@ pub(crate) fn read_own(system: &dyn System) -> OwnList {
 pub(crate) fn has_never_sent(system: &dyn System) -> bool {
     match OWN_LIST.known(system) {
         Some(own) => own.past_recipients.is_empty(),
-        None => !exists(system, &OWN_LIST.path),
+        None => !system.exists(&OWN_LIST.path),
     }
 }
 
@@ -78,7 +77,7 @@ pub(crate) fn note_timer_run(system: &dyn System) -> Result<(), Message> {
 pub(crate) fn note_sync_failure(system: &dyn System, why: Option<&str>) -> Result<(), Message> {
     match why {
         Some(why) => FAILURE.save_if_changed(system, &why.to_string()),
-        None if exists(system, &FAILURE.path) => FAILURE.remove(system),
+        None if system.exists(&FAILURE.path) => FAILURE.remove(system),
         None => Ok(()),
     }
 }
@@ -92,7 +91,7 @@ pub(crate) fn problems(system: &dyn System) -> Vec<HostProblem> {
 
 /// Whether the timer has run since the boot.
 pub(crate) fn has_timer_run(system: &dyn System) -> bool {
-    exists(system, &LAST_TIMER_RUN.path)
+    system.exists(&LAST_TIMER_RUN.path)
 }
 
 pub(crate) fn is_timer_running(system: &dyn System) -> bool {

@@ -5,7 +5,7 @@ use crate::core::drbd::{Disk, Replica, Role};
 use crate::core::replication::forgotten_writes::owed_resync_paths;
 use crate::core::report::message::Message;
 use crate::core::report::names::ResourceName;
-use crate::host::act::services::{delete_or_log, exists, write};
+use crate::host::act::services::{delete_or_log, write};
 use crate::system::System;
 
 pub(crate) fn note(system: &dyn System, name: &ResourceName) -> Result<(), Message> {
@@ -21,7 +21,7 @@ pub(crate) fn forget(system: &dyn System, name: &ResourceName) {
 
 fn is_noted(system: &dyn System, replica: &Replica) -> bool {
     let paths = owed_resync_paths(&replica.resource);
-    replica.is_up() && paths.iter().any(|it| exists(system, it))
+    replica.is_up() && paths.iter().any(|it| system.exists(it))
 }
 
 /// Shows the disks that have a note as Inconsistent, so that no host takes them for good. Whoever

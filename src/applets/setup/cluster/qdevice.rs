@@ -4,9 +4,7 @@
 
 use crate::core::cluster::qdevice::CERTIFICATE;
 use crate::core::report::message::Message;
-use crate::host::act::services::{
-    delete, exists, file_error, make_folder, run, write, write_unit_file,
-};
+use crate::host::act::services::{delete, file_error, make_folder, run, write, write_unit_file};
 use crate::msg;
 use crate::pacemaker::units::{QDEVICE_DROP_IN, QDEVICE_TEXT};
 use crate::system::{Call, System};
@@ -21,7 +19,7 @@ const REQUEST: &str = "/etc/corosync/qdevice/net/nssdb/qdevice-net-node.crq";
 const INCOMING: &str = "/etc/corosync/qdevice/net/incoming.crt";
 
 pub(super) fn has_certificate(system: &dyn System) -> bool {
-    exists(system, CERTIFICATE)
+    system.exists(CERTIFICATE)
 }
 
 /// Finds a firewall before the watchdog is armed. Corosync's own tools need bash too.
@@ -78,7 +76,7 @@ pub(super) fn enable(system: &dyn System) -> Result<(), Message> {
 }
 
 pub(super) fn disable(system: &dyn System) -> Result<(), Message> {
-    if !exists(system, QDEVICE_DROP_IN) {
+    if !system.exists(QDEVICE_DROP_IN) {
         return Ok(());
     }
     run(system, "systemctl", &["disable", "corosync-qdevice"])?;

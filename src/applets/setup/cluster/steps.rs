@@ -14,7 +14,7 @@ use crate::core::protocol::hex;
 use crate::core::report::message::Message;
 use crate::core::report::names::HostName;
 use crate::core::report::stored_note::StoredNote;
-use crate::host::act::services::{delete, exists, folder_of, make_folder, read, run, write};
+use crate::host::act::services::{delete, folder_of, make_folder, read, run, write};
 use crate::host::observe::carrier::carrier_problems;
 use crate::host::observe::cluster_daemons::{self, QdeviceDaemon};
 use crate::host::observe::inspect::drbd_state;
@@ -123,13 +123,13 @@ fn inspect(system: &dyn System, us: &HostName, hosts: &[HostName]) -> Result<Mem
     ];
     let sbd_settings = cluster_installation::sbd_settings(system);
     let mut facts = MemberFacts {
-        has_pacemaker: programs.iter().all(|path| exists(system, path)),
-        has_sbd: exists(system, "/usr/sbin/sbd"),
+        has_pacemaker: programs.iter().all(|path| system.exists(path)),
+        has_sbd: system.exists("/usr/sbin/sbd"),
         has_sbd_device: sbd_settings.has_disk(),
         watchdog_seconds: Some(sbd_settings.watchdog_seconds().unwrap_or(0)),
         uses_sbd: cluster_installation::uses_sbd_without_disk(system),
         watchdog_device: Some(cluster_installation::watchdog_device(system)),
-        has_qdevice_program: exists(system, "/usr/sbin/corosync-qdevice"),
+        has_qdevice_program: system.exists("/usr/sbin/corosync-qdevice"),
         has_certificate: qdevice::has_certificate(system),
         is_qdevice_connected: qdevice::has_certificate(system)
             && cluster_daemons::qdevice(system) == QdeviceDaemon::Connected,
@@ -223,7 +223,7 @@ fn install(system: &dyn System, corosync_conf: &str, key: &[u8]) -> Result<(), M
 fn start(system: &dyn System) -> Result<(), Message> {
     // The package has these links. An installation by hand gets them here.
     for path in [HOSTS_AGENT, &format!("/usr/sbin/{FENCE_AGENT}")] {
-        if !exists(system, path) {
+        if !system.exists(path) {
             make_folder(system, folder_of(path))?;
             let link = system.real_path(path);
             run(

@@ -6,7 +6,7 @@ use crate::core::cluster::watchdog::{
 };
 use crate::core::config::plain_text::FileText;
 use crate::core::report::message::Message;
-use crate::host::act::services::{delete, exists, read, run, write, write_unit_file};
+use crate::host::act::services::{delete, read, run, write, write_unit_file};
 use crate::host::observe::cluster_installation::{
     CIB, is_sbd_running, uses_sbd_without_disk, watchdog_device, watchdog_identity,
 };
@@ -56,7 +56,7 @@ pub(super) fn lengthen_wait(
 ) -> Result<(), Message> {
     if !before.has_short_times
         || after.watchdog_wait() <= before.watchdog_wait()
-        || !exists(system, CIB)
+        || !system.exists(CIB)
     {
         return Ok(());
     }

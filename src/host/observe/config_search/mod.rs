@@ -21,7 +21,6 @@ use crate::core::domu_config::{self, BOOT_FOLDER};
 use crate::core::report::names::DomuName;
 use crate::core::snapshot::ConfigSnapshot;
 use crate::core::storage::DiskSnapshot;
-use crate::host::act::services::folder_of;
 use crate::host::observe::domu_configs::FOLDERS;
 use crate::host::observe::inspect::HostState;
 use crate::host::observe::xendomains::file_name;
@@ -199,6 +198,10 @@ fn unusable_config(file: &ParsedFile, why: String, rivals: Option<RivalConfigs>)
         ..ConfigSnapshot::default()
     };
     (observed, Vec::new())
+}
+
+fn folder_of(path: &str) -> &str {
+    path.rsplit_once('/').map_or("", |(folder, _)| folder)
 }
 
 /// Whether any of the folders has a file `DOMU`, `DOMU.cfg` or `DOMU.conf`, even an unreadable one.

@@ -14,7 +14,7 @@ use crate::core::inventory::{HostProblem, ProblemKind};
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;
 use crate::core::report::message::Message;
-use crate::host::act::services::{discard, exists, file_error, keep_copy, write};
+use crate::host::act::services::{discard, file_error, keep_copy, write};
 use crate::host::store::brief_lock::brief_lock;
 use crate::msg;
 use crate::system::{LockError, LockGuard, System};
@@ -87,7 +87,7 @@ impl Loaded {
     /// The caller holds the lock.
     fn replace_by(&self, system: &dyn System, record: &HostRecord) -> Result<(), Message> {
         self.copies.save(system, &self.copies.next_text(record)?)?;
-        if exists(system, LOSS_IS_PENDING) {
+        if system.exists(LOSS_IS_PENDING) {
             discard(system, LOSS_MARK);
             discard(system, LOSS_IS_PENDING);
         }
@@ -102,7 +102,7 @@ impl Loaded {
         let of_format_1 = || Rc::new(format_1::read(system, &BTreeSet::new()).record);
         let after_reboot = self.copies.newest_on_disk.clone();
         if !record.has_safeguards_of(&after_reboot.unwrap_or_else(of_format_1))
-            && !exists(system, LOSS_MARK)
+            && !system.exists(LOSS_MARK)
         {
             write(system, LOSS_IS_PENDING, b"")?;
             let _ = write(system, LOSS_MARK, b"");
@@ -148,7 +148,7 @@ pub(crate) fn damage(system: &dyn System) -> Option<Note> {
 }
 
 pub(crate) fn has_lost_a_change(system: &dyn System) -> bool {
-    exists(system, LOSS_MARK) && !exists(system, LOSS_IS_PENDING)
+    system.exists(LOSS_MARK) && !system.exists(LOSS_IS_PENDING)
 }
 
 /// Whether the loss that [`has_lost_a_change`] tells of is that of the whole record.
@@ -158,7 +158,7 @@ pub(crate) fn is_begun_anew(system: &dyn System) -> bool {
 
 fn mark_loss(system: &dyn System) {
     discard(system, LOSS_IS_PENDING);
-    if !exists(system, LOSS_MARK) {
+    if !system.exists(LOSS_MARK) {
         system.log_error(write(system, LOSS_MARK, b""));
     }
 }
@@ -236,7 +236,7 @@ pub(crate) fn note_within(
     let saved = it.before.replace_by(system, &it.after);
     if saved.is_err()
         && it.before.keep_in_memory(system, &it.after).is_ok()
-        && exists(system, LOSS_MARK)
+        && system.exists(LOSS_MARK)
     {
         return Ok(());
     }
