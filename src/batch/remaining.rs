@@ -51,6 +51,12 @@ impl BatchRun<'_> {
         found
     }
 
+    /// Whether a domain that is still here after the run makes that fail in part. At a shutdown, one
+    /// that was not selected does not: `xendomains` stops it.
+    pub(super) fn is_failure_if_remaining(&self, domain: &RemainingDomain) -> bool {
+        domain.is_included_in_all || !self.request.is_shutdown
+    }
+
     /// All domains but Dom0, service domains, those being destroyed, and the old domains that a
     /// migration leaves.
     pub(super) fn domains_here(&self) -> Vec<RemainingDomain> {

@@ -1,7 +1,6 @@
 //! One view of the arguments of `migrate` and `reverse`, so that a run for several domUs can treat
 //! both commands alike.
 
-use crate::batch::remaining::RemainingDomain;
 use crate::cli::migrate::{DomuSelection, MigrateFlags};
 use crate::core::report::names::{HostName, ResourceName};
 use crate::core::snapshot::DomuSnapshot;
@@ -85,12 +84,5 @@ impl BatchRequest {
     /// Whether the other domUs migrate if some of them cannot.
     pub(crate) fn allows_partial(&self) -> bool {
         self.selection.partial || self.is_shutdown || self.is_reverse_evacuated
-    }
-
-    /// Whether a domain that is still on this host after the run makes the exit code
-    /// [`crate::core::report::exit::Exit::PartlyFailed`]. At a shutdown, one that was not selected does
-    /// not: `xendomains` stops it.
-    pub(super) fn is_failure_if_remaining(&self, domain: &RemainingDomain) -> bool {
-        domain.is_included_in_all || !self.is_shutdown
     }
 }

@@ -74,7 +74,7 @@ impl BatchRun<'_> {
 
         let result = &progress.result;
         let still_here = self.remaining_domains();
-        let should_be_gone = |domain| request.is_failure_if_remaining(domain);
+        let should_be_gone = |domain| self.is_failure_if_remaining(domain);
         let mut exit = result.exit();
         if exit == Exit::Done && still_here.iter().any(should_be_gone) {
             exit = Exit::PartlyFailed;
