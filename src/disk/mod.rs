@@ -28,6 +28,8 @@ mod take_out;
 mod verify;
 mod work;
 
+pub(crate) use serve::end_removals_that_await;
+
 use crate::cli::disk::{DiskAddArgs, DiskArgs, DiskConsent, DiskVerb};
 use crate::core::disk::plan::{self, DiskPlan};
 use crate::core::disk::request::DiskRequest;

@@ -10,7 +10,7 @@ use crate::core::disk::job::{DiskJob, DiskStep, DiskWork, ImageFormat};
 use crate::core::disk::survey::HostDisks;
 use crate::core::report::exit::{CommandResult, Exit, failed};
 use crate::core::report::message::Message;
-use crate::core::report::names::DomuName;
+use crate::core::report::names::{DomuName, HostName};
 use crate::core::report::size::Size;
 use crate::core::report::stored_note::StoredMessage;
 use crate::host::act::connections::stuck;
@@ -20,7 +20,7 @@ use crate::host::observe::inspect::drbd_state;
 use crate::host::store::brief_lock::brief_lock;
 use crate::host::store::json_file::refusal;
 use crate::host::store::write_probe;
-use crate::host::store::{disk_jobs, growing_disks, record};
+use crate::host::store::{dead_hosts, disk_jobs, growing_disks, record, remembered_fleet};
 use crate::peer::root_program::{RootStep, is_silence};
 use crate::system::{Call, LockError, LockGuard, System, To};
 use crate::{msg, standby};
@@ -282,6 +282,23 @@ fn finish(context: Context<'_>, job: &DiskJob, has_old_host_left: bool) -> Resul
         _ => {}
     }
     end_job(system, job)
+}
+
+/// `remove` keeps its jobs until each dead host is back, or has lost its key.
+pub(crate) fn end_removals_that_await(system: &dyn System, host: &HostName) -> Result<(), Message> {
+    let (dead, members) = (dead_hosts::read(system), remembered_fleet::members(system));
+    let is_awaited =
+        |other: &HostName| members.contains(other) && dead.iter().any(|it| it.host == *other);
+    for job in disk_jobs::read_all::<DiskJob>(system) {
+        if matches!(job.work, DiskWork::Remove(_))
+            && job.site(host).is_some()
+            && !job.hosts().iter().any(is_awaited)
+        {
+            disk_jobs::note_cancelled(system, job.id)?;
+            end_job(system, &job)?;
+        }
+    }
+    Ok(())
 }
 
 fn end_job(system: &dyn System, job: &DiskJob) -> Result<(), Message> {

@@ -7,12 +7,12 @@ use super::cluster::steps::ClusterStep;
 use super::steps::SetupStep;
 use super::way_back::edit_authorized_keys;
 use crate::cli::xen_migrate::SetupArgs;
-use crate::core::disk::job::{DiskJob, DiskWork};
 use crate::core::login::key_lines::without_keys_of;
 use crate::core::report::command::OwnCommand;
 use crate::core::report::message::Message;
 use crate::core::report::names::{HostName, unique};
-use crate::host::store::{dead_hosts, disk_jobs, domu_lists, record, remembered_fleet};
+use crate::disk::end_removals_that_await;
+use crate::host::store::{domu_lists, record};
 use crate::msg;
 use crate::system::System;
 
@@ -144,23 +144,4 @@ pub(super) fn drop_here(system: &dyn System, host: &HostName) -> Result<(), Mess
             }
         }
     })
-}
-
-/// `remove` keeps its jobs until each dead host is back, or has lost its key.
-fn end_removals_that_await(system: &dyn System, host: &HostName) -> Result<(), Message> {
-    let (dead, members) = (dead_hosts::read(system), remembered_fleet::members(system));
-    let is_awaited =
-        |other: &HostName| members.contains(other) && dead.iter().any(|it| it.host == *other);
-    for job in disk_jobs::read_all::<DiskJob>(system) {
-        if matches!(job.work, DiskWork::Remove(_))
-            && job.site(host).is_some()
-            && !job.hosts().iter().any(is_awaited)
-        {
-            disk_jobs::note_cancelled(system, job.id)?;
-            record::update(system, |saved| {
-                saved.disk_jobs.remove(&job.name());
-            })?;
-        }
-    }
-    Ok(())
 }
