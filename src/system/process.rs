@@ -44,7 +44,7 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Runs a program until it ends or exceeds its time limit, see
-/// [`System::run`](crate::system::System::run).
+/// [`System::run`].
 ///
 /// At its limit only the program itself is ended, not its children: one of them may be a domU's
 /// monitor. A signal to this process does not end the program either; the caller decides what to do
