@@ -208,6 +208,17 @@ fn why_it_stays(disk: &ResourceLayout, domu: &DomuName, survey: &Survey) -> Opti
     if let Some(other) = survey.domus_on(disk).into_iter().find(|it| it != domu) {
         return Some(msg!("{} stays: it is also a disk of {}.", disk.name, other));
     }
+    for found in snapshots::with_resource(survey, &disk.name) {
+        let has_copy = |host: &HostName| found.copies_on(host).next().is_some();
+        let has_config = SurveyedGuest::of(found.domu, survey).keeper().is_some();
+        if found.domu != domu && has_config && disk.hosts().iter().any(has_copy) {
+            return Some(msg!(
+                "{} stays: a snapshot of {} has it.",
+                disk.name,
+                found.domu
+            ));
+        }
+    }
     let configs = survey.configs_on(disk);
     let is_only_read = configs.iter().any(|it| it.read_only.contains(&disk.name));
     is_only_read.then(|| msg!("{} stays: {} only reads it.", disk.name, domu))
