@@ -168,16 +168,13 @@ pub(crate) fn all(survey: &Survey) -> Vec<FoundSnapshot<'_>> {
     found.collect()
 }
 
-/// `status` advises commands with the saved name, so that serves too, unless another domU has it.
 pub(crate) fn of_domu<'a>(survey: &'a Survey, domu: &DomuName) -> Vec<FoundSnapshot<'a>> {
-    let mut configs = survey.hosts.iter().flat_map(|host| host.configs_of(domu));
-    let is_name_free = configs.next().is_none();
     let mut found = all(survey);
-    found.retain(|it| it.domu == domu || (is_name_free && it.saved.domu == *domu));
+    found.retain(|it| it.domu == domu);
     found
 }
 
-/// Those of a domU that had this name before. What `status` advises for them must not hit a later one.
+/// Those of a domU that had this name before. `status` advises with it, so a refusal gives the new one.
 fn of_namesake<'a>(survey: &'a Survey, domu: &DomuName) -> Vec<FoundSnapshot<'a>> {
     let mut found = all(survey);
     found.retain(|it| it.saved.domu == *domu && it.domu != domu);
@@ -202,21 +199,17 @@ pub(crate) fn to_delete<'a>(
     domu: &DomuName,
     label: Option<&Label>,
 ) -> Result<Vec<FoundSnapshot<'a>>, Note> {
+    let mut earlier = of_namesake(survey, domu).into_iter();
+    if let Some(other) = earlier.find(|it| Some(&it.saved.label) == label) {
+        let what = msg!("{} was once {}, and has such a snapshot.", other.domu, domu);
+        let delete = OwnCommand::DeleteSnapshot(other.domu, &other.saved.label.0);
+        let delete = delete.as_fix_if(msg!("it is no longer needed"));
+        return Err(Note::new(what, [delete]));
+    }
     let mut found = labeled(survey, domu, label);
     prefer(&mut found, |it| label.is_some() && it.is_deleted);
     if found.is_empty() && label.is_some() {
         return Err(no_such_snapshot(domu, label));
-    }
-    for other in of_namesake(survey, domu) {
-        if Some(&other.saved.label) == label && found.iter().any(|it| it.domu == domu) {
-            let what = msg!(
-                "First delete that snapshot of {}, which was once {}.",
-                other.domu,
-                domu
-            );
-            let list = OwnCommand::ListSnapshots(other.domu).as_see();
-            return Err(Note::new(what, [list]));
-        }
     }
     // Even a lost one stays, because `status` looks for the mark only on disks with a snapshot.
     check_no_rollback_is_unfinished(&found, survey)?;
