@@ -39,6 +39,8 @@ moves_to a 'xen-migrate reverse web'
 client_goes_on a
 
 say "--- the domU loses its uplink; its own port is none"
+# Otherwise status reports that nothing starts DRBD at boot.
+boots_by_itself a b
 on a 'xen-migrate status --fleet --exit-code'
 gives 0
 on a 'pkill -f /root/echo-clien[t]; ip link set xenbr0.20 down; xen-migrate status --exit-code'
