@@ -2,7 +2,7 @@
 
 use super::diagnostics::DiagnosticsJson;
 use super::{TableLineJson, print, problem_notes, table_line_json};
-use crate::core::config::file_error;
+use crate::core::config::file_error::{self, Fault};
 use crate::core::config::migrate_tab;
 use crate::core::drbd::Role;
 use crate::core::fleet::{DiskOnHost, Domu, DomuState, Location};
@@ -99,7 +99,7 @@ pub(in crate::status) fn print_local(
         version: 1,
         host: &here.host,
         toolstack: here.toolstack.program(),
-        domus: domus.iter().map(|domu| local_domu(status, domu)).collect(),
+        domus: Vec::from_iter(domus.iter().map(|it| local_domu(status, it, &faults))),
         diagnostics: DiagnosticsJson::of(all_problems, &here.host),
         faults: file_error::render_all(&faults, migrate_tab::PATH, &table.text),
         read_errors: &here.read_errors,
@@ -111,11 +111,12 @@ pub(in crate::status) fn print_local(
     print(context, &report)
 }
 
-fn local_domu<'a>(status: &LocalStatus, domu: &'a Domu<'a>) -> LocalDomuJson<'a> {
+fn local_domu<'a>(status: &LocalStatus, domu: &'a Domu<'a>, faults: &[Fault]) -> LocalDomuJson<'a> {
     let here = domu.here();
     let (state, host) = local_state_and_host(status, domu);
     let mut notes = problem_notes(domu);
-    notes.extend(local_facts(status, domu).into_iter().map(Note::from));
+    let facts = local_facts(status, domu, faults);
+    notes.extend(facts.into_iter().map(Note::from));
     LocalDomuJson {
         domu: &domu.name,
         host,
@@ -156,8 +157,8 @@ fn local_state_and_host<'a>(
 }
 
 /// The notes about a domU beside its problems: who has locked it, which disks are not replicated,
-/// where its home is, and whether its entry in the table is missing.
-fn local_facts(status: &LocalStatus, domu: &Domu<'_>) -> Vec<Message> {
+/// where its home is, and whether its entry in the table is faulty or missing.
+fn local_facts(status: &LocalStatus, domu: &Domu<'_>, faults: &[Fault]) -> Vec<Message> {
     let here = domu.here();
     let mut facts = Vec::new();
     if let Some(snapshot) = here.snapshot {
@@ -173,9 +174,15 @@ fn local_facts(status: &LocalStatus, domu: &Domu<'_>) -> Vec<Message> {
     }
     // A domU with a state entry, such as a visitor, needs no entry in the table.
     let needs_entry = here.state_entry.is_none() && here.domain().is_some();
-    let table = &status.host_state.table;
-    if needs_entry && table.entry(&domu.name).is_none() && table.faulty_line(&domu.name).is_none() {
-        facts.push(msg!("no entry in {}", migrate_tab::PATH));
+    let (table, path) = (&status.host_state.table, migrate_tab::PATH);
+    // `faults` also has lines that the parser has accepted.
+    let accepted_line = table.entry(&domu.name).map(|entry| entry.line);
+    match table.faulty_line(&domu.name).or(accepted_line) {
+        Some(line) if faults.iter().any(|fault| fault.line == line) => {
+            facts.push(msg!("{} line {}: error, entry ignored", path, line));
+        }
+        None if needs_entry => facts.push(msg!("no entry in {}", path)),
+        _ => {}
     }
     facts
 }
