@@ -34,7 +34,7 @@ impl LocalStatus {
             let recover = OwnCommand::RecoverAll.as_fix();
             problems.push(HostProblem {
                 resource: Some(stray.resource),
-                ..HostProblem::new(ProblemKind::StrayReplica, stray.what, Some(recover))
+                ..HostProblem::new(ProblemKind::StrayReplica, stray.note.what, Some(recover))
             });
         }
         let only_domus = None;

@@ -188,8 +188,8 @@ pub(super) fn report_disconnected(
             context.print_with_advice(To::Err, &what, &advice);
             continue;
         }
-        context.err(msg!("{}.", split.what));
-        for advice in &split.advice {
+        context.err(msg!("{}.", split.note.what));
+        for advice in &split.note.advice {
             context.err(msg!("  {}", context.advice(advice, us)));
         }
     }

@@ -50,7 +50,7 @@ impl Cleanup<'_> {
     pub(super) fn report_split(&mut self, resource: &ResourceSnapshot, there: &DomuSnapshot) {
         let was_tried = self.has_tried_to_connect(resource.name());
         let split = split_brain::split_between_two(resource, self.here, Some(there), was_tried);
-        self.report(split.what, split.advice);
+        self.report(split.note.what, split.note.advice);
     }
 
     /// Reports the resources of this migration that are not connected again, with advice.
@@ -64,7 +64,7 @@ impl Cleanup<'_> {
             }
             // The state file does not wait for a third host. One that is down connects by itself.
             if let Some(problem) = disconnected_third_problem(name, self.here, there) {
-                self.report(problem.what, problem.advice);
+                self.report(problem.note.what, problem.note.advice);
             }
         }
     }
@@ -101,7 +101,7 @@ impl Cleanup<'_> {
             }
         }
         for split in splits {
-            self.report(split.what, split.advice);
+            self.report(split.note.what, split.note.advice);
         }
     }
 }

@@ -15,7 +15,7 @@ use crate::core::migration::by_hand::{advice_to_unpause_if_kept, recover_afterwa
 use crate::core::replication::connect::{
     ConnectIntent, ConnectRefusal, guard_connect_advice, may_connect,
 };
-use crate::core::report::advice::{Advice, keep_command};
+use crate::core::report::advice::{Advice, Note, keep_command};
 use crate::core::report::message::Message;
 use crate::core::report::names::{HostName, ResourceName, unique};
 use crate::core::report::size::describe_kib;
@@ -54,8 +54,7 @@ pub(crate) fn split_between_two(
     }
     ResourceProblem {
         resource: name.clone(),
-        what: split.describe(),
-        advice,
+        note: Note::new(split.describe(), advice),
     }
 }
 

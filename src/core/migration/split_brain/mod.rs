@@ -28,7 +28,6 @@ pub(crate) use self::third_hosts::{disconnected_third_problem, standalone_replic
 use crate::core::drbd::{Connection, ResourceConfig};
 use crate::core::replication::shared::SharedSplitBrain;
 use crate::core::report::advice::{Advice, Note};
-use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, HostName, ResourceName, unique};
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::msg;
@@ -37,25 +36,22 @@ use crate::msg;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct ResourceProblem {
     pub resource: ResourceName,
-    pub what: Message,
-    pub advice: Vec<Advice>,
+    pub note: Note,
 }
 
 impl ResourceProblem {
     /// The problem with its advice, for a person who reads it on the host `reader`.
     pub(crate) fn note_for(self, reader: &HostName) -> Note {
-        let advice = self.advice.iter().map(|it| it.as_seen_from(reader));
-        Note::new(self.what, advice)
+        let advice = self.note.advice.iter().map(|it| it.as_seen_from(reader));
+        Note::new(self.note.what, advice)
     }
 }
 
 impl From<SharedSplitBrain> for ResourceProblem {
     fn from(split: SharedSplitBrain) -> ResourceProblem {
-        let note = split.note();
         ResourceProblem {
+            note: split.note(),
             resource: split.resource,
-            what: note.what,
-            advice: note.advice,
         }
     }
 }
@@ -140,17 +136,16 @@ pub(crate) fn unused_primary_problem(
     file: Option<&ResourceConfig>,
 ) -> ResourceProblem {
     let devices = file.map(ResourceConfig::devices).unwrap_or_default();
+    let what = msg!(
+        "DRBD {} is Primary here, but domU {} is not here",
+        name,
+        domu
+    );
+    let see = Advice::See(format!("fuser -v {devices}"));
+    let demote = Advice::If(msg!("nothing uses it"), format!("drbdadm secondary {name}"));
     ResourceProblem {
         resource: name.clone(),
-        what: msg!(
-            "DRBD {} is Primary here, but domU {} is not here",
-            name,
-            domu
-        ),
-        advice: vec![
-            Advice::See(format!("fuser -v {devices}")),
-            Advice::If(msg!("nothing uses it"), format!("drbdadm secondary {name}")),
-        ],
+        note: Note::new(what, [see, demote]),
     }
 }
 

@@ -15,14 +15,14 @@ fn two() -> (DomuSnapshot, DomuSnapshot) {
 }
 
 fn lines(split: &ResourceProblem) -> Vec<String> {
-    let advice = split.advice.iter();
+    let advice = split.note.advice.iter();
     advice.map(|it| it.to_message().english()).collect()
 }
 
 fn discards_on(host: &str, split: &ResourceProblem) -> bool {
     let keeper = if host == "dom0-a" { "dom0-b" } else { "dom0-a" };
     let keep = Advice::keep_data_of(&keeper.parse().unwrap(), "web");
-    split.advice.contains(&keep)
+    split.note.advice.contains(&keep)
 }
 
 #[test]
@@ -120,7 +120,7 @@ fn what_an_unreachable_peer_has_is_discarded_there() {
         ..ConfiguredPeer::default()
     }];
     let split = standalone_problems(&here, None).pop().unwrap();
-    let mut commands = split.advice.iter().filter_map(Advice::command);
+    let mut commands = split.note.advice.iter().filter_map(Advice::command);
     assert!(commands.any(|it| it.starts_with("xl destroy web; drbdadm disconnect r0")));
     let there = "If dom0-a has the data to keep (on dom0-b): xen-migrate recover web";
     assert_eq!(lines(&split).last().unwrap(), there);
@@ -154,10 +154,11 @@ fn a_standalone_third_replica_is_no_split_brain_of_the_two() {
         let text = standalone_problems(&here, far);
         assert_eq!(text.len(), 1, "{text:?}");
         let adjust = advice_on("dom0-c", Advice::Fix("drbdadm adjust r0".to_string()));
-        assert!(text[0].advice.contains(&adjust), "{text:?}");
+        assert!(text[0].note.advice.contains(&adjust), "{text:?}");
         assert!(!lines(&text[0]).join("\n").contains("discard"), "{text:?}");
     }
-    let what = standalone_problems(&there, Some(&here))[0].what.english();
+    let problems = standalone_problems(&there, Some(&here));
+    let what = problems[0].note.what.english();
     assert!(what.contains("dom0-c"), "seen from the other host");
     assert!(
         here.replicas[0].is_connected_to(&there.host)

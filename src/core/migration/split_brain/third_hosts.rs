@@ -18,7 +18,7 @@ use crate::core::replication::connect::{
     self, ConnectIntent, ConnectRefusal, LinkEnd, guard_connect_advice, may_connect,
 };
 use crate::core::replication::unreplicated_writes::may_join_a_third;
-use crate::core::report::advice::Advice;
+use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;
 use crate::core::report::names::{DomuName, HostName, ResourceName};
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
@@ -90,16 +90,16 @@ impl<'a> ReplicaWithThirds<'a> {
             advice.extend(self.advice_to_connect_anew());
             advice.extend(self.advice_to_choose(domu.map_or("ALL", DomuName::as_str)));
         }
+        let what = msg!(
+            "{} on {} is not connected to {} ({})",
+            self.name(),
+            self.host,
+            self.third_names().join(" and "),
+            self.thirds[0].connection
+        );
         ResourceProblem {
             resource: self.name().clone(),
-            what: msg!(
-                "{} on {} is not connected to {} ({})",
-                self.name(),
-                self.host,
-                self.third_names().join(" and "),
-                self.thirds[0].connection
-            ),
-            advice,
+            note: Note { what, advice },
         }
     }
 
