@@ -163,7 +163,9 @@ impl PartialOrd for HostName {
 
 impl PartialEq for HostName {
     fn eq(&self, other: &HostName) -> bool {
-        self.cmp(other).is_eq()
+        // Most hosts differ in a letter before any dot, which is quicker to see than their domains.
+        let mut pairs = self.0.bytes().zip(other.0.bytes());
+        pairs.all(|(one, other)| one.eq_ignore_ascii_case(&other)) && self.cmp(other).is_eq()
     }
 }
 
