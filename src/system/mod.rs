@@ -103,6 +103,10 @@ pub trait System {
         self.run(call)
     }
 
+    /// Starts programs that will be run soon, so that they work meanwhile. The next `run` of an equal
+    /// call only waits for the result. Programs that were started early before are given up.
+    fn start_early(&self, _calls: &[Call]) {}
+
     /// Starts a program that changes nothing, and does not wait for it. It is killed when it breaks
     /// its limit, or when its answer is no longer wanted.
     fn start_in_background(&self, call: &Call) -> Box<dyn Background + '_> {

@@ -80,7 +80,10 @@ pub(super) fn check_is_installed(real: &RealSystem, call: &Call) -> Result<(), C
 
 /// Runs a prepared command until it ends, exceeds its time limit, or prints too much.
 pub(super) fn run_command(real: &RealSystem, call: &Call, command: Command) -> CallResult {
-    let mut program = ChildProgram::start_command(real, call, command)?;
+    let mut program = match ChildProgram::take_early(real, call) {
+        Some(program) => program,
+        None => ChildProgram::start_command(real, call, command)?,
+    };
     loop {
         service::notify_watchdog();
         program.read();

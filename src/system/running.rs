@@ -77,6 +77,14 @@ impl ChildProgram {
         })
     }
 
+    /// The program of an equal call that was started early. Its time limit begins now.
+    pub(crate) fn take_early(real: &RealSystem, call: &Call) -> Option<ChildProgram> {
+        let mut programs = real.early_programs.lock().ok()?;
+        let mut program = programs.extract_if(.., |it| it.call == *call).next()?;
+        program.started = steady_now();
+        Some(program)
+    }
+
     pub(crate) fn pid(&self) -> u32 {
         self.child.id()
     }

@@ -29,8 +29,8 @@ use crate::core::report::names::{DomuName, HostName, add_missing, unique};
 use crate::core::snapshot::DomuSnapshot;
 use crate::fleet::{memory, own_inventory};
 use crate::host::context::Context;
-use crate::host::observe::cluster_status;
 use crate::host::observe::inspect::{HostState, InspectError};
+use crate::host::observe::{cluster_status, inventory};
 use crate::host::old_copies;
 use crate::host::peers;
 use crate::host::peers::Peers;
@@ -41,15 +41,26 @@ use std::slice;
 /// are then asked, as witnesses, whether they can reach the silent ones. It also saves what they
 /// know of old data, and ends the declarations of dead hosts that respond.
 pub(crate) fn ask_all(context: Context<'_>, domus: &[DomuName]) -> Result<Fleet, InspectError> {
-    let here = local::full_inventory(context, &InventoryScope::of_domus(domus))?;
-    let request = FleetRequest::about(&here, domus, WithoutKey::AskNobody);
-    let mut fleet = ask(context.system, here, &request, &[]);
+    let system = context.system;
+    // A request about all domUs needs nothing from this host's inventory, so all hosts work at once.
+    let here = local::full_inventory_after(context, &InventoryScope::of_domus(domus), |state| {
+        if domus.is_empty() {
+            peers::begin_inventories(system, &state.host, &inventory::peers(state));
+        }
+    });
+    let fleet = here.map(|here| {
+        let request = FleetRequest::about(&here, domus, WithoutKey::AskNobody);
+        ask(system, here, &request, &[])
+    });
+    // No later request may get an answer that was left over.
+    system.start_early(&[]);
+    let mut fleet = fleet?;
     let silent: Vec<HostName> = fleet
         .unanswered_hosts()
         .filter(|(_, no_answer)| no_answer.is_silence())
         .map(|(host, _)| host.clone())
         .collect();
-    ask_witnesses(context.system, &mut fleet, &silent);
+    ask_witnesses(system, &mut fleet, &silent);
     Ok(fleet)
 }
 

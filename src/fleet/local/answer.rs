@@ -52,7 +52,17 @@ pub(crate) fn full_inventory(
     context: Context<'_>,
     scope: &InventoryScope,
 ) -> Result<Inventory, InspectError> {
+    full_inventory_after(context, scope, |_| {})
+}
+
+/// The same, with a `first_step` that is taken before the domUs are inspected one by one.
+pub(in crate::fleet) fn full_inventory_after(
+    context: Context<'_>,
+    scope: &InventoryScope,
+    first_step: impl Fn(&HostState),
+) -> Result<Inventory, InspectError> {
     let mut status = inspect_when_settled(context, |host_state| {
+        first_step(&host_state);
         let host_state = host_state.prefetch_for_many_domus(context.system);
         let listed = default_listed_domus(context, &host_state);
         LocalStatus::for_answer(context, host_state, listed, scope)

@@ -13,6 +13,7 @@ mod domus;
 mod host_problems;
 mod stray_replicas;
 
+pub(super) use answer::full_inventory_after;
 pub(crate) use answer::{full_inventory, inventory_for_failover, inventory_for_peer};
 pub(crate) use domus::{known_domus, unmanaged_domains};
 

@@ -296,6 +296,17 @@ impl Peers {
     }
 }
 
+/// Lets these hosts begin their inventories of all domUs, which [`Peers::inventories`] then takes.
+pub(crate) fn begin_inventories(system: &dyn System, us: &HostName, hosts: &[HostName]) {
+    let remotes = remotes(system, us, hosts.iter().take(MAX_PARALLEL_HOSTS));
+    let calls = remotes
+        .iter()
+        .map(|it| it.survey_call(&InventoryScope::default()));
+    if ssh::has_key(system, us) {
+        system.start_early(&Vec::from_iter(calls));
+    }
+}
+
 fn remotes<'s, 'h>(
     system: &'s dyn System,
     us: &HostName,

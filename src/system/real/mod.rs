@@ -10,6 +10,7 @@ pub(crate) use crate::system::service::{
 
 use crate::core::memory_stream::options::WireOptions;
 use crate::messages::Language;
+use crate::system::running::ChildProgram;
 use crate::system::signals::Signals;
 use crate::system::{
     Background, Call, CallError, CallResult, FileAccess, Flow, LockError, LockGuard, LockHolder,
@@ -44,6 +45,8 @@ pub struct RealSystem {
     pub(crate) started: Instant,
     /// See [`System::set_program_deadline`].
     pub(crate) deadline: Mutex<Option<Duration>>,
+    /// See [`System::start_early`].
+    pub(crate) early_programs: Mutex<Vec<ChildProgram>>,
     /// The first error when standard output was written.
     pub(crate) output_error: OnceLock<String>,
 }
@@ -63,6 +66,7 @@ impl RealSystem {
             locks: lock::Locks::default(),
             started: steady_now(),
             deadline: Mutex::new(None),
+            early_programs: Mutex::default(),
             output_error: OnceLock::new(),
         }
     }
@@ -102,6 +106,13 @@ impl System for RealSystem {
 
     fn hand_over(&self, call: &Call) -> Result<i32, CallError> {
         Err(process::exec(self, call))
+    }
+
+    fn start_early(&self, calls: &[Call]) {
+        if let Ok(mut programs) = self.early_programs.lock() {
+            let start = |call| ChildProgram::start(self, call).ok();
+            *programs = calls.iter().filter_map(start).collect();
+        }
     }
 
     fn set_program_deadline(&self, deadline: Duration) {

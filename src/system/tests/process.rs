@@ -17,6 +17,28 @@ fn what_a_program_says_and_how_it_ends() {
     assert_eq!(output.stdout, "a\u{fffd}b");
 }
 
+#[test]
+fn an_early_program_answers_one_equal_call_unless_it_is_given_up() {
+    let (root, real) = system();
+    let file = root.path().join("runs");
+    let call = sh(&format!("echo run >>{0}; wc -l <{0}", file.display()));
+    let start_early = |runs: usize| {
+        real.start_early(std::slice::from_ref(&call));
+        let count = || {
+            fs::read_to_string(&file)
+                .unwrap_or_default()
+                .lines()
+                .count()
+        };
+        until_true(&real, "it has begun", || count() == runs);
+    };
+    start_early(1);
+    assert_eq!(real.run(&call).unwrap().stdout, "1\n");
+    start_early(2);
+    real.start_early(&[]);
+    assert_eq!(real.run(&call).unwrap().stdout, "3\n");
+}
+
 /// The program ends only after its caller has gone on.
 #[test]
 fn one_in_the_background_answers_later_or_is_killed() {
