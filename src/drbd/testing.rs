@@ -1,24 +1,14 @@
 //! Helpers for the tests of this folder.
 
+use crate::core::drbd::testing::options;
 use crate::core::drbd::{Fencing, Options, Replica, Role};
-use crate::core::report::names::ResourceName;
+pub(crate) use crate::core::migration::testing::r0;
 use crate::drbd::Events2State;
 use crate::system::fake::recordings;
 
 pub(crate) const OPEN: Options = options(true, Fencing::DontCare);
 pub(crate) const PROTECTED: Options = options(false, Fencing::ResourceOnly);
 pub(crate) const FENCED_PAIR: Options = options(true, Fencing::ResourceOnly);
-
-const fn options(two_primaries: bool, fencing: Fencing) -> Options {
-    Options {
-        two_primaries,
-        fencing,
-    }
-}
-
-pub(crate) fn r0() -> ResourceName {
-    "r0".parse().unwrap()
-}
 
 /// The role here, and that of the first peer.
 pub(crate) fn roles(replica: &Replica) -> (Role, Role) {

@@ -129,6 +129,7 @@ pub(super) fn watched_replicas(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::core::drbd::testing::resources;
     use crate::system::fake::FakeSystem;
 
     const DUMP: [&str; 9] = [
@@ -169,7 +170,7 @@ mod tests {
             past.for_each(|(_, line)| snapshot.apply(line));
             system.sleep(ms(30));
             let seen = Some(snapshot.replicas());
-            wait(&system, ms(100_000), &names(&["r0"]), seen, &mut None);
+            wait(&system, ms(100_000), &resources(&["r0"]), seen, &mut None);
             limit_turn_rate(&system, began);
         }
         assert_eq!(turns, [0, 60_000, 61_000, 62_000, 90_000]);
@@ -192,7 +193,7 @@ mod tests {
         xml += "</host></resource>";
         let files = drbd::dump_xml::parse_dump(&xml, "a").unwrap();
         let minors = drbd::proc_drbd::minors(proc_drbd).unwrap();
-        let watched = names(&["r0"]);
+        let watched = resources(&["r0"]);
         let observed = watched_replicas(
             drbd::proc_drbd::replicas(&minors, &files.resources),
             &watched,
@@ -223,13 +224,9 @@ mod tests {
         assert_eq!(turns_on_84(2), 2);
     }
 
-    fn names(names: &[&str]) -> Vec<ResourceName> {
-        names.iter().map(|name| name.parse().unwrap()).collect()
-    }
-
     /// Whether an event of the dump or of these lines is a change since `seen`.
     fn is_change(watched: &[&str], observed: &str, lines: &[&str]) -> bool {
-        let watched = names(watched);
+        let watched = resources(watched);
         let before = watched_replicas(Events2State::parse(observed).replicas(), &watched);
         let mut filter = ChangeFilter {
             watched: &watched,

@@ -1,11 +1,7 @@
 use super::*;
-use crate::core::drbd;
+use crate::core::drbd::{self, testing::resource as res};
 use crate::core::migration::testing;
 use crate::core::storage::{DiskSnapshot, own_resources_of};
-
-fn res(name: &str) -> ResourceName {
-    name.parse().unwrap()
-}
 
 fn by_res(name: &str, volume: Option<u32>) -> DrbdUse {
     let resource = res(name);

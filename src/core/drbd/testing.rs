@@ -1,6 +1,22 @@
 //! A resource in good health, for tests. Each test changes what it is about.
 
 use super::*;
+use crate::core::report::names::ResourceName;
+
+pub(crate) fn resource(name: &str) -> ResourceName {
+    name.parse().unwrap()
+}
+
+pub(crate) fn resources(names: &[&str]) -> Vec<ResourceName> {
+    names.iter().copied().map(resource).collect()
+}
+
+pub(crate) const fn options(two_primaries: bool, fencing: Fencing) -> Options {
+    Options {
+        two_primaries,
+        fencing,
+    }
+}
 
 /// Secondary and UpToDate on both hosts, and connected. `peer`: the name of the connection.
 pub(crate) fn healthy(resource: &str, peer: &str) -> Replica {

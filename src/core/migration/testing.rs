@@ -2,8 +2,7 @@
 //! to dom0-b. Each test changes what it is about.
 
 use crate::core::action::{Action, Step};
-use crate::core::drbd::Fencing;
-use crate::core::drbd::testing::{configured, healthy};
+use crate::core::drbd::testing::{configured, healthy, options};
 use crate::core::drbd::*;
 use crate::core::host_facts::asked::IfRequested;
 use crate::core::memory_stream::WireAbilities;
@@ -32,18 +31,12 @@ pub(crate) fn migration() -> Migration {
 
 /// The options of DRBD during a migration.
 pub(crate) fn dual_primary() -> Options {
-    Options {
-        two_primaries: true,
-        fencing: Fencing::ResourceOnly,
-    }
+    options(true, Fencing::ResourceOnly)
 }
 
 /// Two Primaries are allowed, as by a drbd.conf that has no fencing.
 pub(crate) fn without_fencing() -> Options {
-    Options {
-        two_primaries: true,
-        fencing: Fencing::DontCare,
-    }
+    options(true, Fencing::DontCare)
 }
 
 pub(crate) fn state(letters: &str) -> DomainState {

@@ -132,14 +132,8 @@ impl ResourceSnapshot {
 mod tests {
     use super::*;
     use crate::core::drbd::ConfiguredPeer;
+    use crate::core::drbd::testing::options;
     use crate::core::migration::testing::replica;
-
-    fn options(two_primaries: bool, fencing: Fencing) -> Options {
-        Options {
-            two_primaries,
-            fencing,
-        }
-    }
 
     /// The strongest fencing towards beta, none towards gamma, and that is in force.
     fn three_hosts() -> ResourceSnapshot {

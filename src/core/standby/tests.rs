@@ -4,20 +4,13 @@ use super::describe::{
     FileLookup, FoundConfigFile, InOtherLists, ListFacts, Presence, derive_record,
 };
 use super::selection::missing_disks;
+use crate::core::drbd::testing::resources;
+use crate::core::fleet::testing::web;
 use crate::core::placement::{Placement, Whereabouts};
-use crate::core::report::names::{DomuName, ResourceName};
 use crate::core::stored::domu_list::{
     ConfigVersion, DomuList, ListReceipt, ListTransfer, ListedDomu, ListedEntry,
 };
 use crate::core::stored::state_file::Moment;
-
-fn web() -> DomuName {
-    "web".parse().unwrap()
-}
-
-fn resources(names: &[&str]) -> Vec<ResourceName> {
-    names.iter().map(|name| name.parse().unwrap()).collect()
-}
 
 fn config(digit: char, disks: &[&str]) -> FileLookup<FoundConfigFile> {
     FileLookup::Found(FoundConfigFile {

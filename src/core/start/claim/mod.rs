@@ -71,9 +71,9 @@ impl ClaimStep {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::core::drbd::testing::{configured, healthy};
+    use crate::core::drbd::testing::{configured, healthy, options};
     use crate::core::drbd::{
-        Connection, Disk, Fencing, Options, Replica, ResourceConfig, Role, UNNAMED_PEER,
+        Connection, Disk, Fencing, Replica, ResourceConfig, Role, UNNAMED_PEER,
     };
     use crate::core::migration::testing::copy;
     use crate::core::report::xen::{BlockDevice, ShutdownReason};
@@ -96,13 +96,6 @@ mod tests {
     /// Whether a claim with this proof may go on, with the replica as it is after the promotion.
     fn holds(proof: Proof, replica: &Replica, file: &ResourceConfig) -> bool {
         check_after_promotion(replica, file, proof).is_ok()
-    }
-
-    fn options(two_primaries: bool, fencing: Fencing) -> Options {
-        Options {
-            two_primaries,
-            fencing,
-        }
     }
 
     #[test]

@@ -12,10 +12,6 @@ use crate::core::snapshot::DomainNameKind;
 use crate::core::storage::DiskSnapshot;
 use crate::core::stored::state_file::{MigrationState, Moment, StateEntry};
 
-fn name(text: &str) -> ResourceName {
-    text.parse().unwrap()
-}
-
 fn disk(resource: Option<&str>) -> DiskSnapshot {
     DiskSnapshot {
         target: "x".into(),
@@ -400,7 +396,7 @@ fn a_primary_disk_here_prevents_a_start_unless_a_claim_left_it() {
     });
     expect("claim", "r0", |s| {
         s.replicas[0].role = Role::Primary;
-        s.ours = vec![name("r0")];
+        s.ours = testing::resources(&["r0"]);
     });
 }
 
@@ -413,7 +409,7 @@ fn two_primaries_outside_of_a_claim_need_an_admin() {
     expect("ignored", "Primary here and on", both);
     expect("ignored", "is Primary on beta", |s| {
         both(s);
-        s.ours = vec![name("r0")];
+        s.ours = testing::resources(&["r0"]);
     });
 }
 
@@ -556,7 +552,7 @@ fn both_ends_of_a_cold_move_need_every_disk_that_was_in_use() {
         let using = |s: &mut Situation, resource: &str| {
             s.cause = cause;
             s.state_entry = Some(StateEntry {
-                resources_to_restore: vec![name(resource)],
+                resources_to_restore: testing::resources(&[resource]),
                 ..state_entry(state)
             });
         };
