@@ -401,16 +401,11 @@ fn a_domu_of_a_dead_host_starts_where_its_data_is_up_to_date() {
 #[test]
 fn a_domu_is_not_called_stopped_while_another_silent_host_may_run_it() {
     let on_beta = [(web(), vec![host("beta")])];
+    let elsewhere = |it: &_| orphans(it, "alpha", &["gamma", "beta"]).maybe_running_elsewhere;
     let hosts = TestHosts::trio().isolate("beta").isolate("gamma");
-    assert_eq!(
-        orphans(&hosts, "alpha", &["gamma", "beta"]).maybe_running_elsewhere,
-        on_beta
-    );
+    assert_eq!(elsewhere(&hosts), on_beta);
     let away = hosts.away_on("beta");
-    assert_eq!(
-        orphans(&away, "alpha", &["gamma", "beta"]).maybe_running_elsewhere,
-        on_beta
-    );
+    assert_eq!(elsewhere(&away), on_beta);
 
     let stopped = TestHosts::trio().isolate("gamma");
     assert_eq!(

@@ -144,6 +144,10 @@ fn saying<'a>(found: &'a [Finding], words: &str) -> Vec<&'a Finding> {
     found.iter().filter(has_words).collect()
 }
 
+fn worst(found: &[Finding]) -> Option<Severity> {
+    found.iter().map(|f| f.severity).max()
+}
+
 fn has_fault_saying(found: &[Finding], words: &str) -> bool {
     saying(found, words).iter().any(|f| f.is_fault())
 }
@@ -159,10 +163,7 @@ fn set(option: &str, policy: &str) -> AfterSplitBrain {
 #[test]
 fn a_healthy_pair_is_all_ok_and_lists_what_was_checked() {
     let found = well().findings();
-    assert!(
-        found.iter().all(|f| f.severity == Severity::Ok),
-        "{found:#?}"
-    );
+    assert_eq!(worst(&found), Some(Severity::Ok), "{found:#?}");
     let abouts: Vec<String> = found.iter().map(|f| f.subject.to_string()).collect();
     assert_eq!(
         abouts,
@@ -325,10 +326,7 @@ fn everything_that_can_be_wrong_is_reported() {
         ("without its config", Severity::Warning, |f| {
             f.health_there().snapshots[0].config = IfRequested::Known(None)
         }),
-        ("interrupted migration", Severity::Critical, |f| {
-            f.health_here().snapshots[0].state_entry =
-                Some(testing::state_entry(MigrationState::Leaving))
-        }),
+        ("interrupted migration", Severity::Critical, interrupted),
     ];
     for (words, level, spoil) in cases {
         let mut fixture = well();
@@ -347,8 +345,7 @@ fn everything_that_can_be_wrong_is_reported() {
                 .all(|f| f.severity == level && f.note.advice.is_empty() == speaks_for_itself),
             "{words}: {text:#?}"
         );
-        let worst = found.iter().map(|f| f.severity).max();
-        assert_eq!(worst, Some(level), "{words}: {found:#?}");
+        assert_eq!(worst(&found), Some(level), "{words}: {found:#?}");
         assert_eq!(has_faults(&found), level == Severity::Critical, "{words}");
     }
 }
@@ -383,6 +380,11 @@ fn started_by_xendomains(fixture: &mut Fixture) {
     starts.insert("web".parse().unwrap(), fix);
 }
 
+fn interrupted(fixture: &mut Fixture) {
+    let leaving = testing::state_entry(MigrationState::Leaving);
+    fixture.health_here().snapshots[0].state_entry = Some(leaving);
+}
+
 fn unfenced(health: &mut Health) {
     health.resources[0].configured.options.fencing = Fencing::DontCare;
     options_in_force(health).fencing = Fencing::DontCare;
@@ -409,11 +411,7 @@ fn a_policy_that_discards_no_written_data_is_no_warning() {
         both(&mut fixture, set("after-sb-0pri", zero));
         both(&mut fixture, set("after-sb-1pri", one));
         let found = fixture.findings();
-        assert_eq!(
-            found.iter().map(|f| f.severity).max(),
-            Some(level),
-            "{zero} {one}: {found:#?}"
-        );
+        assert_eq!(worst(&found), Some(level), "{zero} {one}: {found:#?}");
         assert_eq!(
             found.iter().filter(|f| f.code == "after-sb").count(),
             4,
@@ -526,10 +524,7 @@ fn subjects_of_faults(found: &[Finding]) -> Vec<String> {
 fn each_host_of_an_entry_is_checked_and_a_problem_here_is_reported_once() {
     let fixture = well();
     let found = fixture.check([Ok(fixture.there.clone()), Ok(third(&fixture))], &["web"]);
-    assert!(
-        found.iter().all(|f| f.severity == Severity::Ok),
-        "{found:#?}"
-    );
+    assert_eq!(worst(&found), Some(Severity::Ok), "{found:#?}");
     assert_eq!(
         found
             .iter()
@@ -546,8 +541,7 @@ fn each_host_of_an_entry_is_checked_and_a_problem_here_is_reported_once() {
     assert!(has_faults(&found));
 
     let mut fixture = well();
-    fixture.health_here().snapshots[0].state_entry =
-        Some(testing::state_entry(MigrationState::Leaving));
+    interrupted(&mut fixture);
     let found = fixture.check([Ok(fixture.there.clone()), Ok(third(&fixture))], &["web"]);
     assert_eq!(subjects_of_faults(&found), ["web"], "{found:#?}");
 }
@@ -560,8 +554,7 @@ fn problems_of_this_host_are_reported_if_no_peer_answers() {
     let unchecked = saying(&found, "not checked, its peers are unreachable");
     assert!(!unchecked.is_empty(), "{found:#?}");
     assert!(has_unreachable_peer(&found) && !has_faults(&found));
-    fixture.health_here().snapshots[0].state_entry =
-        Some(testing::state_entry(MigrationState::Leaving));
+    interrupted(&mut fixture);
     let found = fixture.check([no(), no()], &["web"]);
     assert!(
         has_faults(&found) && saying(&found, "not checked").is_empty(),

@@ -324,9 +324,8 @@ mod tests {
         ] {
             let home = home.map(|h| h.parse().unwrap());
             there.state_entry = Some(StateEntry {
-                host: host.parse().unwrap(),
                 home,
-                ..state_entry(state)
+                ..entry_naming(host, state)
             });
             there.domains.clear();
             assert_eq!(may(Action::EndArrivalOrVisit, &there), ok, "{state} {host}");
@@ -488,10 +487,7 @@ mod tests {
         end.state_entry = Some(state_entry(MigrationState::Returning));
         assert!(may(expect(&[]), &end), "a reverse waits for it");
         end.domu_lock_holder = None;
-        end.state_entry = Some(StateEntry {
-            host: "dom0-x".parse().unwrap(),
-            ..state_entry(MigrationState::Arriving)
-        });
+        end.state_entry = Some(entry_naming("dom0-x", MigrationState::Arriving));
         assert!(!may(expect(&[]), &end));
         end.state_entry = None;
         end.domains = vec![copy(DomainNameKind::Plain, "--p---")];
@@ -523,10 +519,7 @@ mod tests {
                 ("dom0-x", Some(0), true),
                 ("192.0.2.1", None, true),
             ] {
-                end.state_entry = Some(StateEntry {
-                    host: host.parse().unwrap(),
-                    ..state_entry(state)
-                });
+                end.state_entry = Some(entry_naming(host, state));
                 for (at, peer) in end.replicas[0].replica.peers.iter_mut().enumerate() {
                     peer.role = if primary == Some(at) {
                         Role::Primary

@@ -158,9 +158,8 @@ impl Migration {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::core::migration::testing::state_entry;
-    use crate::core::report::names::host;
-    use crate::core::report::names::join;
+    use crate::core::migration::testing::entry_naming;
+    use crate::core::report::names::{host, join};
 
     fn entry(hosts: &[&str]) -> TableEntry {
         TableEntry {
@@ -175,9 +174,8 @@ mod tests {
 
     fn visit() -> StateEntry {
         StateEntry {
-            host: host("from"),
             home: Some(host("home")),
-            ..state_entry(MigrationState::Visiting)
+            ..entry_naming("from", MigrationState::Visiting)
         }
     }
 
@@ -185,30 +183,22 @@ mod tests {
         Route::of(&host("us"), entry, state_entry, &[]).map(|route| join(route.hosts, " "))
     }
 
+    fn hosts_by_both(in_table: &[&str], state_entry: &StateEntry) -> String {
+        hosts(Some(&entry(in_table)), Some(state_entry)).unwrap()
+    }
+
     #[test]
     fn the_entry_counts_unless_it_is_a_copy_of_the_home() {
         assert_eq!(hosts(None, None), None);
         assert_eq!(hosts(None, Some(&visit())).unwrap(), "home from");
-        assert_eq!(
-            hosts(Some(&entry(&["a", "b"])), Some(&visit())).unwrap(),
-            "a b"
-        );
-        assert_eq!(
-            hosts(Some(&entry(&["us"])), Some(&visit())).unwrap(),
-            "home from"
-        );
+        assert_eq!(hosts_by_both(&["a", "b"], &visit()), "a b");
+        assert_eq!(hosts_by_both(&["us"], &visit()), "home from");
     }
 
     #[test]
     fn the_host_that_has_it_comes_first() {
-        let away = StateEntry {
-            host: host("b"),
-            ..state_entry(MigrationState::Away)
-        };
-        assert_eq!(
-            hosts(Some(&entry(&["a", "b"])), Some(&away)).unwrap(),
-            "b a"
-        );
+        let away = entry_naming("b", MigrationState::Away);
+        assert_eq!(hosts_by_both(&["a", "b"], &away), "b a");
     }
 
     #[test]

@@ -99,6 +99,10 @@ pub(crate) fn state_entry(state: MigrationState) -> StateEntry {
     } else {
         "dom0-b"
     };
+    entry_naming(host, state)
+}
+
+pub(crate) fn entry_naming(host: &str, state: MigrationState) -> StateEntry {
     let (domu, host) = ("web".parse().unwrap(), host.parse().unwrap());
     StateEntry::new(&domu, state, &host, Moment(0))
 }

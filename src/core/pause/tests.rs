@@ -485,13 +485,23 @@ fn a_limit_is_read_as_people_write_it() {
     }
 }
 
+const ONE_SECOND: PauseLimit = PauseLimit {
+    time: Duration::from_secs(1),
+    may_cancel: true,
+};
+
+fn tick(controller: &mut PauseController, second: u64) -> StreamControl {
+    controller.on_event(Duration::from_secs(second), MemoryCopyEvent::Tick)
+}
+
+fn wants_check_at(controller: &mut PauseController, second: u64) -> bool {
+    tick(controller, second);
+    controller.take_suspend_check()
+}
+
 #[test]
 fn a_round_that_outlasts_the_limit_may_be_the_last_copy() {
-    let limit = PauseLimit {
-        time: Duration::from_secs(1),
-        may_cancel: true,
-    };
-    let mut controller = PauseController::new(Some(limit), false);
+    let mut controller = PauseController::new(Some(ONE_SECOND), false);
     let at = Duration::from_secs;
     let batch = |round, bytes, end| MemoryCopyEvent::Batch {
         round,
@@ -500,46 +510,30 @@ fn a_round_that_outlasts_the_limit_may_be_the_last_copy() {
         is_last: false,
     };
     controller.on_event(at(0), batch(1, 900 * PAGE, 900 * PAGE));
-    controller.on_event(at(5), MemoryCopyEvent::Tick);
-    assert!(!controller.take_suspend_check());
+    assert!(!wants_check_at(&mut controller, 5));
     controller.on_event(at(5), batch(2, 3000 * PAGE, 3900 * PAGE));
-    controller.on_event(at(6), MemoryCopyEvent::Tick);
-    assert!(!controller.take_suspend_check());
-    controller.on_event(at(7), MemoryCopyEvent::Tick);
-    assert!(controller.take_suspend_check());
+    assert!(!wants_check_at(&mut controller, 6));
+    assert!(wants_check_at(&mut controller, 7));
     assert!(!controller.take_suspend_check());
     // Nobody has answered.
-    controller.on_event(at(9), MemoryCopyEvent::Tick);
-    assert!(controller.take_suspend_check());
+    assert!(wants_check_at(&mut controller, 9));
     controller.note_guest_running();
-    controller.on_event(at(12), MemoryCopyEvent::Tick);
-    assert!(!controller.take_suspend_check());
+    assert!(!wants_check_at(&mut controller, 12));
     controller.on_event(at(12), batch(3, 3000 * PAGE, 6900 * PAGE));
-    controller.on_event(at(14), MemoryCopyEvent::Tick);
-    assert!(controller.take_suspend_check());
+    assert!(wants_check_at(&mut controller, 14));
     // An answer that comes late tells nothing of the next round.
     controller.on_event(at(14), batch(4, 3000 * PAGE, 9900 * PAGE));
     controller.note_guest_suspended();
-    assert_eq!(
-        controller.on_event(at(16), MemoryCopyEvent::Tick),
-        StreamControl::Continue
-    );
+    assert_eq!(tick(&mut controller, 16), StreamControl::Continue);
     assert!(controller.take_suspend_check());
     controller.note_guest_suspended();
-    assert_eq!(
-        controller.on_event(at(16), MemoryCopyEvent::Tick),
-        StreamControl::Stop
-    );
+    assert_eq!(tick(&mut controller, 16), StreamControl::Stop);
 }
 
 #[test]
 fn a_limit_that_cannot_hold_for_an_unknown_stream_is_reported() {
-    let limit = PauseLimit {
-        time: Duration::from_secs(1),
-        may_cancel: true,
-    };
     for (limit, notes) in [
-        (Some(limit), vec![TransportNote::NotFollowed]),
+        (Some(ONE_SECOND), vec![TransportNote::NotFollowed]),
         (None, vec![]),
     ] {
         let mut controller = PauseController::new(limit, false);

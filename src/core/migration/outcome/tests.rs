@@ -7,16 +7,22 @@ use crate::core::host_facts::lock_holder::LockHolder;
 use crate::core::migration::testing::*;
 use crate::core::report::message::ToMessage;
 use crate::core::report::xen::Toolstack;
-use crate::core::stored::state_file::{MigrationState, StateEntry};
+use crate::core::stored::state_file::MigrationState;
+
+/// The name of a domain, and its state in `xl list`.
+type WebCopy = (DomainNameKind, &'static str);
+const RUNNING: WebCopy = (DomainNameKind::Plain, "-b----");
+const INCOMING: WebCopy = (DomainNameKind::Incoming, "--p---");
+const MIGRATED_AWAY: WebCopy = (DomainNameKind::MigratedAway, "---ss-");
 
 /// During a migration: both state files have it, two Primaries are allowed, and both hosts are
 /// Primary.
-fn migrating() -> (DomuSnapshot, DomuSnapshot) {
+fn migrating(ours: &[WebCopy], theirs: &[WebCopy]) -> (DomuSnapshot, DomuSnapshot) {
     let (mut here, mut there) = pair();
     here.state_entry = Some(entry_with_r0(MigrationState::Leaving));
     there.state_entry = Some(entry_with_r0(MigrationState::Arriving));
-    for end in [&mut here, &mut there] {
-        end.domains.clear();
+    for (end, copies) in [(&mut here, ours), (&mut there, theirs)] {
+        end.domains = Vec::from_iter(copies.iter().map(|&(name, letters)| copy(name, letters)));
         end.replicas = vec![replica(Role::Primary, Role::Primary)];
         end.replicas[0].options = Some(dual_primary());
     }
@@ -65,8 +71,7 @@ fn text(advice: &Advice) -> String {
 
 #[test]
 fn after_a_success_everything_is_cleaned_up() {
-    let (here, mut there) = migrating();
-    there.domains.push(copy(DomainNameKind::Plain, "-b----"));
+    let (here, there) = migrating(&[], &[RUNNING]);
     let s = settle_both(&here, &there);
     assert_eq!(s.outcome, Outcome::Arrived(None));
     assert_eq!(
@@ -84,9 +89,7 @@ fn after_a_success_everything_is_cleaned_up() {
 
 #[test]
 fn after_a_failure_everything_is_restored() {
-    let (mut here, mut there) = migrating();
-    here.domains.push(copy(DomainNameKind::Plain, "-b----"));
-    there.domains.push(copy(DomainNameKind::Incoming, "--p---"));
+    let (here, there) = migrating(&[RUNNING], &[INCOMING]);
     let s = settle_both(&here, &there);
     assert_eq!(s.outcome, Outcome::Stayed(None));
     assert_eq!(
@@ -105,10 +108,7 @@ fn after_a_failure_everything_is_restored() {
 
 #[test]
 fn xl_lost_its_connection_when_it_gave_permission() {
-    let (mut here, mut there) = migrating();
-    here.domains
-        .push(copy(DomainNameKind::MigratedAway, "---ss-"));
-    there.domains.push(copy(DomainNameKind::Incoming, "--p---"));
+    let (here, mut there) = migrating(&[MIGRATED_AWAY], &[INCOMING]);
     let s = settle_both(&here, &there);
     assert_eq!(words(&s.steps), ["There: adopt=7"]);
 
@@ -144,12 +144,11 @@ fn only_options(s: &Settlement) -> bool {
 #[test]
 fn options_are_restored_beside_a_stopped_copy_unless_both_hosts_are_primary() {
     let both_secondary = || {
-        let (mut here, mut there) = migrating();
+        let (mut here, mut there) = migrating(&[], &[INCOMING]);
         for end in [&mut here, &mut there] {
             end.replicas[0].replica.role = Role::Secondary;
             end.replicas[0].replica.peers[0].role = Role::Secondary;
         }
-        there.domains.push(copy(DomainNameKind::Incoming, "--p---"));
         (here, there)
     };
     let (here, mut there) = both_secondary();
@@ -166,10 +165,7 @@ fn options_are_restored_beside_a_stopped_copy_unless_both_hosts_are_primary() {
 
     let (mut here, mut there) = both_secondary();
     here.domains.push(copy(DomainNameKind::Plain, "---ss-"));
-    there.state_entry = Some(StateEntry {
-        host: "dom0-c".parse().unwrap(),
-        ..state_entry(MigrationState::Passed)
-    });
+    there.state_entry = Some(entry_naming("dom0-c", MigrationState::Passed));
     assert_eq!(settle_both(&here, &there).steps, [], "another migration");
 
     let (mut here, mut there) = both_secondary();
@@ -185,8 +181,7 @@ fn options_are_restored_beside_a_stopped_copy_unless_both_hosts_are_primary() {
 #[test]
 fn a_suspended_copy_goes_on_only_where_permission_was_never_given() {
     // xl was killed before it renamed the source's domain: the target's domain has never run.
-    let (mut here, mut there) = migrating();
-    here.domains.push(copy(DomainNameKind::Plain, "---ss-"));
+    let (mut here, mut there) = migrating(&[(DomainNameKind::Plain, "---ss-")], &[]);
     let s = settle_both(&here, &there);
     assert_eq!(words(&s.steps), ["Here: resume=7"]);
     let mut tried = migration();
@@ -215,7 +210,7 @@ fn a_suspended_copy_goes_on_only_where_permission_was_never_given() {
         }
     }
     // The domU is on a third host, whose replica is Primary.
-    let (_, mut there) = migrating();
+    let (_, mut there) = migrating(&[], &[]);
     let mut third = there.replicas[0].replica.peers[0].clone();
     third.name = "dom0-c".into();
     there.replicas[0].replica.peers.push(third);
@@ -230,9 +225,7 @@ fn a_copy_with_a_name_of_the_other_side_belongs_to_another_migration() {
         (DomainNameKind::Plain, DomainNameKind::MigratedAway),
         (DomainNameKind::Plain, DomainNameKind::Migrating),
     ] {
-        let (mut here, mut there) = migrating();
-        here.domains = vec![copy(ours, "---ss-")];
-        there.domains = vec![copy(theirs, "-b----")];
+        let (here, there) = migrating(&[(ours, "---ss-")], &[(theirs, "-b----")]);
         let s = settle_both(&here, &there);
         assert!(
             matches!(s.outcome, Outcome::Undecided(_)) && s.steps.is_empty(),
@@ -244,9 +237,7 @@ fn a_copy_with_a_name_of_the_other_side_belongs_to_another_migration() {
 
 #[test]
 fn while_the_peer_is_unreachable_only_a_running_copy_or_a_reported_success_counts() {
-    let (mut here, _) = migrating();
-    here.domains
-        .push(copy(DomainNameKind::MigratedAway, "---ss-"));
+    let (mut here, _) = migrating(&[MIGRATED_AWAY], &[]);
     assert!(matches!(settle_alone(&here).outcome, Outcome::Undecided(_)));
     let s = settle_alone_after(&here, &reported());
     assert!(matches!(s.outcome, Outcome::Undecided(_)));
@@ -263,8 +254,7 @@ fn while_the_peer_is_unreachable_only_a_running_copy_or_a_reported_success_count
 fn nothing_is_settled_while_the_source_may_still_send() {
     let is_waiting =
         |s: Settlement| matches!(s.outcome, Outcome::InProgress(_)) && s.steps.is_empty();
-    let (mut here, there) = migrating();
-    here.domains = vec![copy(DomainNameKind::Plain, "-b----")];
+    let (mut here, there) = migrating(&[RUNNING], &[]);
     here.domu_lock_holder = Some(LockHolder::running("pid 1"));
     assert!(is_waiting(settle_both(&here, &there)));
     assert!(is_waiting(settle_alone(&here)));
@@ -275,8 +265,7 @@ fn nothing_is_settled_while_the_source_may_still_send() {
 
 #[test]
 fn options_are_restored_on_both_hosts_or_on_neither() {
-    let (mut here, mut there) = migrating();
-    here.domains.push(copy(DomainNameKind::Plain, "-b----"));
+    let (mut here, mut there) = migrating(&[RUNNING], &[]);
     there.replicas[0].replica.role = Role::Secondary;
     for end in [&mut here, &mut there] {
         end.replicas[0].replica.peers[0].connection = Connection::Connecting;
@@ -306,8 +295,7 @@ fn options_are_restored_on_both_hosts_or_on_neither() {
 
 #[test]
 fn a_standalone_resource_is_connected_once_and_then_called_a_split_brain() {
-    let (mut here, mut there) = migrating();
-    here.domains.push(copy(DomainNameKind::Plain, "-b----"));
+    let (mut here, mut there) = migrating(&[RUNNING], &[]);
     there.replicas[0].replica.role = Role::Secondary;
     here.replicas[0].replica.peers[0].connection = Connection::StandAlone;
     let s = settle_both(&here, &there);
@@ -328,9 +316,7 @@ fn a_standalone_resource_is_connected_once_and_then_called_a_split_brain() {
 
 #[test]
 fn a_receiver_without_a_source_is_ended_after_a_while() {
-    let (mut here, mut there) = migrating();
-    here.domains.push(copy(DomainNameKind::Plain, "-b----"));
-    there.domains.push(copy(DomainNameKind::Incoming, "--p---"));
+    let (here, mut there) = migrating(&[RUNNING], &[INCOMING]);
     there.receive_lock_holder = Some(LockHolder::running("pid 7"));
     let s = settle_both(&here, &there);
     assert!(matches!(s.outcome, Outcome::InProgress(_)) && s.steps.is_empty());
@@ -342,8 +328,7 @@ fn a_receiver_without_a_source_is_ended_after_a_while() {
 
 #[test]
 fn while_the_target_is_unreachable_the_migration_stays_in_the_state_file() {
-    let (mut here, _) = migrating();
-    here.domains.push(copy(DomainNameKind::Plain, "-b----"));
+    let (mut here, _) = migrating(&[RUNNING], &[]);
     here.replicas[0].options = Some(Options::default());
     let s = settle_alone(&here);
     assert_eq!(
@@ -355,7 +340,7 @@ fn while_the_target_is_unreachable_the_migration_stays_in_the_state_file() {
 
 #[test]
 fn a_disk_that_does_not_work_on_the_target_is_not_a_success() {
-    let (here, mut there) = migrating();
+    let (here, mut there) = migrating(&[], &[]);
     let mut dead = copy(DomainNameKind::Plain, "-b----");
     dead.block_devices.as_mut().unwrap()[0].state = 6;
     there.domains.push(dead);
@@ -370,8 +355,7 @@ fn a_disk_that_does_not_work_on_the_target_is_not_a_success() {
 
 #[test]
 fn options_that_are_not_in_the_state_file_are_not_restored() {
-    let (mut here, mut there) = migrating();
-    here.domains.push(copy(DomainNameKind::Plain, "-b----"));
+    let (mut here, mut there) = migrating(&[RUNNING], &[]);
     here.state_entry = None;
     there.state_entry = None;
     let s = settle_both(&here, &there);
@@ -380,8 +364,7 @@ fn options_that_are_not_in_the_state_file_are_not_restored() {
 
 #[test]
 fn a_visitor_leaves_a_row_only_if_its_next_host_is_not_its_home() {
-    let (here, mut there) = migrating();
-    there.domains.push(copy(DomainNameKind::Plain, "-b----"));
+    let (here, there) = migrating(&[], &[RUNNING]);
     let home = Migration {
         home: Some("dom0-b".parse().unwrap()),
         ..migration()
@@ -434,7 +417,7 @@ fn every_combination_of_copies_is_safe() {
         (Toolstack::Xl, DomainNameKind::MigratedAway),
         (Toolstack::Xm, DomainNameKind::Migrating),
     ] {
-        let (mut here, mut there) = migrating();
+        let (mut here, mut there) = migrating(&[], &[]);
         (here.toolstack, there.toolstack) = (toolstack, toolstack);
         for on_source in combinations(sent) {
             for on_target in combinations(DomainNameKind::Incoming) {
@@ -525,13 +508,12 @@ fn the_source_resumes_its_copy_if_that_on_the_target_never_ran() {
 
 #[test]
 fn the_state_file_does_not_wait_for_a_third_replica() {
-    let (mut here, mut there) = migrating();
+    let (mut here, mut there) = migrating(&[], &[RUNNING]);
     let (a, b) = three_replicas();
     (here.replicas, there.replicas) = (a.replicas, b.replicas);
     here.drbd_version = a.drbd_version;
     let left = |s: &Settlement| (s.pending.len(), s.needs_later_recover);
     let is_final = |s: &Settlement| words(&s.steps).contains(&"Here: write web away dom0-b".into());
-    there.domains.push(copy(DomainNameKind::Plain, "-b----"));
     here.replicas[0].replica.role = Role::Secondary;
     there.replicas[0].replica.role = Role::Primary;
     let s = settle_both(&here, &there);

@@ -1,7 +1,8 @@
 //! The advice for replicas that are disconnected.
 
 use super::*;
-use crate::core::drbd::{ConfiguredPeer, Disk, Role};
+use crate::core::drbd::testing::configured;
+use crate::core::drbd::{Disk, Role};
 use crate::core::migration::testing::*;
 use crate::core::report::message::ToMessage;
 use crate::core::report::xen::Toolstack;
@@ -113,12 +114,7 @@ fn the_data_of_either_host_can_be_kept() {
 #[test]
 fn what_an_unreachable_peer_has_is_discarded_there() {
     let (mut here, _) = two();
-    here.replicas[0].configured.peers = vec![ConfiguredPeer {
-        name: Some("dom0-b".into()),
-        hosts: vec!["dom0-b".into()],
-        has_connection: true,
-        ..ConfiguredPeer::default()
-    }];
+    here.replicas[0].configured = configured("r0", &["dom0-b"]);
     let split = standalone_problems(&here, None).pop().unwrap();
     let mut commands = split.note.advice.iter().filter_map(Advice::command);
     assert!(commands.any(|it| it.starts_with("xl destroy web; drbdadm disconnect r0")));

@@ -18,6 +18,12 @@ impl TestHost {
         TestHost { root, system }
     }
 
+    fn with_id(id: u32) -> TestHost {
+        let host = TestHost::new();
+        host.add(id).unwrap();
+        host
+    }
+
     fn path(&self, path: &str) -> PathBuf {
         self.root.path().join(&path[1..])
     }
@@ -59,8 +65,7 @@ impl TestHost {
 
 #[test]
 fn a_write_that_is_torn_at_any_byte_loses_no_earlier_change() {
-    let host = TestHost::new();
-    host.add(1).unwrap();
+    let host = TestHost::with_id(1);
     let old = host.get(SLOTS[0]);
     host.add(2).unwrap();
     let new = host.get(SLOTS[0]);
@@ -83,8 +88,7 @@ fn a_write_that_is_torn_at_any_byte_loses_no_earlier_change() {
 #[test]
 fn the_only_sound_slot_is_not_written_first() {
     for [sound, damaged] in [SLOTS, [SLOTS[1], SLOTS[0]]] {
-        let host = TestHost::new();
-        host.add(1).unwrap();
+        let host = TestHost::with_id(1);
         host.put(damaged, "{");
         let before = host.get(sound);
         host.make_read_only(damaged);
@@ -96,8 +100,7 @@ fn the_only_sound_slot_is_not_written_first() {
 
 #[test]
 fn the_timer_mends_damage_behind_the_first_line() {
-    let host = TestHost::new();
-    host.add(1234).unwrap();
+    let host = TestHost::with_id(1234);
     assert!(read(&host.system).is_ok());
     let text = String::from_utf8(host.get(SLOTS[0])).unwrap();
     host.put(SLOTS[0], text.replace("  1234", "  4321"));
@@ -108,8 +111,7 @@ fn the_timer_mends_damage_behind_the_first_line() {
 
 #[test]
 fn a_record_without_a_sound_copy_is_neither_trusted_nor_replaced() {
-    let host = TestHost::new();
-    host.add(1).unwrap();
+    let host = TestHost::with_id(1);
     for slot in SLOTS {
         host.put(slot, "{}");
     }
@@ -130,8 +132,7 @@ fn a_record_without_a_sound_copy_is_neither_trusted_nor_replaced() {
 
 #[test]
 fn a_note_that_cannot_wait_for_the_lock_permits_no_start() {
-    let host = TestHost::new();
-    host.add(1).unwrap();
+    let host = TestHost::with_id(1);
     let _lock = lock(&host.system, LOCK_WAIT).unwrap();
     let began = host.system.clock();
     let noted = note_within(&host.system, LOCK_WAIT_IN_HANDLER, |record| {
@@ -153,8 +154,7 @@ fn a_record_that_shrinks_stays_json() {
 
 #[test]
 fn a_spare_copy_counts_until_the_slots_can_be_written_again() {
-    let host = TestHost::new();
-    host.add(1).unwrap();
+    let host = TestHost::with_id(1);
     for path in SLOTS {
         host.make_read_only(path);
     }
@@ -175,9 +175,8 @@ fn a_spare_copy_counts_until_the_slots_can_be_written_again() {
 #[test]
 fn a_change_that_was_only_in_memory_is_missed_after_a_reboot() {
     for has_rebooted in [false, true] {
-        let host = TestHost::new();
+        let host = TestHost::with_id(1);
         let system = &host.system;
-        host.add(1).unwrap();
         let on_disk = [SLOTS[0], SLOTS[1], SPARE];
         for path in on_disk {
             host.make_read_only(path);
