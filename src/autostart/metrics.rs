@@ -9,9 +9,9 @@
 //! migration has yet to restore, and a "look" is a round of the daemon.
 
 use crate::core::autostart::boot_state::BootState;
-use crate::core::fleet::{Domu, DomuState, DrbdHealth, Fleet, Rehearsal, Verdict};
+use crate::core::fleet::{Domu, Fleet, Rehearsal, Verdict};
 use crate::core::report::exit::CommandResult;
-use crate::core::report::names::{DomuName, join};
+use crate::core::report::names::join;
 use crate::core::stored::state_file::{MigrationState, Moment, StateFile};
 use crate::fleet::LocalStatus;
 use crate::host::context::Context;
@@ -39,7 +39,7 @@ pub(crate) fn print(context: Context<'_>) -> CommandResult<i32> {
             .ok()
             .and_then(|us| state_file::read(system, &us).ok()),
         latest_migration: boot_record::read(system).last_migration.clone(),
-        domus: status.map(|it| it.domus().iter().map(DomuLabels::of).collect()),
+        domus: status.map(LocalStatus::domus),
         missing_domus: status.map(missing_domus).unwrap_or_default(),
         rehearsal: rehearsal.unwrap_or_default(),
         is_cluster_ready: fleet
@@ -78,34 +78,16 @@ fn missing_domus(status: &LocalStatus) -> BTreeSet<String> {
 }
 
 /// The labels of one domU in the metrics.
-struct DomuLabels {
-    domu: DomuName,
-    state: DomuState,
-    drbd: DrbdHealth,
-    is_critical: bool,
-}
-
-impl DomuLabels {
-    fn of(domu: &Domu<'_>) -> DomuLabels {
-        DomuLabels {
-            domu: domu.name.clone(),
-            is_critical: domu.is_critical(),
-            state: domu.state(),
-            drbd: domu.drbd_health(),
-        }
-    }
-
-    fn text(&self) -> String {
-        labels(&[
-            ("domu", self.domu.as_str()),
-            ("state", self.state.label()),
-            ("drbd", self.drbd.label()),
-        ])
-    }
+fn domu_labels(domu: &Domu<'_>) -> String {
+    labels(&[
+        ("domu", domu.name.as_str()),
+        ("state", domu.state().label()),
+        ("drbd", domu.drbd_health().label()),
+    ])
 }
 
 /// Everything that the metrics are computed from.
-struct MetricsInput {
+struct MetricsInput<'a> {
     /// `None` if the file cannot be read.
     boot_state: Option<BootState>,
     /// The daemon of `xen-drbd-auto`, which waits until domUs can be started. `None`: none runs.
@@ -114,7 +96,7 @@ struct MetricsInput {
     state_file: Option<StateFile>,
     latest_migration: Option<LastMigration>,
     /// `None` if Xen does not answer.
-    domus: Option<Vec<DomuLabels>>,
+    domus: Option<Vec<Domu<'a>>>,
     missing_domus: BTreeSet<String>,
     /// What this host would start if one of its peers died.
     rehearsal: Rehearsal,
@@ -129,7 +111,7 @@ const DECISIONS: [&str; 8] = [
     "fault", "exists", "migrated", "ignored", "claim", "wait", "started", "forced",
 ];
 
-impl MetricsInput {
+impl MetricsInput<'_> {
     fn text(&self) -> String {
         let mut output = MetricsText::default();
         let daemon_state = self.daemon.as_ref().map(|holder| holder.state);
@@ -171,18 +153,19 @@ impl MetricsInput {
             "Whether Xen has answered.",
             u64::from(self.domus.is_some()),
         );
+        let domus = self.domus.as_deref().unwrap_or_default();
         output.metric(
             "xen_drbd_domu",
             "The words of xen-migrate status for each domU; always 1.",
-            self.domus.iter().flatten().map(|domu| (domu.text(), 1)),
+            domus.iter().map(|domu| (domu_labels(domu), 1)),
         );
         output.metric(
             "xen_drbd_domu_critical",
             "1 if the domU is or may be down, runs twice, or has lost its disk.",
-            self.domus.iter().flatten().map(|domu| {
+            domus.iter().map(|domu| {
                 (
-                    labels(&[("domu", domu.domu.as_str())]),
-                    u8::from(domu.is_critical),
+                    labels(&[("domu", domu.name.as_str())]),
+                    u8::from(domu.is_critical()),
                 )
             }),
         );
@@ -345,7 +328,7 @@ mod tests {
     use crate::core::start::Decision;
     use crate::core::stored::state_file::StateEntry;
 
-    fn input() -> MetricsInput {
+    fn input() -> MetricsInput<'static> {
         let mut boot_state = BootState {
             version: 1,
             ..BootState::default()
@@ -383,7 +366,7 @@ mod tests {
                 ..StateFile::default()
             }),
             latest_migration: Some(latest_migration),
-            domus: Some(vec![DomuLabels::of(&Domu::of(&pair().0))]),
+            domus: Some(vec![Domu::of(Box::leak(Box::new(pair().0)))]),
             missing_domus: BTreeSet::from(["mail".to_string()]),
             rehearsal: Rehearsal {
                 domus_with_host: vec![("db".parse().unwrap(), "dom0-beta".parse().unwrap())],
@@ -393,7 +376,7 @@ mod tests {
         }
     }
 
-    fn text_after(change: impl FnOnce(&mut MetricsInput)) -> String {
+    fn text_after(change: impl FnOnce(&mut MetricsInput<'_>)) -> String {
         let mut input = input();
         change(&mut input);
         input.text()
