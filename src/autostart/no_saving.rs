@@ -12,7 +12,7 @@ use crate::host::context::Context;
 use crate::host::demotion;
 use crate::host::observe::inspect::{HostState, host_state};
 use crate::host::observe::xendomains;
-use crate::host::store::domu_lock::{lock_name, receive_lock_name};
+use crate::host::start_facts::domu_lock_holder;
 use crate::host::store::shutdown_mark;
 use crate::system::System;
 use crate::system::poll::Poll;
@@ -72,10 +72,8 @@ pub(crate) fn shut_down_domus(context: Context<'_>) -> CommandResult<i32> {
 }
 
 fn is_migrating(system: &dyn System, name: &str) -> bool {
-    name.parse().is_ok_and(|domu| {
-        let locks = [lock_name(&domu), receive_lock_name(&domu)];
-        locks.iter().any(|it| system.lock_holder(it).is_some())
-    })
+    name.parse()
+        .is_ok_and(|domu| domu_lock_holder(system, &domu).is_some())
 }
 
 /// Repeats a query for up to a minute. There is no later chance for these guests.

@@ -27,10 +27,11 @@ use crate::host::old_copies;
 use crate::host::peers::roles;
 use crate::host::placement::replica_move;
 use crate::host::snapshots::half_written_disks;
+use crate::host::start_facts::domu_lock_holder;
 use crate::host::store::boot_record;
 use crate::host::store::record;
 use crate::host::store::{
-    dead_hosts, disk_jobs, domu_lists, domu_lock, growing_disks, remembered_fleet, state_file,
+    dead_hosts, disk_jobs, domu_lists, growing_disks, remembered_fleet, state_file,
 };
 use crate::msg;
 use crate::peer::root_program::program_here;
@@ -402,18 +403,10 @@ pub(super) fn busy_domus<'a>(
 ) -> Result<Vec<DomuName>, Message> {
     let state_file = state_file::read(system, us)?;
     let is_busy = |domu: &&DomuName| {
-        is_locked(system, domu)
+        domu_lock_holder(system, domu).is_some()
             || state_file
                 .state_entry(domu)
                 .is_some_and(|it| it.state.is_in_flight())
     };
     Ok(domus.into_iter().filter(is_busy).cloned().collect())
-}
-
-pub(super) fn is_locked(system: &dyn System, domu: &DomuName) -> bool {
-    let locks = [
-        domu_lock::lock_name(domu),
-        domu_lock::receive_lock_name(domu),
-    ];
-    locks.iter().any(|lock| system.lock_holder(lock).is_some())
 }

@@ -3,7 +3,7 @@
 
 use super::fill::Filler;
 use super::inspect::{
-    added_space, busy_domus, device_size, is_locked, metadata_format, read_drbd, read_kernel,
+    added_space, busy_domus, device_size, metadata_format, read_drbd, read_kernel,
     was_never_written,
 };
 use super::{fill, lvm, old_hosts, resync_rate, verify};
@@ -16,7 +16,7 @@ use crate::core::drbd::layout::ConfLayout;
 use crate::core::drbd::links::{DrbdLink, links};
 use crate::core::drbd::{Disk, DrbdVersion, Replica, Role};
 use crate::core::report::message::Message;
-use crate::core::report::names::{HostName, ResourceName};
+use crate::core::report::names::{DomuName, HostName, ResourceName};
 use crate::core::report::size::Size;
 use crate::core::storage::lvm::{LEFT_BEHIND_TAG, VolumeName};
 use crate::core::storage::superblock::AddedSpace;
@@ -25,6 +25,7 @@ use crate::host::act::services::{delete, read, write};
 use crate::host::observe::hostname;
 pub(super) use crate::host::observe::programs::{output_of, query};
 use crate::host::placement::replica_move;
+use crate::host::start_facts::domu_lock_holder;
 use crate::host::store::growing_disks;
 use crate::msg;
 use crate::system::poll::Poll;
@@ -372,7 +373,8 @@ impl JobOnHost<'_> {
             let mut busy = busy_domus(self.system, &self.us, &self.job.domus)?;
             let replica = self.replica()?;
             // An old copy never connects again, so no `recover` can end its interrupted migration.
-            busy.retain(|domu| replica.has_connected_peer() || is_locked(self.system, domu));
+            let is_locked = |domu: &DomuName| domu_lock_holder(self.system, domu).is_some();
+            busy.retain(|domu| replica.has_connected_peer() || is_locked(domu));
             if let Some(domu) = busy.first() {
                 return Err(busy_domu(domu, &self.us));
             }
