@@ -7,6 +7,7 @@ use crate::core::report::message::Message;
 use crate::core::report::size::Size;
 use crate::core::storage::lvm::VolumeName;
 use crate::core::storage::superblock::Superblock;
+use crate::host::act::services::file_error;
 use crate::host::observe::block_layers::{is_claimed, sectors_of, written_sectors};
 use crate::host::store::growing_disks::BOOT_ID;
 use crate::msg;
@@ -55,7 +56,7 @@ pub(super) fn examine(system: &dyn System, path: &str) -> Result<DiskImage, Mess
         (None, _) => examine_file(system, path)?,
     };
     let head = system.read_part(Path::new(path), 0, size.0.min(512) as usize);
-    let head = head.map_err(|why| msg!("{}: {}", path, why))?;
+    let head = head.map_err(file_error(path))?;
     let mut image = DiskImage {
         path: path.to_string(),
         size,
@@ -123,9 +124,7 @@ pub(super) fn read_superblock(
         return Ok(None);
     };
     let block = system.read_part(Path::new(path), offset, 4096);
-    Ok(Superblock::parse(
-        &block.map_err(|why| msg!("{}: {}", path, why))?,
-    ))
+    Ok(Superblock::parse(&block.map_err(file_error(path))?))
 }
 
 pub(super) fn is_inconsistent_replica(
