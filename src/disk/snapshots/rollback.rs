@@ -112,10 +112,8 @@ fn carry_out(hosts: &DiskHosts<'_>, plan: &RollbackPlan) -> Result<(), Message> 
         let _ = guests::keep_off(hosts, &snapshot.domu);
     }
     for (host, disks) in &plan.writers {
-        order(
-            host,
-            SnapshotOrder::BeginRollback(snapshot.clone(), disks.clone()),
-        )?;
+        let begin = SnapshotOrder::BeginRollback(snapshot.clone(), disks.clone());
+        order(host, begin)?;
     }
     for (host, disks) in &plan.writers {
         for disk in disks {
@@ -130,10 +128,8 @@ fn carry_out(hosts: &DiskHosts<'_>, plan: &RollbackPlan) -> Result<(), Message> 
     }
     guests::save_config(hosts, &snapshot.domu, &plan.config_files).map_err(|why| why.text())?;
     for (host, disks) in &plan.writers {
-        order(
-            host,
-            SnapshotOrder::EndRollback(snapshot.clone(), disks.clone()),
-        )?;
+        let end = SnapshotOrder::EndRollback(snapshot.clone(), disks.clone());
+        order(host, end)?;
     }
     Ok(())
 }
