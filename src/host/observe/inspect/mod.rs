@@ -23,7 +23,6 @@ use crate::core::stored::state_file::StateFile;
 use crate::drbd;
 use crate::host::observe::config_search::ConfigIndex;
 use crate::host::observe::domu_configs::ConfigReader;
-use crate::host::observe::drbd_state::options_in_force;
 use crate::host::observe::{bridges, cluster_drbd, hostname};
 use crate::host::store::{migrate_tab, state_file};
 use crate::system::System;
@@ -261,10 +260,9 @@ impl HostState {
     pub(crate) fn prefetch_for_many_domus(self, system: &dyn System) -> HostState {
         // This call is only made to fill the cell.
         self.all_configs(system);
-        // 8.3 cannot show all resources in one call.
-        if self.drbd.is_84_or_9() {
-            self.drbd_options.get_or_init(|| options_in_force(system));
-        } else {
+        // The first snapshot reads the options beside its other programs. But 8.3 cannot show all
+        // resources in one call.
+        if !self.drbd.is_84_or_9() {
             self.drbd_options.get_or_init(drbd::ShowOutput::default);
         }
         HostState {
