@@ -211,7 +211,7 @@ fn failing_fence(cluster: &mut Cluster, victim: Host) -> Verdict {
         .iter()
         .all(|it| matches!(it, State::Running(..) | State::Stopped | State::Excepted))
     {
-        rules::has_succeeded(&ran)?;
+        rules::succeeds_unless_frozen(cluster, &ran)?;
     }
     rules::says_why(
         cluster,

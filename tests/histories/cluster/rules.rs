@@ -14,6 +14,33 @@ pub fn has_succeeded(ran: &Ran) -> Verdict {
     fail(Rule::Result, what, &[ran])
 }
 
+/// A failover that leaves a guest frozen exits with 6 and says why. Any other one succeeds.
+pub fn succeeds_unless_frozen(cluster: &Cluster, ran: &Ran) -> Verdict {
+    let Some(guest) = cluster.guests.iter().find(|it| is_frozen(cluster, it)) else {
+        return has_succeeded(ran);
+    };
+    let warning = format!("{}: cannot write", guest.name);
+    if ran.code == 6 && ran.err.contains(&warning) && ran.err.contains("lost its quorum") {
+        return Ok(());
+    }
+    let what = format!("a failover does not report that {} is frozen", guest.name);
+    fail(Rule::Result, what, &[ran])
+}
+
+/// Whether the guest runs on the last of its hosts, and DRBD has lost its quorum there.
+fn is_frozen(cluster: &Cluster, guest: &Guest) -> bool {
+    let Some(host) = guest.place() else {
+        return false;
+    };
+    cluster.alive(&guest.members()) == [host]
+        && cluster.lab.with(|fleet| {
+            guest.resources.iter().any(|resource| {
+                let replica = fleet.replica(host, resource);
+                replica.is_some_and(|it| !it.has_quorum())
+            })
+        })
+}
+
 /// After every line: no guest has started or ended unless it may. Updates their states.
 pub fn follow_guests(cluster: &mut Cluster, evidence: &[&Ran]) -> Verdict {
     if let Some(finding) = cluster.lab.findings().first() {
