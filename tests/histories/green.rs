@@ -185,6 +185,7 @@ fn die_and_boot(game: &mut Game<'_>, dying: &'static str, dice: &mut Dice) -> Ve
     let has_visitor_without_autostart = guests(game)
         .iter()
         .any(|(domu, place)| *place == survivor && !service::starts_at_boot(game, domu, place));
+    service::run_timers_after_a_fill(game)?;
     play::power_cycle(game, &[survivor])?;
     for time in ["30s", "7m"] {
         if !domus.iter().all(|domu| is_working(game, domu)) {

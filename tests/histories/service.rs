@@ -41,6 +41,19 @@ pub fn starts_at_boot(game: &Game<'_>, domu: &Domu, place: &str) -> bool {
     place == domu.home() || domu.setup.starts_anywhere || !game.is_on(domu.home())
 }
 
+/// A host that has filled a peer's disk starts nothing without that peer, until its timer has seen
+/// the disk in use. That takes a minute on real hosts, and the simulator has no timers.
+pub fn run_timers_after_a_fill(game: &mut Game<'_>) -> Verdict {
+    for host in game.hosts_on() {
+        let record = game.truth(|fleet| fleet.host(host).record());
+        let filled = record["filled_peers"].as_array();
+        if filled.is_some_and(|peers| !peers.is_empty()) {
+            game.run(host, "xen-migrate check --sync-only")?;
+        }
+    }
+    Ok(())
+}
+
 pub fn judge(game: &mut Game<'_>, service: Service, pick: Pick) -> Verdict {
     let mut promised = Vec::new();
     for domu in &game.site.domus {
@@ -58,6 +71,7 @@ pub fn judge(game: &mut Game<'_>, service: Service, pick: Pick) -> Verdict {
     if matches!(service, Service::Migrate | Service::MigrateCold) && !can_send {
         return Ok(());
     }
+    run_timers_after_a_fill(game)?;
     if let (Service::StartAfterOthersBoot, Some(other)) = (service, others.first()) {
         play::power_cycle(game, &[other])?;
         game.play("wait 7m")?;
