@@ -45,8 +45,12 @@ pub fn die(game: &mut Game<'_>, death: Death, domu: &Domu, host: &'static str) -
         let start = game.run(survivor, &format!("xen-migrate start {}", domu.name))?;
         let is_left_out = |ran: &Ran| ran.err.contains(&format!("but not for DRBD {}", domu.name));
         // docs/limits.md: such a domU needs a failover of its own.
-        if start.code != 0 && said.iter().any(is_left_out) {
-            said.extend(fail_over(game, domu)?);
+        if start.code != 0
+            && said.iter().any(is_left_out)
+            && let Some(failover) = fail_over(game, domu)?
+        {
+            said.extend(accept_unseen_shutdown(game, domu, &failover)?);
+            said.push(failover);
         }
         said.push(start);
     }
@@ -114,6 +118,24 @@ fn fail_over(game: &mut Game<'_>, domu: &Domu) -> Verdict<Option<Ran>> {
     let (name, dead) = (domu.name, dead_options(game));
     let command = format!("xen-migrate failover {name}{dead} --reason seen --yes");
     game.run(host, &command).map(Some)
+}
+
+/// Follows the advice of a host that cannot know whether it has the last writes of a stopped domU,
+/// but only if it does have them.
+fn accept_unseen_shutdown(
+    game: &mut Game<'_>,
+    domu: &Domu,
+    failover: &Ran,
+) -> Verdict<Option<Ran>> {
+    let doubt = "its shutdown may not have been replicated";
+    let is_advised = failover.code == 3
+        && failover.err.contains(doubt)
+        && failover.err.contains("--accept-old-data");
+    if !is_advised || game.truth(|fleet| truth::is_behind(fleet, domu, &failover.host)) {
+        return Ok(None);
+    }
+    let command = format!("{} --accept-old-data", failover.command);
+    game.run(&failover.host, &command).map(Some)
 }
 
 /// On each living host in turn, as docs/emergency.md says.
