@@ -104,7 +104,7 @@ pub trait System {
     }
 
     /// Starts programs that will be run soon, so that they work meanwhile. The next `run` of an equal
-    /// call only waits for the result. Programs that were started early before are given up.
+    /// call only waits for the result. Programs that were started early before are ended.
     fn start_early(&self, _calls: &[Call]) {}
 
     /// Starts a program that changes nothing, and does not wait for it. It is killed when it breaks

@@ -110,6 +110,9 @@ impl System for RealSystem {
 
     fn start_early(&self, calls: &[Call]) {
         if let Ok(mut programs) = self.early_programs.lock() {
+            for program in programs.iter_mut() {
+                program.terminate(self);
+            }
             let start = |call| ChildProgram::start(self, call).ok();
             *programs = calls.iter().filter_map(start).collect();
         }

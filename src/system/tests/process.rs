@@ -37,6 +37,13 @@ fn an_early_program_answers_one_equal_call_unless_it_is_given_up() {
     start_early(2);
     real.start_early(&[]);
     assert_eq!(real.run(&call).unwrap().stdout, "3\n");
+
+    let fifo = root.path().join("fifo").display().to_string();
+    run_sh(&real, &format!("mkfifo {fifo}"));
+    real.start_early(&[sh(&format!("echo $$ >{fifo}; exec sleep 1000"))]);
+    let pid = real.run(&sh(&format!("cat {fifo}"))).unwrap().stdout;
+    real.start_early(&[]);
+    assert!(!alive(&pid));
 }
 
 /// The program ends only after its caller has gone on.
