@@ -71,7 +71,7 @@ fn carry_out(
         print_steps(hosts, removal);
         for found in with_resource(&hosts.survey, &removal.job.resource) {
             if removal.cancelled.is_none() {
-                let delete = Message::command(found.saved.command_to_delete());
+                let delete = Message::command(found.command_to_delete().to_string());
                 let line = msg!(
                     "The snapshot {} stays until this: {}",
                     found.saved.label,

@@ -2,7 +2,7 @@
 
 use crate::core::drbd::{Disk, Replica, ResourceConfig};
 use crate::core::inventory::{HostProblem, ProblemKind};
-use crate::core::report::advice::Advice;
+use crate::core::report::command::OwnCommand;
 use crate::core::report::message::Message;
 use crate::core::report::names::ResourceName;
 use crate::core::storage::lvm::LvmVolume;
@@ -120,7 +120,7 @@ fn problem_of(snapshot: &GuestSnapshot, volumes: &[LvmVolume], now: Moment) -> O
     let (label, domu) = (&snapshot.label, &snapshot.domu);
     // Another host may have it whole.
     let useless = |what, condition| {
-        let delete = Advice::If(condition, snapshot.command_to_delete());
+        let delete = OwnCommand::DeleteSnapshot(domu, &label.0).as_fix_if(condition);
         HostProblem::new(ProblemKind::SnapshotLost, what, Some(delete))
     };
     if !snapshot.is_complete {

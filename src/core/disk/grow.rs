@@ -203,15 +203,14 @@ pub(super) fn check_volumes(job: &DiskJob, size: Size, survey: &Survey) -> Resul
         let (volume, wanted) = (growing.volume, growing.size_for(size)?);
         if volume.has_snapshot && volume.size < wanted {
             let found = with_resource(survey, &job.resource);
-            if let Some(own) = found.first().map(|it| it.saved) {
+            if let Some(own) = found.first() {
                 let what = msg!(
                     "LVM cannot extend {} while {} has the snapshot {}.",
                     volume.name,
                     own.domu,
-                    own.label
+                    own.saved.label
                 );
-                let delete = Advice::If(msg!("it is no longer needed"), own.command_to_delete());
-                return Err(Note::new(what, [delete]));
+                return Err(Note::new(what, [own.advice_to_delete()]));
             }
             let what = msg!(
                 "{} on {} has a snapshot, so LVM cannot extend it. Try again after the backup.",

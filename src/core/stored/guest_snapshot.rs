@@ -113,10 +113,6 @@ impl GuestSnapshot {
     pub(crate) fn has_resource(&self, name: &ResourceName) -> bool {
         self.disks.iter().any(|disk| disk.resource == *name)
     }
-
-    pub(crate) fn command_to_delete(&self) -> String {
-        OwnCommand::DeleteSnapshot(&self.domu, &self.label.0).to_string()
-    }
 }
 
 /// The first block of a disk during a rollback. It is part of the data, so DRBD takes it to every

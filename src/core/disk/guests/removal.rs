@@ -209,9 +209,8 @@ fn why_it_stays(disk: &ResourceLayout, domu: &DomuName, survey: &Survey) -> Opti
         return Some(msg!("{} stays: it is also a disk of {}.", disk.name, other));
     }
     for found in snapshots::with_resource(survey, &disk.name) {
-        let has_copy = |host: &HostName| found.copies_on(host).next().is_some();
         let has_config = SurveyedGuest::of(found.domu, survey).keeper().is_some();
-        if found.domu != domu && has_config && disk.hosts().iter().any(has_copy) {
+        if found.domu != domu && has_config && found.needs_disk(&disk.name) {
             return Some(msg!(
                 "{} stays: a snapshot of {} has it.",
                 disk.name,

@@ -75,6 +75,16 @@ impl<'a> FoundSnapshot<'a> {
         snapshot
     }
 
+    pub(crate) fn command_to_delete(&self) -> OwnCommand<'_> {
+        OwnCommand::DeleteSnapshot(self.domu, &self.saved.label.0)
+    }
+
+    /// Advises the deletion, for a snapshot that is in the way.
+    pub(crate) fn advice_to_delete(&self) -> Advice {
+        let delete = self.command_to_delete();
+        delete.as_fix_if(msg!("it is no longer needed"))
+    }
+
     /// Whether it was completed, and not deleted since. The next snapshot replaces any other.
     pub(crate) fn is_valid(&self) -> bool {
         self.saved.is_complete && !self.is_deleted
@@ -100,6 +110,12 @@ impl<'a> FoundSnapshot<'a> {
     pub(crate) fn is_usable(&self) -> bool {
         let has_copy = |disk| self.copies_of(disk).next().is_some();
         self.is_valid() && self.saved.disks.iter().all(has_copy)
+    }
+
+    /// Whether a rollback would write to the disk that has this name now.
+    pub(crate) fn needs_disk(&self, name: &ResourceName) -> bool {
+        let mut copies = self.copies.iter();
+        !self.is_deleted && copies.any(|copy| has_origin(copy.host, self.saved, name))
     }
 
     fn unfinished_rollback(&self) -> Note {
@@ -202,9 +218,7 @@ pub(crate) fn to_delete<'a>(
     let mut earlier = of_namesake(survey, domu).into_iter();
     if let Some(other) = earlier.find(|it| Some(&it.saved.label) == label) {
         let what = msg!("{} was once {}, and has such a snapshot.", other.domu, domu);
-        let delete = OwnCommand::DeleteSnapshot(other.domu, &other.saved.label.0);
-        let delete = delete.as_fix_if(msg!("it is no longer needed"));
-        return Err(Note::new(what, [delete]));
+        return Err(Note::new(what, [other.advice_to_delete()]));
     }
     let mut found = labeled(survey, domu, label);
     prefer(&mut found, |it| label.is_some() && it.is_deleted);

@@ -131,20 +131,18 @@ fn checked_resources<'a>(
 /// A snapshot that is not valid is deleted first, so its label is free.
 fn free_label(wish: &SnapshotWish<'_>, survey: &Survey) -> Result<Label, Note> {
     let found = of_domu(survey, wish.domu);
-    let mut taken = found.iter().filter(|it| it.is_valid()).map(|it| it.saved);
+    let mut taken = found.iter().filter(|it| it.is_valid());
     let Some(label) = wish.label else {
-        let numbers = taken.filter_map(|it| it.label.0.strip_prefix("snap")?.parse::<u32>().ok());
+        let labels = taken.map(|it| &it.saved.label.0);
+        let numbers = labels.filter_map(|it| it.strip_prefix("snap")?.parse::<u32>().ok());
         let next = u64::from(numbers.max().unwrap_or(0)) + 1;
         return Ok(Label(format!("snap{next}")));
     };
-    match taken.find(|it| it.label == *label) {
+    match taken.find(|it| it.saved.label == *label) {
         None => Ok(label.clone()),
         Some(other) => Err(Note::new(
             msg!("{} has a snapshot {} already.", wish.domu, label),
-            [Advice::If(
-                msg!("it is no longer needed"),
-                other.command_to_delete(),
-            )],
+            [other.advice_to_delete()],
         )),
     }
 }
