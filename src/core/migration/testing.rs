@@ -147,25 +147,14 @@ pub(crate) fn three_replicas() -> (DomuSnapshot, DomuSnapshot) {
 }
 
 pub(crate) fn end(host: &str) -> DomuSnapshot {
+    let empty = DomuSnapshot::empty(host.parse().unwrap(), "web".parse().unwrap(), Toolstack::Xl);
     DomuSnapshot {
-        protocol: PROTOCOL,
         version: "0".into(),
-        host: host.parse().unwrap(),
         fqdn: format!("{host}.example.org"),
-        domu: "web".parse().unwrap(),
-        toolstack: Toolstack::Xl,
         xen_version: "4.17.7".into(),
         can_live_migrate_pv: Some(false),
         free_memory: 4096,
-        domains: vec![],
-        nameless_domain_count: 0,
         disks: IfRequested::default(),
-        replicas: vec![],
-        shared_replicas: vec![],
-        guests_while_disconnected: Default::default(),
-        disk_users: Vec::new(),
-        has_unread_disks: false,
-        differing_replicas: Vec::new(),
         drbd_version: Some(DrbdVersion::V84),
         config: IfRequested::Known(Some(ConfigSnapshot {
             path: "/etc/xen/web.cfg".into(),
@@ -175,40 +164,11 @@ pub(crate) fn end(host: &str) -> DomuSnapshot {
         resources_used_by_others: IfRequested::default(),
         bridges_used: IfRequested::default(),
         interfaces: vec!["xenbr0".into()],
-        no_block_drbd: false,
-        shutting_down: false,
-        may_go_down: false,
-        was_just_emptied: false,
-        state_entry: None,
-        table_hosts: None,
-        domu_lock_holder: None,
-        receive_lock_holder: None,
-        read_errors: vec![],
-        maintenance: None,
-        has_no_key: false,
-        has_narrow_keys: false,
-        dead_hosts: vec![],
-        ahead_of_absent_hosts: vec![],
         wire_abilities: WireAbilities {
-            frames: true,
             aes: true,
-            zstd: true,
+            ..empty.wire_abilities
         },
-        notes: Default::default(),
-        left_behind: Default::default(),
-        kept_config: None,
-        lost_notes: None,
-        start_refusal: None,
-        was_shut_down: false,
-        listed_homes: vec![],
-        old_data: Vec::new(),
-        needs: Default::default(),
-        offers: None,
-        ignored_checks: vec![],
-        max_pause: None,
-        lost_replicas: Default::default(),
-        crash: None,
-        is_rebooting: false,
+        ..empty
     }
 }
 

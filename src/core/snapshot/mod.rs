@@ -262,6 +262,69 @@ pub struct DomuSnapshot {
 }
 
 impl DomuSnapshot {
+    /// A snapshot by this program, for which nothing has been read yet.
+    pub(crate) fn empty(host: HostName, domu: DomuName, toolstack: Toolstack) -> DomuSnapshot {
+        DomuSnapshot {
+            protocol: PROTOCOL,
+            version: env!("CARGO_PKG_VERSION").to_string(),
+            host,
+            fqdn: String::new(),
+            domu,
+            toolstack,
+            xen_version: String::new(),
+            can_live_migrate_pv: None,
+            free_memory: 0,
+            domains: Vec::new(),
+            nameless_domain_count: 0,
+            disks: IfRequested::NotRequested,
+            replicas: Vec::new(),
+            shared_replicas: Vec::new(),
+            guests_while_disconnected: BTreeMap::new(),
+            disk_users: Vec::new(),
+            has_unread_disks: false,
+            differing_replicas: Vec::new(),
+            drbd_version: None,
+            config: IfRequested::NotRequested,
+            resources_used_by_others: IfRequested::NotRequested,
+            bridges_used: IfRequested::NotRequested,
+            interfaces: Vec::new(),
+            no_block_drbd: false,
+            shutting_down: false,
+            may_go_down: false,
+            was_just_emptied: false,
+            state_entry: None,
+            table_hosts: None,
+            listed_homes: Vec::new(),
+            domu_lock_holder: None,
+            receive_lock_holder: None,
+            read_errors: Vec::new(),
+            maintenance: None,
+            has_no_key: false,
+            has_narrow_keys: false,
+            dead_hosts: Vec::new(),
+            ahead_of_absent_hosts: Vec::new(),
+            lost_replicas: LostReplicas::default(),
+            wire_abilities: WireAbilities {
+                frames: true,
+                aes: false,
+                zstd: true,
+            },
+            notes: DomuRecord::default(),
+            old_data: Vec::new(),
+            left_behind: StaleGenerations::default(),
+            kept_config: None,
+            lost_notes: None,
+            start_refusal: None,
+            was_shut_down: false,
+            needs: Needs::default(),
+            offers: None,
+            ignored_checks: Vec::new(),
+            max_pause: None,
+            crash: None,
+            is_rebooting: false,
+        }
+    }
+
     /// Marks what a peer has not read as [`IfRequested::NotRequested`]. In JSON such a field is
     /// just empty. The kinds of snapshot that leave these fields out do not read the version of Xen
     /// either, so they are recognised by that.

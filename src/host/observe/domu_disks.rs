@@ -162,8 +162,8 @@ impl HostState {
             }
         }
         if let (Some(kind), Some(info)) = (config.settings.guest_type(), self.info.get())
-            && !crate::xen::is_arm(system)
             && !info.can_run(kind)
+            && !crate::xen::is_arm(system)
         {
             obstacles.push(format!(
                 "its Xen cannot run {kind} guests (virt_caps in xl info)"

@@ -2,21 +2,19 @@
 //! [`HostState`] has read already, and of small files such as the locks and the domU's notes.
 
 use crate::core::config::migrate_options;
-use crate::core::host_facts::asked::IfRequested;
-use crate::core::host_facts::needs::Needs;
 use crate::core::memory_stream::WireAbilities;
 use crate::core::report::names::{DomuName, ResourceName};
-use crate::core::report::xen::Domain;
-use crate::core::report::xen::NO_DOMAIN_NAME;
-use crate::core::snapshot::{DomainSnapshot, DomuSnapshot, PROTOCOL, domain_name_kind};
+use crate::core::report::stored_note::StoredNote;
+use crate::core::report::xen::{Domain, NO_DOMAIN_NAME};
+use crate::core::snapshot::{DomainSnapshot, DomuSnapshot, domain_name_kind};
 use crate::core::storage::{DiskSnapshot, own_resources_of};
 use crate::host::observe::inspect::HostState;
 use crate::host::observe::{hostname, inventory};
 use crate::host::store::domu_lock::{lock_name, receive_lock_name};
-use crate::host::store::{domu_records, maintenance, shutdown_mark};
+use crate::host::store::{domu_records, maintenance, record, shutdown_mark};
 use crate::peer::ssh;
 use crate::system::System;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::path::Path;
 
 impl HostState {
@@ -41,21 +39,41 @@ impl HostState {
         // An entry with an error has no options.
         let options = entry.and_then(|it| migrate_options::check(self.toolstack, &it.options).ok());
         let max_pause = entry.and_then(|it| migrate_options::written_max_pause(&it.options));
+        let ignored = options.iter().flat_map(|options| &options.ignored_checks);
+        let domains = self.domains.iter();
+        let read_host = || self.snapshot_of_host(system, domu);
+        let of_host = if self.is_for_many_domus {
+            self.lazy.snapshot_of_host.get_or_init(read_host).clone()
+        } else {
+            read_host()
+        };
+        DomuSnapshot {
+            domu: domu.clone(),
+            domains: Vec::from_iter(domains.filter_map(|it| minimal_domain_snapshot(domu, it))),
+            replicas,
+            state_entry,
+            table_hosts: entry.map(|entry| entry.hosts.clone()),
+            listed_homes: self.listed_homes_of_domain(system, domu),
+            ignored_checks: ignored.map(ToString::to_string).collect(),
+            max_pause: max_pause.map(str::to_string),
+            domu_lock_holder: system.lock_holder(&lock_name(domu)),
+            receive_lock_holder: system.lock_holder(&receive_lock_name(domu)),
+            notes: domu_records::read(system, domu),
+            ..of_host
+        }
+    }
+
+    /// What is the same in the minimal snapshots of all domUs. Of `domu` it has only the name.
+    fn snapshot_of_host(&self, system: &dyn System, domu: &DomuName) -> DomuSnapshot {
         let fqdn = self
             .lazy
             .fqdn
             .get_or_init(|| hostname::fqdn(system, &self.host));
-        let ignored = options.iter().flat_map(|options| &options.ignored_checks);
-        let domains = self.domains.iter();
-        let nameless_domains = domains.clone().filter(|it| it.name == NO_DOMAIN_NAME);
+        let nameless_domains = self.domains.iter().filter(|it| it.name == NO_DOMAIN_NAME);
         let has_no_key = !ssh::has_key(system, &self.host);
+        let empty = DomuSnapshot::empty(self.host.clone(), domu.clone(), self.toolstack);
         DomuSnapshot {
-            // This program and this host.
-            protocol: PROTOCOL,
-            version: env!("CARGO_PKG_VERSION").to_string(),
-            host: self.host.clone(),
             fqdn: fqdn.clone(),
-            toolstack: self.toolstack,
             drbd_version: self.drbd.major_version,
             nameless_domain_count: nameless_domains.count() as u32,
             interfaces: self.interfaces.clone(),
@@ -64,56 +82,16 @@ impl HostState {
             may_go_down: shutdown_mark::may_go_down(system),
             was_just_emptied: shutdown_mark::was_just_emptied(system),
             lost_replicas: self.drbd.lost_replicas(system),
-
-            // The domU.
-            domu: domu.clone(),
-            domains: Vec::from_iter(domains.filter_map(|it| minimal_domain_snapshot(domu, it))),
-            replicas,
+            lost_notes: record::read(system).err().as_ref().map(StoredNote::of),
             read_errors: self.drbd.read_errors.clone(),
-            state_entry,
-            table_hosts: entry.map(|entry| entry.hosts.clone()),
-            listed_homes: self.listed_homes_of_domain(system, domu),
-            ignored_checks: ignored.map(ToString::to_string).collect(),
-            max_pause: max_pause.map(str::to_string),
-            domu_lock_holder: system.lock_holder(&lock_name(domu)),
-            receive_lock_holder: system.lock_holder(&receive_lock_name(domu)),
-
-            // Whether and how this host takes part in migrations, and its notes on the domU.
             maintenance: maintenance::description(system),
-            notes: domu_records::read(system, domu),
             has_no_key,
             has_narrow_keys: has_no_key && ssh::has_narrow_keys(system),
             wire_abilities: WireAbilities {
-                frames: true,
                 aes: system.has_aes(),
-                zstd: true,
+                ..empty.wire_abilities
             },
-
-            // Not read for a minimal snapshot.
-            xen_version: String::new(),
-            can_live_migrate_pv: None,
-            free_memory: 0,
-            offers: None,
-            config: IfRequested::NotRequested,
-            bridges_used: IfRequested::NotRequested,
-            needs: Needs::default(),
-            disks: IfRequested::NotRequested,
-            shared_replicas: Vec::new(),
-            guests_while_disconnected: BTreeMap::new(),
-            disk_users: Vec::new(),
-            has_unread_disks: false,
-            differing_replicas: Vec::new(),
-            resources_used_by_others: IfRequested::NotRequested,
-            dead_hosts: Vec::new(),
-            ahead_of_absent_hosts: Vec::new(),
-            old_data: Vec::new(),
-            left_behind: Default::default(),
-            kept_config: None,
-            lost_notes: None,
-            start_refusal: None,
-            was_shut_down: false,
-            crash: None,
-            is_rebooting: false,
+            ..empty
         }
     }
 

@@ -30,7 +30,6 @@ use crate::host::observe::details;
 use crate::host::observe::inspect::{HostState, InspectError};
 use crate::host::start_facts::foreseen_refusal;
 use crate::host::store::autostart_files;
-use crate::host::store::record;
 use crate::system::{Call, System};
 use crate::xen;
 
@@ -189,7 +188,6 @@ impl HostState {
         domu: &DomuName,
         snapshot: &mut DomuSnapshot,
     ) {
-        snapshot.lost_notes = record::read(system).err().as_ref().map(StoredNote::of);
         let known = self.left_behind(system);
         snapshot.left_behind = known.about(|name| snapshot.any_replica(name).is_some());
         // A command that holds the domU's lock may be changing its disks.

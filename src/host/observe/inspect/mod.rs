@@ -14,7 +14,7 @@ use crate::core::config::migrate_tab::Table;
 use crate::core::host_facts::network::Bridges;
 use crate::core::report::names::{DomuName, HostName, ResourceName};
 use crate::core::report::xen::{Domain, Toolstack};
-use crate::core::snapshot::{Offers, domain_name_kind};
+use crate::core::snapshot::{DomuSnapshot, Offers, domain_name_kind};
 use crate::core::storage::{DiskSnapshot, DiskUser};
 use crate::core::stored::domu_list::{DomuList, ReceivedLists};
 use crate::core::stored::domu_record::Takeover;
@@ -70,6 +70,8 @@ pub(super) struct LazyFacts {
     pub(super) fqdn: OnceCell<String>,
     /// What this host offers to a domU that comes to it, such as its CPU.
     pub(super) offers: OnceCell<Offers>,
+    /// Only for many domUs, whose snapshots are all as old as the list of domains.
+    pub(super) snapshot_of_host: OnceCell<DomuSnapshot>,
     /// The network bridges.
     bridges: OnceCell<Bridges>,
     /// What Domain-0 can give up, in MiB.
