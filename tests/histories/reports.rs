@@ -203,7 +203,7 @@ fn judge_hanging(game: &mut Game<'_>, truth: &Fleet, view: &View) {
         if truth::runs_on(truth, domu) != Some(view.host) || truth::writer(truth, domu).is_some() {
             continue;
         }
-        let cause = if truth::lacks_quorum(truth, domu, view.host) {
+        let cause = if truth::lacks_quorum(truth, domu.name, view.host) {
             "no quorum"
         } else if truth::is_suspended_by_user(truth, domu, view.host) {
             "suspended"

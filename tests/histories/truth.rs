@@ -57,8 +57,8 @@ pub fn has_stalled_resync(fleet: &Fleet, domu: &Domu, host: &str) -> bool {
     replica.is_some_and(|it| it.connected().any(|(_, link)| link.stalled.is_some()))
 }
 
-pub fn lacks_quorum(fleet: &Fleet, domu: &Domu, host: &str) -> bool {
-    let replica = fleet.replica(host, domu.name);
+pub fn lacks_quorum(fleet: &Fleet, resource: &str, host: &str) -> bool {
+    let replica = fleet.replica(host, resource);
     replica.is_some_and(|it| !it.has_quorum())
 }
 

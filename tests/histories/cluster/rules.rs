@@ -2,6 +2,7 @@
 
 use super::fleet::{Cluster, Guest, State};
 use crate::failure::{Rule, Verdict, fail};
+use crate::truth;
 use sim::judge::alarms;
 use sim::{Fleet, Ran};
 
@@ -34,10 +35,8 @@ fn is_frozen(cluster: &Cluster, guest: &Guest) -> bool {
     };
     cluster.alive(&guest.members()) == [host]
         && cluster.lab.with(|fleet| {
-            guest.resources.iter().any(|resource| {
-                let replica = fleet.replica(host, resource);
-                replica.is_some_and(|it| !it.has_quorum())
-            })
+            let mut resources = guest.resources.iter();
+            resources.any(|resource| truth::lacks_quorum(fleet, resource, host))
         })
 }
 
