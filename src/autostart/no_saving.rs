@@ -4,6 +4,7 @@
 //! `xen-drbd-shutdown.service` runs [`shut_down_domus`] before xendomains stops, and
 //! `xen-drbd-no-restore.service` runs [`set_images_aside`] before it starts.
 
+use crate::core::paths::{file_name, folder_of};
 use crate::core::report::exit::{CommandResult, failed};
 use crate::core::report::message::Message;
 use crate::core::report::xen::{Domain, ShutdownReason, Toolstack};
@@ -145,14 +146,14 @@ pub(crate) fn set_images_aside(context: Context<'_>) -> CommandResult<i32> {
     let mut code = 0;
     for image in images {
         // xendomains names an image after its domU. One that cannot be judged is not restored.
-        let name = xendomains::file_name(&image);
+        let name = file_name(&image);
         let is_on_drbd = here
             .as_ref()
             .is_none_or(|it| it.has_config_on_drbd(system, name));
         if !is_on_drbd && !names_drbd_disk(system, &image) {
             continue;
         }
-        let hidden = format!("{}/.{name}.not-restored", services::folder_of(&image));
+        let hidden = format!("{}/.{name}.not-restored", folder_of(&image));
         match services::run(
             system,
             "mv",

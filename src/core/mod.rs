@@ -137,6 +137,7 @@ pub(crate) mod login;
 pub mod memory_stream;
 pub mod migration;
 pub(crate) mod packing;
+pub(crate) mod paths;
 pub mod pause;
 pub mod placement;
 pub(crate) mod power;

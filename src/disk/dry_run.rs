@@ -15,9 +15,10 @@ use crate::core::disk::plan::{DiskPlan, PlannedJob};
 use crate::core::disk::removal::Removal;
 use crate::core::disk::survey::DRBD_CONF;
 use crate::core::drbd::conf_text::{statements, with_replacements};
+use crate::core::paths::{file_name, folder_of};
 use crate::core::report::exit::CommandResult;
 use crate::core::report::message::Message;
-use crate::host::act::services::{folder_of, read};
+use crate::host::act::services::read;
 use crate::host::observe::hostname;
 use crate::system::{Call, Input, System};
 use crate::{drbd, msg};
@@ -195,7 +196,7 @@ impl ChangedConf<'_> {
             {
                 names =
                     BTreeSet::from_iter(self.system.list(Path::new(&folder)).unwrap_or_default());
-                let changed = self.change.path.rsplit('/').next().unwrap_or_default();
+                let changed = file_name(&self.change.path);
                 if path_of(changed) == self.change.path {
                     names.insert(changed.to_string());
                 }

@@ -15,6 +15,7 @@ use crate::core::disk::survey::busy_domu;
 use crate::core::drbd::layout::ConfLayout;
 use crate::core::drbd::links::{DrbdLink, links};
 use crate::core::drbd::{Disk, DrbdVersion, Replica, Role};
+use crate::core::paths::file_name;
 use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, HostName, ResourceName};
 use crate::core::report::size::Size;
@@ -327,7 +328,7 @@ impl JobOnHost<'_> {
 
     /// A job may change a file twice, or two files of one name.
     fn keep_copy(&self, path: &str, text: &[u8]) -> Result<(), Message> {
-        let name = path.rsplit('/').next().unwrap_or_default();
+        let name = file_name(path);
         let keep = |prefix: &str| {
             let copy = format!("{prefix}{name}.{:08x}", self.job.id);
             crate::host::act::services::keep_copy(self.system, copy, text).map(drop)

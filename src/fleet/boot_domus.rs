@@ -2,6 +2,7 @@
 //! only its config and the boot state of `xen-drbd-auto` show that it is missing.
 
 use crate::core::inventory::{ConfigSummary, HostProblem, ProblemKind, domu_of};
+use crate::core::paths::file_name;
 use crate::core::placement::Home;
 use crate::core::report::names::DomuName;
 use crate::host::observe::config_search::is_named_after;
@@ -35,7 +36,7 @@ pub(super) fn expected_to_run(
             }
             continue;
         }
-        let file = config.path.rsplit('/').next().unwrap_or_default();
+        let file = file_name(&config.path);
         // The boot state is trusted only for a domU with a resource of its own. On a shared
         // resource, a domU that has run here may have been started elsewhere since.
         let has_own_resource = !config.resources.is_empty();

@@ -11,6 +11,7 @@
 
 use crate::core::config::file_error::quoted;
 use crate::core::drbd::{ConfiguredVolume, DrbdVersion, ResourceConfig, UnusableResource};
+use crate::core::paths::file_name;
 use crate::core::report::command::OwnCommand;
 use crate::core::report::names::ResourceName;
 use crate::core::report::xen::DomainDisk;
@@ -84,7 +85,7 @@ impl DomainDisk {
     /// attempt, and demotes it when the domU ends. Without the script it must be promoted before
     /// the domU starts, unless DRBD 9 does that itself (`auto-promote`).
     pub fn has_block_drbd(&self) -> bool {
-        self.script.as_deref().map(base_name) == Some(BLOCK_DRBD)
+        self.script.as_deref().map(file_name) == Some(BLOCK_DRBD)
     }
 }
 
@@ -92,13 +93,9 @@ impl DomainDisk {
 /// since 9.31.
 const BLOCK_DRBD: &str = "block-drbd";
 
-fn base_name(path: &str) -> &str {
-    path.rsplit('/').next().unwrap_or(path)
-}
-
 /// How a disk uses DRBD, by its target and its hotplug script.
 fn classify(target: &str, script: Option<&str>, cdrom: bool) -> Result<DrbdUse, String> {
-    let usage = match script.map(base_name) {
+    let usage = match script.map(file_name) {
         Some(BLOCK_DRBD) => match parse_script_target(target)? {
             (resource, Some(volume)) => DrbdUse::ResourceVolume(resource, volume),
             (resource, None) => DrbdUse::Resource(resource),

@@ -2,6 +2,7 @@
 
 use std::net::IpAddr;
 
+use crate::core::paths::file_name;
 use crate::core::report::names::{HostName, unique};
 
 /// The option of `migrate2` with which a key may pass commands.
@@ -162,7 +163,7 @@ fn with_fleet_option(line: &[u8]) -> Option<Vec<u8>> {
     let (before, rest) = text.split_once("command=\"")?;
     let (command, _) = rest.split_once('"')?;
     let mut words = command.split_whitespace();
-    let is_migrate2 = words.any(|word| word.rsplit('/').next() == Some("migrate2"));
+    let is_migrate2 = words.any(|word| file_name(word) == "migrate2");
     if !is_migrate2 || command.contains([';', '&', '|', '\\', '\'', '#']) {
         return None;
     }

@@ -15,6 +15,7 @@
 //! writes those domUs into the host's *own list*, and sends that to its standbys.
 
 use super::{AtBoot, HostRecords, Whereabouts};
+use crate::core::paths::file_name;
 use crate::core::stored::domu_list::ListedDomu;
 
 /// Whether the domU starts at boot here, and under which file name. A visitor follows the list of
@@ -30,7 +31,7 @@ pub(super) fn settings(
     };
     let config_file_name = match followed {
         Some(listed) => Some(listed.config_file_name.as_str()),
-        None => here.config_path.and_then(|path| path.rsplit('/').next()),
+        None => here.config_path.map(file_name),
     };
     let at_boot = at_boot(here, whereabouts, followed);
     (at_boot, config_file_name.map(str::to_string))

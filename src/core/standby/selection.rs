@@ -8,6 +8,7 @@
 
 use crate::core::domu_config::rivals::UsedDisks;
 use crate::core::inventory::{ConfigSummary, Inventory};
+use crate::core::paths::file_name;
 use crate::core::report::advice::Note;
 use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, HostName, ResourceName, join};
@@ -195,8 +196,7 @@ pub(crate) fn start_order<'a>(
 /// The [`start_order`] by the lists and the config file that this host has.
 pub(crate) fn start_order_on<'a>(host: &'a Inventory, domu: &DomuName) -> (bool, &'a str) {
     let path = host.config(domu).map_or("", |config| &config.path);
-    let file = path.rsplit('/').next().unwrap_or_default();
-    start_order(&host.received_lists, domu, file)
+    start_order(&host.received_lists, domu, file_name(path))
 }
 
 impl SkipReason {

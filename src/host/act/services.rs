@@ -1,5 +1,6 @@
 //! The files and tools that configure the services of this host, with errors that name them.
 
+use crate::core::paths::folder_of;
 use crate::core::report::message::Message;
 use crate::msg;
 use crate::system::{Call, System};
@@ -57,10 +58,6 @@ pub(crate) fn delete(system: &dyn System, path: &str) -> Result<(), Message> {
 pub(crate) fn make_folder(system: &dyn System, path: &str) -> Result<(), Message> {
     let path = system.real_path(path);
     run(system, "mkdir", &["-p", "-m", "755", "--", &path])
-}
-
-pub(crate) fn folder_of(path: &str) -> &str {
-    path.rsplit_once('/').map_or("/", |(folder, _)| folder)
 }
 
 /// systemd reads it at the next `systemctl enable`.

@@ -1,6 +1,7 @@
 //! Finds the domUs in the configuration of Pacemaker, the CIB. `conflicts/` uses that to keep our
 //! commands and Pacemaker from starting or moving the same domU.
 
+use crate::core::paths::file_name;
 use crate::core::report::message::Message;
 use crate::msg;
 use crate::system::{Call, CallError, System};
@@ -130,11 +131,11 @@ fn resource(document: &Document<'_>, primitive: Node<'_, '_>) -> Option<Pacemake
     }
     let mut agent = vec![attribute("class"), provider, kind];
     agent.retain(|word| !word.is_empty());
-    let file_name = |path: &str| path.rsplit('/').next().unwrap_or(path).to_string();
+    let names = identifiers.into_iter().map(file_name);
     Some(PacemakerResource {
         id: id.to_string(),
         agent: agent.join(":"),
-        domu_identifiers: identifiers.into_iter().map(file_name).collect(),
+        domu_identifiers: names.map(str::to_string).collect(),
     })
 }
 

@@ -7,8 +7,8 @@ use crate::core::cluster::qdevice::CERTIFICATE;
 use crate::core::cluster::watchdog::{
     MODULES_FILE, SBD_SETTINGS, SbdSettings, WatchdogDevice, XEN_DRIVER,
 };
+use crate::core::paths::file_name;
 use crate::host::observe::cluster_daemons::{self, QdeviceDaemon};
-use crate::host::observe::xendomains::file_name;
 use crate::system::System;
 use std::path::Path;
 

@@ -11,6 +11,7 @@ use crate::core::inventory::ConfigSummary;
 use crate::core::inventory::xendomains::{
     AUTO_SETTING, AutoFolderFix, SAVE_SETTING, USUAL_AUTO_FOLDER, XendomainsSnapshot,
 };
+use crate::core::paths::file_name;
 use crate::host::observe::config_search::is_named_after;
 use crate::host::observe::guest_shutdown;
 use crate::system::{System, quoted};
@@ -219,10 +220,6 @@ fn files_in(system: &dyn System, setting: Option<&Setting>, usual: &str) -> Vec<
         .filter(|name| !name.starts_with('.'))
         .map(|name| format!("{folder}/{name}"))
         .collect()
-}
-
-pub(crate) fn file_name(path: &str) -> &str {
-    path.rsplit('/').next().unwrap_or(path)
 }
 
 /// The path without symbolic links, or as it is if it cannot be resolved.

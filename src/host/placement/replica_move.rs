@@ -4,12 +4,13 @@ use super::save_here;
 use crate::core::autostart::boot_state::BootState;
 use crate::core::inventory::domu_of;
 use crate::core::lifecycle::events::replica_move::{DomuRecords, MoveWrite, RecordedConfig};
+use crate::core::paths::folder_of;
 use crate::core::placement::AtBoot;
 use crate::core::protocol::{decode_hex, hex};
 use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, HostName};
 use crate::core::stored::domu_list::ListedEntry;
-use crate::host::act::services::{delete, folder_of, make_folder, read, run, write};
+use crate::host::act::services::{delete, make_folder, read, run, write};
 use crate::host::observe::inspect::HostState;
 use crate::host::store::{
     autostart_files, config_copies, domu_lists, domu_records, remembered_fleet,

@@ -16,6 +16,7 @@ pub(crate) mod tests;
 pub mod xm_config;
 
 use crate::core::host_facts::needs::Needs;
+use crate::core::paths::file_name;
 use crate::core::report::xen::{DomainDisk, open_vswitch_bridge};
 use crate::system::shortened;
 
@@ -55,7 +56,7 @@ pub struct StoredDomainConfig {
 /// The file name of a hotplug script; `None` for `block`, which the toolstacks run for a plain
 /// device.
 fn script_name(script: &str) -> Option<String> {
-    let name = script.rsplit('/').next().unwrap_or(script);
+    let name = file_name(script);
     (!name.is_empty() && name != "block").then(|| name.to_string())
 }
 
@@ -66,7 +67,7 @@ fn add_bridge(bridges: &mut Vec<String>, bridge: &str, script: &str, backend: &s
     if !is_backend_in_dom0 {
         return;
     }
-    let script = script.rsplit('/').next().unwrap_or_default();
+    let script = file_name(script);
     let bridge = match script {
         "vif-openvswitch" => open_vswitch_bridge(bridge),
         _ if script.is_empty() || script.starts_with("vif-bridge") => bridge,

@@ -5,6 +5,7 @@
 //! `hvm`. libxl leaves out most values that are at their default.
 
 use crate::core::host_facts::needs::{ConsolePort, Needs};
+use crate::core::paths::file_name;
 use crate::core::report::xen::DomainDisk;
 use serde_json::Value;
 
@@ -199,7 +200,7 @@ fn scripts(config: &Value) -> Vec<String> {
     let mut found = Vec::new();
     for device in items(&config["disks"]).chain(items(&config["nics"])) {
         let script = device["script"].as_str().unwrap_or_default();
-        let name = script.rsplit('/').next().unwrap_or_default();
+        let name = file_name(script);
         let is_in_dom0 = device["backend_domname"].is_null();
         if name.is_empty() || USUAL_SCRIPTS.contains(&name) || !is_in_dom0 {
             continue;

@@ -18,12 +18,12 @@ pub(crate) use parsed_file::domu_of_config;
 
 use crate::core::domu_config::rivals::RivalConfigs;
 use crate::core::domu_config::{self, BOOT_FOLDER};
+use crate::core::paths::{file_name, folder_of};
 use crate::core::report::names::DomuName;
 use crate::core::snapshot::ConfigSnapshot;
 use crate::core::storage::DiskSnapshot;
 use crate::host::observe::domu_configs::FOLDERS;
 use crate::host::observe::inspect::HostState;
-use crate::host::observe::xendomains::file_name;
 use crate::system::System;
 use parsed_file::{ParsedFile, may_be_for};
 use std::io::ErrorKind;
@@ -198,10 +198,6 @@ fn unusable_config(file: &ParsedFile, why: String, rivals: Option<RivalConfigs>)
         ..ConfigSnapshot::default()
     };
     (observed, Vec::new())
-}
-
-fn folder_of(path: &str) -> &str {
-    path.rsplit_once('/').map_or("", |(folder, _)| folder)
 }
 
 /// Whether any of the folders has a file `DOMU`, `DOMU.cfg` or `DOMU.conf`, even an unreadable one.

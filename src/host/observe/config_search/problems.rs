@@ -4,15 +4,13 @@ use crate::core::drbd::ResourceConfig;
 use std::io::ErrorKind;
 use std::path::Path;
 
-use super::folder_of;
 use super::parsed_file::ParsedFile;
 use crate::core::domu_config::BOOT_FOLDER;
-use crate::core::domu_config::rivals::RivalConfigs;
-use crate::core::domu_config::rivals::UsedDisks;
+use crate::core::domu_config::rivals::{RivalConfigs, UsedDisks};
 use crate::core::inventory::{ConfigSummary, HostProblem, ProblemKind};
+use crate::core::paths::folder_of;
 use crate::core::report::message::Message;
-use crate::core::report::names::DomuName;
-use crate::core::report::names::join;
+use crate::core::report::names::{DomuName, join};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::storage::DiskSnapshot;
 use crate::core::stored::domu_list::other_owners_of;

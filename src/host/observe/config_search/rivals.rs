@@ -1,15 +1,15 @@
 //! Gathers the facts by which [`RivalConfigs`] chooses between files that define the same domU.
 
+use super::is_named_after;
 use super::parsed_file::ParsedFile;
-use super::{folder_of, is_named_after};
 use crate::core::domu_config::BOOT_FOLDER;
 use crate::core::domu_config::rivals::{RivalConfigs, RivalFile, UsedDisks};
+use crate::core::paths::{file_name, folder_of};
 use crate::core::report::names::DomuName;
 use crate::core::stored::domu_list::DomuList;
 use crate::core::stored::domu_list::ListedDomu;
 use crate::host::observe::domu_configs::FOLDERS;
 use crate::host::observe::inspect::HostState;
-use crate::host::observe::xendomains::file_name;
 use crate::system::System;
 use std::collections::BTreeMap;
 

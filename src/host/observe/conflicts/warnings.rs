@@ -5,11 +5,12 @@
 
 use super::boot_services::{is_drbd_left_down, starts_at_boot};
 use super::unreadable_cib;
+use crate::core::paths::file_name;
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::message::Message;
 use crate::host::observe::cib::{self, PacemakerResource};
 use crate::host::observe::config_search::stem;
-use crate::host::observe::xendomains::{Xendomains, file_name};
+use crate::host::observe::xendomains::Xendomains;
 use crate::host::store::autostart_files;
 use crate::msg;
 use crate::system::{System, quoted};
