@@ -13,7 +13,7 @@ use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, join};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::storage::DiskSnapshot;
-use crate::core::stored::domu_list::other_owners_of;
+use crate::core::stored::domu_list::{DomuList, other_owners_of};
 use crate::host::observe::domu_configs::FOLDERS;
 use crate::host::observe::inspect::HostState;
 use crate::msg;
@@ -48,6 +48,12 @@ impl HostState {
         system: &dyn System,
         config: &ConfigSummary,
     ) -> Option<Message> {
+        // The file is read again only if another domU has used one of its resources.
+        let mut records = self.all_lists(system).flat_map(DomuList::current_records);
+        records.find(|(user, record)| {
+            let used = record.last_used_disks().resources;
+            **user != config.domu && config.all_resources().any(|it| used.contains(it))
+        })?;
         let (_, disks) = self.find_config(system, &config.domu);
         self.why_disks_are_foreign(system, &config.domu, &config.path, &disks)
     }
