@@ -210,7 +210,7 @@ fn why_it_stays(disk: &ResourceLayout, domu: &DomuName, survey: &Survey) -> Opti
     }
     for found in snapshots::with_resource(survey, &disk.name) {
         let has_config = SurveyedGuest::of(found.domu, survey).keeper().is_some();
-        if found.domu != domu && has_config && found.needs_disk(&disk.name) {
+        if found.domu != domu && has_config && found.needs_disk(disk) {
             return Some(msg!(
                 "{} stays: a snapshot of {} has it.",
                 disk.name,

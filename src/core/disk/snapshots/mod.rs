@@ -12,6 +12,7 @@ use super::checks::unfinished;
 use super::choose::prefer;
 use super::guests::SurveyedGuest;
 use super::survey::{HostDisks, Survey};
+use crate::core::drbd::layout::ResourceLayout;
 use crate::core::lifecycle::events::replica_move::RecordedConfig;
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;
@@ -112,10 +113,10 @@ impl<'a> FoundSnapshot<'a> {
         self.is_valid() && self.saved.disks.iter().all(has_copy)
     }
 
-    /// Whether a rollback would write to the disk that has this name now.
-    pub(crate) fn needs_disk(&self, name: &ResourceName) -> bool {
-        let mut copies = self.copies.iter();
-        !self.is_deleted && copies.any(|copy| has_origin(copy.host, self.saved, name))
+    /// Whether a rollback would write to this disk, and not just to one of the same name.
+    pub(crate) fn needs_disk(&self, disk: &ResourceLayout) -> bool {
+        let mut copies = self.copies.iter().filter(|it| disk.has_host(&it.host.host));
+        !self.is_deleted && copies.any(|copy| has_origin(copy.host, self.saved, &disk.name))
     }
 
     fn unfinished_rollback(&self) -> Note {
