@@ -56,7 +56,13 @@ impl LocalStatus {
         named: &[DomuName],
     ) -> Result<LocalStatus, InspectError> {
         inspect_when_settled(context, |host_state| {
-            LocalStatus::from_host_state(context, host_state, named)
+            let has_guests = host_state.domains.iter().any(|domain| domain.id != 0);
+            if named.is_empty() && has_guests {
+                host_state.start_programs_early(context.system);
+            }
+            let status = LocalStatus::from_host_state(context, host_state, named);
+            context.system.start_early(&[]);
+            status
         })
     }
 

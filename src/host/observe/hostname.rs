@@ -22,15 +22,20 @@ fn read(system: &dyn System) -> Result<HostName, Message> {
 
 /// `hostname -f`, or the short name if the resolver knows no longer one.
 pub(crate) fn fqdn(system: &dyn System, host: &HostName) -> String {
-    // A name in `/etc/hosts` saves running `hostname -f`.
     let in_hosts = name_in(&system.read_text_or_empty("/etc/hosts"), host);
     let ask_resolver = || {
-        let output = system.run(&Call::new("hostname", ["-f"])).ok()?;
+        let output = system.run(&call_for_fqdn(system, host)?).ok()?;
         Some(output.stdout.trim().to_string())
     };
     let found = in_hosts.or_else(ask_resolver);
     let found = found.filter(|name| name.parse::<HostName>().is_ok());
     found.unwrap_or_else(|| host.to_string())
+}
+
+/// `None` if a name in `/etc/hosts` saves running it.
+pub(super) fn call_for_fqdn(system: &dyn System, host: &HostName) -> Option<Call> {
+    let in_hosts = name_in(&system.read_text_or_empty("/etc/hosts"), host);
+    in_hosts.is_none().then(|| Call::new("hostname", ["-f"]))
 }
 
 /// The canonical name of `host` in the text of `/etc/hosts`: the first name in the first line that

@@ -26,8 +26,8 @@ use crate::core::report::xen::Toolstack;
 use crate::core::snapshot::ResourceSnapshot;
 use crate::core::snapshot::{Crash, DomuSnapshot};
 use crate::drbd;
-use crate::host::observe::details;
 use crate::host::observe::inspect::{HostState, InspectError};
+use crate::host::observe::{details, hostname};
 use crate::host::start_facts::foreseen_refusal;
 use crate::host::store::autostart_files;
 use crate::system::{Call, System};
@@ -66,7 +66,7 @@ impl HostState {
             // The holder of the lock is this process itself.
             snapshot.domu_lock_holder = None;
         }
-        self.prefetch_in_parallel(system, has_domain, purpose)?;
+        self.prefetch_in_parallel(system, self.missing_calls(system, has_domain, purpose))?;
 
         // The domains. Where their UUIDs are read from depends on the version of Xen.
         if !is_arrival {
@@ -123,17 +123,23 @@ impl HostState {
         }
     }
 
-    /// Runs the programs that a snapshot needs in parallel, and caches their answers. A program
-    /// whose answer is cached already is not run.
-    fn prefetch_in_parallel(
+    /// Starts the programs that the snapshots of all domUs need, so that they work while the configs
+    /// are read. The caller must give up those that are left over: see [`System::start_early`].
+    pub(crate) fn start_programs_early(&self, system: &dyn System) {
+        let missing = self.missing_calls(system, true, SnapshotPurpose::General);
+        let fqdn = hostname::call_for_fqdn(system, &self.host);
+        let calls = Vec::from_iter([fqdn].into_iter().chain(missing).flatten());
+        system.start_early(&calls);
+    }
+
+    /// `xl info`, `xl list -l` and `drbdsetup show`, each if a snapshot needs its answer and that is
+    /// not cached.
+    fn missing_calls(
         &self,
         system: &dyn System,
         has_domain: bool,
         purpose: SnapshotPurpose,
-    ) -> Result<(), InspectError> {
-        let toolstack = self.toolstack;
-        let is_arrival = purpose == SnapshotPurpose::Arrival;
-
+    ) -> [Option<Call>; 3] {
         let wants_info = match purpose {
             SnapshotPurpose::General => self.info.get().is_none(),
             // A sender does not need the free memory. It runs `xl info` here only for the version
@@ -141,32 +147,36 @@ impl HostState {
             SnapshotPurpose::Sending => self.info.get().is_none() && xen::version(system).is_none(),
             SnapshotPurpose::Arrival => false,
         };
-        let wants_stored_configs =
-            has_domain && !is_arrival && self.lazy.stored_configs.get().is_none();
+        let wants_stored_configs = has_domain
+            && purpose != SnapshotPurpose::Arrival
+            && self.lazy.stored_configs.get().is_none();
         // DRBD 8.3 cannot show the options of all resources in one call.
         let wants_options = self.drbd_options.get().is_none() && self.drbd.is_84_or_9();
-
-        let wanted = [
-            wants_info.then(|| xen::argv::info(toolstack)),
-            wants_stored_configs.then(|| xen::argv::list_long(toolstack, None)),
+        [
+            wants_info.then(|| xen::argv::info(self.toolstack)),
+            wants_stored_configs.then(|| xen::argv::list_long(self.toolstack, None)),
             wants_options.then(drbd::argv::show_all),
-        ];
-        let calls: Vec<Call> = wanted.into_iter().flatten().collect();
-        let mut answers = system.run_all(&calls, calls.len()).into_iter();
+        ]
+    }
 
-        // The answers come in the order of `wanted`, and only for the calls that were made.
-        let mut next_answer_if = |is_wanted: bool| if is_wanted { answers.next() } else { None };
-        if let Some(info) = next_answer_if(wants_info) {
+    /// Runs the `wanted` calls of `missing_calls` in parallel, and caches their answers.
+    fn prefetch_in_parallel(
+        &self,
+        system: &dyn System,
+        wanted: [Option<Call>; 3],
+    ) -> Result<(), InspectError> {
+        let toolstack = self.toolstack;
+        let calls = Vec::from_iter(wanted.iter().flatten().cloned());
+        let mut answers = system.run_all(&calls, calls.len()).into_iter();
+        let [info, configs, options] = wanted.map(|call| call.and_then(|_| answers.next()));
+        if let Some(info) = info {
             let _ = self.info.set(xen::parse_info(toolstack, info)?);
         }
-        if let Some(answer) = next_answer_if(wants_stored_configs) {
-            let stored_configs = xen::parse_all_stored_configs(toolstack, answer);
-            let _ = self
-                .lazy
-                .stored_configs
-                .set(stored_configs.unwrap_or_default());
+        if let Some(configs) = configs {
+            let configs = xen::parse_all_stored_configs(toolstack, configs);
+            let _ = self.lazy.stored_configs.set(configs.unwrap_or_default());
         }
-        if let Some(options) = next_answer_if(wants_options) {
+        if let Some(options) = options {
             let _ = self.drbd_options.set(drbd::parse_show_all(options));
         }
         Ok(())
