@@ -28,8 +28,7 @@ use crate::host::peers::roles;
 use crate::host::placement::replica_move;
 use crate::host::snapshots::half_written_disks;
 use crate::host::start_facts::domu_lock_holder;
-use crate::host::store::boot_record;
-use crate::host::store::record;
+use crate::host::store::{boot_record, record};
 use crate::host::store::{
     dead_hosts, disk_jobs, domu_lists, growing_disks, remembered_fleet, state_file,
 };

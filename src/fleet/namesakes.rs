@@ -12,8 +12,7 @@ use crate::core::stored::remembered_fleet::{OwnGuest, RememberedFleet};
 use crate::host::observe::inspect::HostState;
 use crate::host::observe::inventory;
 use crate::host::peers::{PeerState, Peers};
-use crate::host::store::record;
-use crate::host::store::{dead_hosts, remembered_fleet};
+use crate::host::store::{dead_hosts, record, remembered_fleet};
 use crate::system::System;
 use std::slice;
 

@@ -13,8 +13,7 @@ use crate::host::act::services::write;
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::{DrbdState, read_drbd_conf};
 use crate::host::stale_generations;
-use crate::host::store::disk_jobs;
-use crate::host::store::record;
+use crate::host::store::{disk_jobs, record};
 use crate::msg;
 use crate::system::System;
 

@@ -14,8 +14,7 @@ pub(crate) mod stop;
 
 use crate::cli::common::Verbosity;
 use crate::core::fleet::{Domu, DomuOnHost, Fleet};
-use crate::core::report::exit::combined_exit;
-use crate::core::report::exit::{CommandResult, Exit, Failure};
+use crate::core::report::exit::{CommandResult, Exit, Failure, combined_exit};
 use crate::core::report::names::{DomuName, HostName, unique};
 use crate::core::snapshot::DomuSnapshot;
 use crate::core::stored::state_file::StateEntry;

@@ -12,8 +12,7 @@ use crate::host::observe::block_layers::sectors_of;
 use crate::host::observe::inspect::HostState;
 use crate::host::store::brief_lock::brief_lock;
 use crate::host::store::growing_disks::{self, BOOT_ID};
-use crate::host::store::record;
-use crate::host::store::{disk_jobs, domu_lists, settings};
+use crate::host::store::{disk_jobs, domu_lists, record, settings};
 use crate::system::{LockGuard, System};
 use std::time::Duration;
 

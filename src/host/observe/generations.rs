@@ -13,8 +13,7 @@ use crate::core::stored::stale_generations::StaleGenerations;
 use crate::host::cut_links;
 use crate::host::observe::inspect::{DrbdState, HostState};
 use crate::host::stale_generations::{self, Disks};
-use crate::host::store::record;
-use crate::host::store::resync_sources;
+use crate::host::store::{record, resync_sources};
 use crate::system::System;
 use std::cell::LazyCell;
 

@@ -13,8 +13,7 @@ use crate::host::observe::inspect::{DrbdState, HostState, InspectError, Snapshot
 use crate::host::observe::nested_groups;
 use crate::host::observe::xendomains::Xendomains;
 use crate::host::observe::{carrier, conflicts, hotplug_script, login_sessions};
-use crate::host::store::audit;
-use crate::host::store::autostart_files;
+use crate::host::store::{audit, autostart_files};
 use crate::peer::{PeerError, RemoteHost, ssh};
 use crate::system::{Call, System};
 use std::path::Path;

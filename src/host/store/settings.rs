@@ -1,9 +1,8 @@
 //! Reads the operator's settings from the files in `/etc/default`. The parser returns a *fault* for
 //! each wrong setting. Most commands print that as a warning, and `check` reports it as a finding.
 
-use crate::core::config::file_error;
-use crate::core::config::plain_text;
 use crate::core::config::settings::{HostSettings, SettingsFile};
+use crate::core::config::{file_error, plain_text};
 use crate::core::report::message::Message;
 use crate::host::context::Context;
 use crate::host::observe::hostname;

@@ -1,8 +1,7 @@
 //! Plans the table entries to restore. They come from a standby's list, or else are guessed.
 
 use super::RestorationPlanner;
-use crate::core::config::migrate_options;
-use crate::core::config::migrate_tab;
+use crate::core::config::{migrate_options, migrate_tab};
 use crate::core::inventory::Inventory;
 use crate::core::report::names::{DomuName, HostName};
 use crate::core::report::xen::Toolstack;

@@ -15,8 +15,7 @@ use crate::core::stored::lost_replicas::LostReplicas;
 use crate::core::stored::state_file::StateEntry;
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::DrbdState;
-use crate::host::store::record;
-use crate::host::store::{dead_hosts, state_file};
+use crate::host::store::{dead_hosts, record, state_file};
 use crate::system::System;
 
 impl DrbdState {

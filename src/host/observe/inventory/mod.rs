@@ -20,11 +20,10 @@ use crate::host::context::Context;
 use crate::host::cut_links;
 use crate::host::observe::health;
 use crate::host::observe::inspect::{HostState, InspectError};
-use crate::host::store::disk_jobs;
-use crate::host::store::record;
 use crate::host::store::{
     autostart_files, domu_lock, domu_records, maintenance, resyncs, shutdown_mark,
 };
+use crate::host::store::{disk_jobs, record};
 use crate::peer::ssh;
 use crate::system::System;
 use other_hosts::peers_with_unknown_role;

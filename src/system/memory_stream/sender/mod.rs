@@ -26,11 +26,10 @@ mod pieces;
 mod supervisor;
 
 use crate::core::memory_stream::options::{Compression, WireOptions};
-use crate::system::memory_stream::events;
 use crate::system::memory_stream::intake::read_stream;
 use crate::system::memory_stream::queue::queue;
 use crate::system::memory_stream::return_path::ReturnPath;
-use crate::system::memory_stream::{LARGE_PIPE_FRAMES, SMALL_PIPE_FRAMES, resize_pipe};
+use crate::system::memory_stream::{LARGE_PIPE_FRAMES, SMALL_PIPE_FRAMES, events, resize_pipe};
 use crate::system::real::RealSystem;
 use crate::system::{Call, CallResult, StreamFollower};
 use crate::system::{process, transport};
