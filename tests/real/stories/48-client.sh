@@ -1,5 +1,8 @@
 # A client keeps its TCP connection through migrate and reverse, and the domU does not move to a bridge without an uplink
 # shellcheck shell=bash disable=SC2154
+# Otherwise status reports that nothing starts DRBD at boot. It comes before the first list is sent: while systemd reloads, a login
+# to an emulated Dom0 takes longer than the timer waits.
+boots_by_itself a b
 guest_network
 serving_domu 'bridge=guestbr,vifname=webport'
 client_connects
@@ -39,8 +42,6 @@ moves_to a 'xen-migrate reverse web'
 client_goes_on a
 
 say "--- the domU loses its uplink; its own port is none"
-# Otherwise status reports that nothing starts DRBD at boot.
-boots_by_itself a b
 on a 'xen-migrate status --fleet --exit-code'
 gives 0
 on a 'pkill -f /root/echo-clien[t]; ip link set xenbr0.20 down; xen-migrate status --exit-code'
