@@ -1,5 +1,7 @@
 # A cold move is refused while the target lacks the kernel; with a damaged one the start fails there, and the domU runs where it was
 # shellcheck shell=bash disable=SC2154
+# Otherwise status reports that nothing starts DRBD at boot.
+boots_by_itself a b
 config 'drbd:r0,xvda,w'
 together 'a b' 0 'rm -f /root/kernel && sed -i s,/root/domu/vmlinuz,/root/kernel, /etc/xen/web.cfg'
 on a 'cp /root/domu/vmlinuz /root/kernel'
