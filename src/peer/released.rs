@@ -1,4 +1,4 @@
-//! Tests that this program reads what 0.9.0 sends, and writes every key of it.
+//! Tests that this program reads what 0.10.0 sends, and writes every key of it.
 
 use super::answer::parse_answer;
 use super::reason;
@@ -8,15 +8,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-const SAMPLES: &str = include_str!("../../tests/released/0.9.0/wire.txt");
-
-/// 0.9.0 sends the first three only for the releases before it, and does without the last.
-const DROPPED_KEYS: [&str; 4] = [
-    "release",
-    "idle_bridges",
-    "is_in_maintenance",
-    "has_no_helper",
-];
+const SAMPLES: &str = include_str!("../../tests/released/0.10.0/wire.txt");
 
 fn samples(kind: &str) -> Vec<&'static str> {
     let of_kind = |line: &'static str| line.strip_prefix(kind)?.strip_prefix(' ');
@@ -33,10 +25,7 @@ fn json_in(line: &str) -> Value {
 fn assert_has_all(released: &Value, ours: &Value, place: &str) {
     match released {
         Value::Object(keys) => {
-            for (key, value) in keys
-                .iter()
-                .filter(|(key, _)| !DROPPED_KEYS.contains(&key.as_str()))
-            {
+            for (key, value) in keys {
                 let place = format!("{place}/{key}");
                 assert_has_all(value, ours.get(key).expect(&place), &place);
             }
@@ -46,7 +35,6 @@ fn assert_has_all(released: &Value, ours: &Value, place: &str) {
                 assert_has_all(item, &ours[index], place);
             }
         }
-        _ if place == "/survey/version" => assert_eq!(ours, "0.9.0"),
         _ => assert_eq!(ours, released, "{place}"),
     }
 }

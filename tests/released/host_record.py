@@ -32,6 +32,14 @@ def load(root: str) -> dict | None:
         return None
 
 
+def with_checksum(text: str) -> str:
+    """A copy of a record, with the checksum that fits it. Any other text stays as it is."""
+    head, _, body = text.partition("\n")
+    if not head.startswith('{"sha256": '):
+        return text
+    return f'{{"sha256": "{hashlib.sha256(body.rstrip().encode()).hexdigest()}",\n{body}'
+
+
 def as_file(root: str, path: str) -> list | str | None:
     """The values that this file would have. None: the host has no record, or the file is no part of one."""
     stored, name = load(root), path.removeprefix(FOLDER)
@@ -69,9 +77,7 @@ def add_bid(root: str, path: str) -> bool:
         return False
     stored["record"]["bids"].append(name.removeprefix("bid-"))
     del stored["sha256"]
-    body = json.dumps(stored)[1:]
-    checksum = hashlib.sha256(body.encode()).hexdigest()
     for slot in SLOTS:
         with open(root + FOLDER + slot, "w") as file:
-            file.write(f'{{"sha256": "{checksum}",\n{body}')
+            file.write(with_checksum('{"sha256": "",\n' + json.dumps(stored)[1:]))
     return True

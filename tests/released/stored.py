@@ -9,6 +9,7 @@ import re
 import time
 
 import fleet
+import host_record
 
 # In place of the fleet's folder, which is another one each time.
 FOLDER = "@FLEET@"
@@ -17,14 +18,14 @@ DAY = 24 * 3600
 
 
 def files_of(folder):
-    """The mode and the text of each file on the hosts, by `HOST/PATH`. The executable is left out."""
+    """The mode and the text of each file on the hosts, by `HOST/PATH`. The executable, the devices and the images are left out."""
     found = {}
     for host in fleet.HOSTS:
         root = f"{folder}/{host}/root"
         for place, _, names in os.walk(root):
             for name in names:
                 path = f"{place}/{name}"
-                if os.path.isfile(path) and place != f"{root}/usr/bin":
+                if os.path.isfile(path) and not place.startswith((f"{root}/usr/bin", f"{root}/dev", f"{root}/srv")):
                     with open(path, encoding="utf-8", newline="") as file:
                         found[host + path[len(root) :]] = [f"{os.stat(path).st_mode & 0o777:o}", file.read().replace(folder, FOLDER)]
     return found
@@ -37,9 +38,13 @@ def state_of(folder):
 
 def fixture(folder, files_before, state_before):
     files = files_of(folder)
+    with fleet.Fleet(folder) as hosts:
+        volumes = {name for here in hosts.state["volumes"].values() for name in here if hosts.state["devices"]}
+        heads = {name: fleet.words_in(hosts.head(name)) for name in sorted(volumes)}
     return {
         "saved at": int(time.time()),
         "state": {key: value for key, value in state_of(folder).items() if value != state_before.get(key)},
+        **({"heads of volumes": heads} if heads else {}),
         "removed": sorted(set(files_before) - set(files)),
         "files": {path: file for path, file in sorted(files.items()) if file != files_before.get(path)},
     }
@@ -71,7 +76,9 @@ def restore(folder, saved):
         path = f"{folder}/{host}/root/{path}"
         os.makedirs(os.path.dirname(path), exist_ok=True)
         with open(path, "w", encoding="utf-8", newline="") as file:
-            file.write(moved_to_now(text, saved["saved at"], now).replace(FOLDER, folder))
+            moved = moved_to_now(text, saved["saved at"], now).replace(FOLDER, folder)
+            # A damaged record stays so.
+            file.write(host_record.with_checksum(moved) if host_record.with_checksum(text) == text else moved)
         os.chmod(path, int(mode, 8))
     with fleet.Fleet(folder) as hosts:
         hosts.state.update(saved["state"])
@@ -79,3 +86,7 @@ def restore(folder, saved):
             hosts.install_tools(fleet.CLUSTER_TOOLS)
         if hosts.state["volumes"]:
             hosts.install_tools(fleet.STORAGE_TOOLS)
+        if hosts.state["devices"]:
+            hosts.install_images()
+            for name, words in saved["heads of volumes"].items():
+                hosts.set_head(name, b"".join(word.encode().ljust(fleet.BLOCK, b"\0") for word in words))

@@ -1,11 +1,11 @@
-# One Dom0 still has 0.9.0: the domU goes there and back, sent by either version
+# One Dom0 still has 0.10.0: the domU goes there and back, sent by either version
 # Needs: two small Dom0s
 # shellcheck shell=bash disable=SC2154
 spends_the_pair
-released=$("$top/tests/released/build-old" 124990f6)
+released=$("$top/tests/released/build-old" 5293bf834)
 binary=$released install_program b
 on b 'xen-migrate --version'
-gives 0 'xen-migrate 0.9.0'
+gives 0 'xen-migrate 0.10.0'
 mirrored_domu web a b
 on a 'xen-migrate migrate web'
 gives 0 'web is now running on dom0-b'
