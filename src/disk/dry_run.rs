@@ -33,7 +33,11 @@ pub(super) fn rehearse_plan(hosts: &DiskHosts<'_>, plan: &DiskPlan) -> CommandRe
         for host in &hosts.survey.hosts {
             let mut steps = Vec::new();
             for (on, step) in &planned.volume_tasks {
-                if *on == host.host && lvm::command_for(&planned.job, step).is_some() {
+                // To LVM, the room of a placeholder is taken.
+                let has_its_room = matches!(step, DiskStep::ExtendOntoZeros(volume, _)
+                    if host.placeholder_of(volume).is_some());
+                let takes_space = lvm::command_for(&planned.job, step).is_some() && !has_its_room;
+                if *on == host.host && takes_space {
                     steps.push(step.clone());
                 }
             }

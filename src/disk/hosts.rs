@@ -278,6 +278,13 @@ impl<'a> DiskHosts<'a> {
 }
 
 pub(super) fn read_answer(output: Result<Output, CallError>) -> Result<DiskAnswer, Message> {
+    // These are serde's words for an order or a step that the host's version lacks.
+    if output
+        .as_ref()
+        .is_ok_and(|it| it.stderr.contains("unknown variant"))
+    {
+        return Err(msg!("its xen-drbd is too old for this; upgrade it"));
+    }
     match read_report(output)? {
         DiskAnswer::Failed(why) => Err(why.to_message()),
         answer => Ok(answer),

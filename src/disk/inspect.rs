@@ -15,7 +15,7 @@ use crate::core::report::names::{DomuName, HostName, ResourceName, unique};
 use crate::core::report::size::Size;
 use crate::core::report::xen::Toolstack;
 use crate::core::storage::lvm::VolumeName;
-use crate::core::storage::superblock::{AddedSpace, BitmapSlots};
+use crate::core::storage::superblock::{BitmapSlots, UnusedSpace};
 use crate::drbd;
 use crate::drbd::dump_xml::layout::parse_layout;
 use crate::host::act::services::read;
@@ -62,8 +62,8 @@ pub(super) fn inspect(
     let with_sectors = |disk: &&str| Some((disk.to_string(), sector_size(system, disk)?));
     let names = drbd.conf.resources.iter().map(|it| it.resource.clone());
     let with_space =
-        |job: &DiskJob| Some((job.id, added_space(system, job, &us, &in_kernel)?.data));
-    let added_spaces = jobs.iter().filter_map(with_space).collect();
+        |job: &DiskJob| Some((job.id, unused_space(system, job, &us, &in_kernel)?.data));
+    let unused_spaces = jobs.iter().filter_map(with_space).collect();
     let mut host = HostDisks {
         snapshots: record::known(system).snapshots.clone(),
         half_written: half_written_disks(system, &drbd),
@@ -74,7 +74,7 @@ pub(super) fn inspect(
             .collect(),
         bitmap_slots: None,
         last_fills: BTreeMap::new(),
-        added_spaces,
+        unused_spaces,
         connections: BTreeMap::new(),
         can_rehearse: true,
         takes_lists: false,
@@ -145,20 +145,26 @@ pub(super) fn read_kernel(system: &dyn System) -> Result<UsedByDrbd, Message> {
         .ok_or_else(|| msg!("the output of drbdsetup show is not understood"))
 }
 
-/// The bytes of the job's volume that neither a guest nor DRBD can use. Without a limit to its size,
-/// the device may take them at any connect.
-pub(super) fn added_space(
+/// The bytes of the job's volume that neither a guest nor DRBD uses. `None` unless the metadata is
+/// at the end of the volume.
+pub(super) fn unused_space(
     system: &dyn System,
     job: &DiskJob,
     us: &HostName,
     in_kernel: &UsedByDrbd,
-) -> Option<AddedSpace> {
-    let limit = in_kernel.size_limit(&job.resource)?;
-    let volume = job.site(us)?.volumes.first()?;
-    let device = device_size(system, &volume.minor.to_string()).filter(|it| *it == limit)?;
+) -> Option<UnusedSpace> {
+    let site = job.site(us).filter(|site| !job.is_new(site))?;
+    let volume = site.volumes.first()?;
+    let device = device_size(system, &volume.minor.to_string())?;
     let size = Size(sectors_of(system, &volume.disk)? * 512);
     let superblock = image::read_superblock(system, &volume.disk, size).ok()??;
-    superblock.added_space(device, size)
+    let unused = superblock.unused_space(device, size)?;
+    // An extended volume may end in a superblock that an earlier guest has left, while DRBD's own
+    // lies in between. The resize that sets a limit moves it to the end.
+    let is_drbds_own = unused.data.is_empty()
+        || in_kernel.size_limit(&job.resource) == Some(device)
+        || generation(system, &job.resource) == Some(superblock.generation);
+    is_drbds_own.then_some(unused)
 }
 
 pub(super) fn read_drbd(
@@ -306,9 +312,14 @@ fn may_have_metadata(
 }
 
 pub(super) fn was_never_written(system: &dyn System, resource: &ResourceName) -> bool {
-    let shown = query(system, "drbdadm", &["get-gi", resource.as_str()]).unwrap_or_default();
-    let current = shown.split(':').next().unwrap_or_default();
-    u64::from_str_radix(current, 16).is_ok_and(|uuid| uuid & !ROLE_BIT == JUST_CREATED)
+    generation(system, resource) == Some(JUST_CREATED)
+}
+
+/// The current UUID of the first volume, without the role.
+fn generation(system: &dyn System, resource: &ResourceName) -> Option<u64> {
+    let shown = query(system, "drbdadm", &["get-gi", resource.as_str()]).ok()?;
+    let current = u64::from_str_radix(shown.split(':').next()?, 16).ok()?;
+    Some(current & !ROLE_BIT)
 }
 
 fn add_domus(

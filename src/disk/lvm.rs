@@ -3,15 +3,18 @@
 use crate::core::disk::job::{DiskJob, DiskStep};
 use crate::core::report::message::Message;
 use crate::core::report::size::Size;
-use crate::core::storage::lvm::{VolumeGroup, tag_of_job};
+use crate::core::storage::extent_runs::{ExtentRun, Legs};
+use crate::core::storage::lvm::{VolumeGroup, VolumeName, tag_of_job};
 use crate::host::observe::block_layers::{lies_on_drbd, sector_size};
 use crate::host::observe::lvm_reports::{filled, report};
 pub(super) use crate::host::observe::lvm_reports::{volumes, without_drbd_devices};
+use crate::msg;
 use crate::system::System;
 use std::collections::BTreeMap;
 use std::path::Path;
 
-/// The program and the words for a step that takes space. The rehearsal has the same.
+/// The program and the words with which a rehearsal tests a step that takes space. A new volume is
+/// made with the same.
 pub(super) fn command_for(job: &DiskJob, step: &DiskStep) -> Option<(&'static str, Vec<String>)> {
     let (program, words): (_, &[&str]) = match step {
         // `--yes` wipes the signatures that an earlier volume has left in this space.
@@ -28,7 +31,7 @@ pub(super) fn command_for(job: &DiskJob, step: &DiskStep) -> Option<(&'static st
                 &name.group,
             ],
         ),
-        DiskStep::ExtendVolume(name, size) => (
+        DiskStep::ExtendOntoZeros(name, size) => (
             "lvextend",
             &["-L", &format!("{}b", size.0), &name.to_string()],
         ),
@@ -83,4 +86,41 @@ pub(super) fn groups(
     groups.sort_by_key(|it| (it.name.clone(), it.is_on_drbd));
     groups.dedup_by_key(|it| it.name.clone());
     Ok(groups)
+}
+
+pub(super) fn extent_runs(system: &dyn System, group: &str) -> Result<Vec<ExtentRun>, Message> {
+    let columns = "pv_name,vg_name,lv_name,pvseg_start,pvseg_size";
+    let mut runs = report(system, "pvs", columns, |fields| {
+        let [disk, group, volume, start, count] = fields else {
+            return None;
+        };
+        Some(ExtentRun {
+            disk: disk.to_string(),
+            group: group.to_string(),
+            volume: volume.to_string(),
+            start: start.parse().ok()?,
+            count: count.parse().ok()?,
+        })
+    })?;
+    runs.retain(|run| run.group == group);
+    Ok(runs)
+}
+
+/// Those of the volume's last segment, which `lvextend` continues.
+pub(super) fn legs(system: &dyn System, volume: &VolumeName) -> Result<Legs, Message> {
+    let columns = "lv_full_name,seg_start,segtype,stripes";
+    let mut segments = report(system, "lvs", columns, |fields| {
+        let [name, start, segment_type, stripes] = fields else {
+            return None;
+        };
+        let legs = Legs::of(segment_type, stripes.parse().ok()?);
+        Some((name.to_string(), start.parse::<u64>().ok()?, legs))
+    })?;
+    segments.retain(|(name, ..)| *name == volume.to_string());
+    let last = segments.into_iter().max_by_key(|(_, start, _)| *start);
+    last.map(|(.., legs)| legs).ok_or_else(|| missing(volume))
+}
+
+pub(super) fn missing(volume: &VolumeName) -> Message {
+    msg!("LVM does not show {}", volume)
 }

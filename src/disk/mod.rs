@@ -16,6 +16,7 @@ mod list;
 mod lvm;
 mod old_hosts;
 mod output;
+mod placeholder;
 mod progress;
 mod qemu_image;
 mod request;

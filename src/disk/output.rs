@@ -162,14 +162,9 @@ fn print_risks_of_growing(context: Context<'_>, job: &DiskJob, size: Size, surve
             resource
         );
         context.out(msg!("  {}", what));
-    } else if is_needed && survey.can_zero_added_space(job) {
-        context.out(msg!(
-            "  The added space is zeroed first, so the standby can take over meanwhile."
-        ));
     } else if is_needed {
         context.out(msg!(
-            "  Until the resync has ended, {} has only one good copy, and the standby cannot take over.",
-            resource
+            "  The added space is zeroed first, so the standby can take over meanwhile."
         ));
     }
     if survey.owes_verify(job) || survey.has_unwatched_growing(job) {
@@ -251,7 +246,7 @@ pub(super) fn print_volume_step(
         DiskStep::CreateVolume(name, size) => {
             msg!("  {}: create the volume {} with {}", host, name, size)
         }
-        DiskStep::ExtendVolume(name, size) => {
+        DiskStep::ExtendOntoZeros(name, size) => {
             let volume = survey.find(host).and_then(|it| it.volume(name));
             let more = Size(size.0.saturating_sub(volume.map_or(0, |it| it.size.0)));
             msg!(

@@ -4,7 +4,7 @@
 use super::guests::{self, serve::GuestOrder, serve::TriedConfig};
 use super::snapshots::{self, serve::SnapshotOrder};
 use super::standby_check::{self, Hardware, Trial};
-use super::{dry_run, image, inspect, old_hosts, resync_rate, steps, verify};
+use super::{dry_run, image, inspect, old_hosts, placeholder, resync_rate, steps, verify};
 use crate::core::disk::checks::clashing_job;
 use crate::core::disk::job::{DiskJob, DiskStep, DiskWork, ImageFormat};
 use crate::core::disk::survey::HostDisks;
@@ -13,6 +13,7 @@ use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, HostName};
 use crate::core::report::size::Size;
 use crate::core::report::stored_note::StoredMessage;
+use crate::core::storage::lvm::VolumeName;
 use crate::host::act::connections::stuck;
 use crate::host::context::Context;
 use crate::host::observe::hostname;
@@ -79,7 +80,7 @@ impl DiskOrder {
     pub(super) fn can_be_repeated(&self) -> bool {
         match self {
             DiskOrder::Inspect { .. } | DiskOrder::SendLists => true,
-            DiskOrder::Steps(_, steps) => steps.iter().all(|it| matches!(it, DiskStep::Fill(_))),
+            DiskOrder::Steps(_, steps) => steps.iter().all(|it| it.fill().is_some()),
             _ => false,
         }
     }
@@ -304,6 +305,17 @@ pub(crate) fn end_removals_that_await(system: &dyn System, host: &HostName) -> R
 fn end_job(system: &dyn System, job: &DiskJob) -> Result<(), Message> {
     // This fails if the disk is detached, and then the options are gone anyway.
     if let Err(why) = resync_rate::restore(system, job) {
+        system.log(&format!("disk {}: {}", job.resource, why.english()));
+    }
+    if let DiskWork::Grow(_) = job.work
+        && let Some(site) = job.site(&hostname::host(system)?)
+        && let Some(volume) = site
+            .volumes
+            .first()
+            .and_then(|it| VolumeName::of_path(&it.disk))
+        && let Err(why) = placeholder::clean_up(system, job, &volume)
+    {
+        // `disk` lists a placeholder that stays.
         system.log(&format!("disk {}: {}", job.resource, why.english()));
     }
     record::note(system, |record| {

@@ -3,10 +3,10 @@
 
 use super::fill::Filler;
 use super::inspect::{
-    added_space, busy_domus, device_size, metadata_format, read_drbd, read_kernel,
+    busy_domus, device_size, metadata_format, read_drbd, read_kernel, unused_space,
     was_never_written,
 };
-use super::{fill, lvm, old_hosts, resync_rate, verify};
+use super::{fill, lvm, old_hosts, placeholder, resync_rate, verify};
 use crate::core::config::plain_text::FileText;
 use crate::core::disk::edit::FileChange;
 use crate::core::disk::job::{DiskImage, DiskJob, DiskStep, DiskWork, Fill};
@@ -20,7 +20,7 @@ use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, HostName, ResourceName};
 use crate::core::report::size::Size;
 use crate::core::storage::lvm::{LEFT_BEHIND_TAG, VolumeName};
-use crate::core::storage::superblock::AddedSpace;
+use crate::core::storage::superblock::UnusedSpace;
 use crate::drbd::{self, DrbdFailureKind};
 use crate::host::act::services::{delete, read, write};
 use crate::host::observe::hostname;
@@ -56,6 +56,14 @@ pub(super) fn perform(system: &dyn System, job: &DiskJob, step: &DiskStep) -> Re
         DiskStep::CreateVolume(..) => {
             fill::forget(system, job)?;
             here.take_space(step)
+        }
+        DiskStep::CreatePlaceholder(volume, size) => {
+            fill::forget(system, job)?;
+            placeholder::create(system, job, volume, *size)
+        }
+        DiskStep::ZeroUnused(fill) => {
+            here.zero_unused_space(fill)?;
+            fill::note_done(system, job, step)
         }
         DiskStep::Fill(fill) => {
             here.fill(fill)?;
@@ -123,9 +131,9 @@ pub(super) fn perform(system: &dyn System, job: &DiskJob, step: &DiskStep) -> Re
             here.run("drbdsetup", &["check-resize", &here.minor])?;
             verify::watch_again(system, job, is_owed)
         }
-        DiskStep::ExtendVolume(..) => {
+        DiskStep::ExtendOntoZeros(volume, size) => {
             verify::watch(system, job, verify::is_owed(system, job))?;
-            here.take_space(step)
+            placeholder::extend_onto_zeros(system, job, volume, *size)
         }
         DiskStep::FindMetadata => {
             verify::watch(system, job, true)?;
@@ -133,7 +141,6 @@ pub(super) fn perform(system: &dyn System, job: &DiskJob, step: &DiskStep) -> Re
         }
         DiskStep::HoldSize => here.hold_size(),
         DiskStep::ResizeZeroed => here.resize(&["--assume-clean"], true),
-        DiskStep::Resize => here.resize(&[], true),
         // Otherwise DRBD goes on where an earlier verify was cut short.
         DiskStep::Verify => here.drbdadm(&["verify", "--setup-option=--start=0"]),
         DiskStep::NoteVerified => verify::watch_again(system, job, false),
@@ -179,9 +186,6 @@ impl JobOnHost<'_> {
     }
 
     fn fill(&self, fill: &Fill) -> Result<(), Message> {
-        if let DiskWork::Grow(_) = self.job.work {
-            return self.zero_added_space(fill);
-        }
         let new_volume = fill.volume.temporary(self.job.id).path();
         let filler = self.filler(&new_volume, fill.offset, fill.length);
         match self.job.image().filter(|_| fill.image.is_some()) {
@@ -220,13 +224,13 @@ impl JobOnHost<'_> {
         Ok(())
     }
 
-    fn zero_added_space(&self, fill: &Fill) -> Result<(), Message> {
-        let unused_space = || {
+    fn zero_unused_space(&self, fill: &Fill) -> Result<(), Message> {
+        let space_around_fill = || {
             let in_kernel = read_kernel(self.system).unwrap_or_default();
-            let space = added_space(self.system, self.job, &self.us, &in_kernel);
+            let space = unused_space(self.system, self.job, &self.us, &in_kernel);
             space.filter(|it| it.data.start <= fill.offset && fill.end() <= it.data.end)
         };
-        let Some(AddedSpace { data, bitmap }) = unused_space() else {
+        let Some(UnusedSpace { data, bitmap }) = space_around_fill() else {
             return Err(has_changed(&self.replica()?));
         };
         let zero = |offset, length| self.filler(&fill.volume.path(), offset, length).zero();
@@ -237,7 +241,7 @@ impl JobOnHost<'_> {
         }
         written = written.and_then(|()| zero(fill.offset, fill.length));
         // The device has grown meanwhile, so the zeros may have crossed its resync.
-        if unused_space().is_none() {
+        if space_around_fill().is_none() {
             verify::watch(self.system, self.job, true)?;
             return Err(msg!(
                 "{}\nIf the guest uses the added space already, check its data there.",
@@ -546,7 +550,7 @@ pub(super) fn change(
     if !["dd", "blkdiscard", "sync", "qemu-img"].contains(&program) {
         system.log(&format!("disk {}: {call}", job.resource));
     }
-    if program.starts_with("lv") {
+    if program.starts_with("lv") && !words.contains(&"--config") {
         call = lvm::without_drbd_devices(system, call);
     }
     output_of(&call, system.run(&call)?).map(drop)

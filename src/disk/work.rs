@@ -368,9 +368,7 @@ pub(super) fn do_tasks(
         }
         let began = context.system.clock();
         hosts.order_all(&orders).map_err(failed)?;
-        // A growing looks between its steps whether DRBD has taken the space.
-        let is_quick =
-            context.system.clock() < began + QUICK_ROUND && matches!(job.work, DiskWork::Add(_));
+        let is_quick = context.system.clock() < began + QUICK_ROUND;
         stride = if is_quick {
             merged * 4
         } else {
@@ -385,22 +383,22 @@ pub(super) fn do_tasks(
 }
 
 fn bytes_of(step: &DiskStep) -> u64 {
-    match step {
-        DiskStep::Fill(fill) => fill.length,
-        _ => 0,
-    }
+    step.fill().map_or(0, |fill| fill.length)
 }
 
 /// The steps that the hosts do side by side, each in one login.
 type TaskRound = Vec<(HostName, Vec<DiskStep>)>;
 
-/// The quick steps of one host share a login. Hosts that all fill a volume do so side by side: a
-/// round has one batch for each. Other steps keep their order.
+/// The quick steps of one host share a login. Hosts that all write zeros do so side by side: a
+/// round has one batch for each. Other steps keep their order, so no volume is complete while an
+/// image may still turn out to have changed.
 fn rounds(tasks: &[DiskTask]) -> Vec<TaskRound> {
     let by_host = Vec::from_iter(tasks.chunk_by(|first, next| first.0 == next.0));
-    let do_all_fill = by_host
-        .iter()
-        .all(|own| own.iter().any(|(_, step)| bytes_of(step) > 0));
+    let mut fills = tasks.iter().filter_map(|(_, step)| step.fill());
+    let do_all_fill = fills.all(|fill| fill.image.is_none())
+        && by_host
+            .iter()
+            .all(|own| own.iter().any(|(_, step)| bytes_of(step) > 0));
     let mut rounds: Vec<TaskRound> = Vec::new();
     for own in by_host {
         let batches = own.chunk_by(|(_, first), _| bytes_of(first) == 0);

@@ -11,6 +11,10 @@ use tempfile::TempDir;
 const TOOLS: &str = r#"
 step() { echo "$*" >>calls; [[ "$*" != "$FAILING"* ]]; }
 lvcreate() { step lvcreate; }
+lvs() { step lvs && printf '  /dev/sdb:5-9\n  /dev/sdc:0-3\n'; }
+lvremove() { step lvremove "$@"; }
+lvextend() { step lvextend "$@"; }
+blkdiscard() { step blkdiscard "$@"; }
 mkfs.ext4() { step mkfs; }
 mount() { step mount; }
 debootstrap() { step debootstrap; }
@@ -126,12 +130,27 @@ fn a_replica_is_attached_only_with_new_metadata() {
 #[test]
 fn a_guest_is_copied_to_the_device_of_its_new_resource() {
     let (host, copy) = (Host::new(), recipe("disks.md", "--force"));
-    for step in ["drbdadm primary", "drbdadm sh-dev", "dd"] {
+    for step in ["drbdadm primary", "drbdadm sh-dev", "blkdiscard", "dd"] {
         assert!(!host.succeeds(&copy, step), "{step}");
         assert_eq!(host.read(DEVICE), "old", "{step}");
     }
     assert!(host.succeeds(&copy, NO_STEP));
     assert_eq!(host.read(DEVICE), "new");
+    let zeros_first = format!("blkdiscard --zeroout --force {DEVICE}\ndrbdadm sh-dev web\ndd\n");
+    assert!(host.read("calls").contains(&zeros_first));
+}
+
+#[test]
+fn a_volume_is_extended_only_onto_zeros() {
+    let (host, grow) = (Host::new(), recipe("disks.md", "lvextend"));
+    for step in ["lvcreate", "blkdiscard", "lvs", "lvremove"] {
+        assert!(!host.succeeds(&grow, step), "{step}");
+        assert!(!host.read("calls").contains("lvextend"), "{step}");
+    }
+    assert!(host.succeeds(&grow, NO_STEP));
+    let calls = host.read("calls");
+    assert!(calls.contains("issue_discards=0"));
+    assert!(calls.ends_with("vg0/web /dev/sdb:5-9 /dev/sdc:0-3\n"));
 }
 
 #[test]

@@ -1,18 +1,20 @@
 //! `disk grow`: extends the volumes on all hosts, and then the DRBD device, without a resync.
 //!
-//! The added space begins with the old metadata, and a guest may use it as soon as the device has
-//! grown. So a first resize only moves the metadata, and holds the device at its size. Each host
-//! then zeroes what lies between the two, and a second resize declares that space equal.
+//! The new extents are zeroed before they join their volume, see [`super::zeroing`]. But the added
+//! space begins with the old metadata, which differs between the replicas. So a first resize only
+//! moves the metadata, and holds the device at its size. Each host then zeroes what was not zeroed
+//! before, and a second resize declares the added space equal.
 //!
 //! Until the first resize, the metadata is not at the end of its volume. After a crash, drbd-utils
 //! find it only by their note of the volume's earlier size. So that note is refreshed before a
 //! volume is extended and in the end, and never in between.
 
 use super::job::{DiskJob, DiskStep, DiskTask, NextStep};
-use super::new_replica::{await_resync, check_adjust, demotions, fills_after, fills_of};
+use super::new_replica::{await_resync, check_adjust, demotions};
 use super::snapshots::with_resource;
 use super::space::check_pool;
 use super::survey::{HostDisks, Survey, not_on_lvm};
+use super::zeroing::{placeholder, placeholder_steps, unused_space_tasks};
 use crate::core::drbd::layout::{ResourceLayout, Site};
 use crate::core::drbd::{DrbdVersion, Peer, Replica, Replication};
 use crate::core::report::advice::{Advice, Note};
@@ -21,9 +23,6 @@ use crate::core::report::size::{MIB, Size};
 use crate::core::snapshot::verify_is_owed;
 use crate::core::storage::lvm::LvmVolume;
 use crate::msg;
-
-/// A host looks at DRBD before each of these, so they are short.
-const ZERO_BYTES: u64 = 256 * MIB;
 
 /// Whether the disk is smaller than `size`. One that is plainly larger is refused.
 pub(super) fn is_needed(
@@ -142,8 +141,8 @@ pub(super) fn next_step(job: &DiskJob, size: Size, survey: &Survey) -> Result<Ne
         return Ok(NextStep::Verify);
     }
     let is_growth = |(_, step): &DiskTask| {
-        use DiskStep::{Fill, HoldSize, Resize, ResizeZeroed};
-        matches!(step, HoldSize | Fill(_) | ResizeZeroed | Resize)
+        use DiskStep::{Adjust, Demote, FindMetadata};
+        !matches!(step, Adjust | Demote | FindMetadata)
     };
     Ok(match next_step_to_grow(job, size, survey)? {
         // The smaller disk is compared sooner.
@@ -167,33 +166,59 @@ fn next_step_to_grow(job: &DiskJob, size: Size, survey: &Survey) -> Result<NextS
 
     check_can_begin(job, survey)?;
     let mut tasks = extend_tasks(job, size, survey)?;
-    let resize = match zero_tasks(job, survey).filter(|_| tasks.is_empty()) {
-        Some(fills) if !fills.is_empty() => return Ok(NextStep::Do(fills)),
-        Some(_) => DiskStep::ResizeZeroed,
-        None => {
-            check_volumes(job, size, survey)?;
-            if survey.can_zero_added_space(job) {
-                DiskStep::HoldSize
-            } else {
-                DiskStep::Resize
-            }
-        }
+    let (zeros, resize) = if !tasks.is_empty() {
+        check_volumes(job, size, survey)?;
+        (
+            tasks_before_extending(job, size, survey)?,
+            DiskStep::HoldSize,
+        )
+    } else if is_held(job, survey) {
+        let unused = unused_space_tasks(job, job.sites_with_disks(), Size(u64::MAX), survey);
+        (unused, DiskStep::ResizeZeroed)
+    } else {
+        check_volumes(job, size, survey)?;
+        (Vec::new(), DiskStep::HoldSize)
     };
+    if !zeros.is_empty() {
+        return Ok(NextStep::Do(zeros));
+    }
     let leader = survey.leading_site(job);
     tasks.extend(leader.map(|site| (site.host.clone(), resize)));
     Ok(NextStep::Do(tasks))
 }
 
-/// What is left to zero. `None`: a host does not show that DRBD keeps off its added space.
-fn zero_tasks(job: &DiskJob, survey: &Survey) -> Option<Vec<DiskTask>> {
-    let mut tasks = Vec::new();
+/// What is left to do until DRBD could take all of the extended volumes without harm.
+fn tasks_before_extending(
+    job: &DiskJob,
+    size: Size,
+    survey: &Survey,
+) -> Result<Vec<DiskTask>, Note> {
+    let (mut unused, mut placeholders) = (Vec::new(), Vec::new());
     for site in job.sites_with_disks() {
-        let GrowingVolume { host, volume } = GrowingVolume::find(site, survey).ok()?;
-        let fills = fills_of(&volume.name, None, host.added_space(job)?, ZERO_BYTES);
-        let left = fills_after(host.last_fills.get(&job.id), fills);
-        tasks.extend(left.into_iter().map(|step| (site.host.clone(), step)));
+        let growing = GrowingVolume::find(site, survey)?;
+        let GrowingVolume { host, volume } = growing;
+        // A host remembers only its last write, so its placeholder shows that this is done.
+        if placeholder(job, host, &volume.name).is_none() {
+            unused.extend(unused_space_tasks(job, [site], Size(u64::MAX), survey));
+        }
+        let steps = placeholder_steps(job, host, volume, growing.size_for(size)?);
+        placeholders.extend(steps.into_iter().map(|step| (site.host.clone(), step)));
     }
-    Some(tasks)
+    Ok(if unused.is_empty() {
+        placeholders
+    } else {
+        unused
+    })
+}
+
+/// Whether each host shows that its metadata has moved, and that DRBD keeps off the added space.
+fn is_held(job: &DiskJob, survey: &Survey) -> bool {
+    job.sites_with_disks().all(|site| {
+        let device = survey.device_size([site], site.volumes[0].number);
+        survey.find(&site.host).is_some_and(|host| {
+            host.unused_space(job).is_some() && host.in_kernel.size_limit(&job.resource) == device
+        })
+    })
 }
 
 /// Checks that LVM can extend each volume, and that a thin pool can take what DRBD will write.
@@ -201,6 +226,16 @@ pub(super) fn check_volumes(job: &DiskJob, size: Size, survey: &Survey) -> Resul
     for site in job.sites_with_disks() {
         let growing = GrowingVolume::find(site, survey)?;
         let (volume, wanted) = (growing.volume, growing.size_for(size)?);
+        // Without sysfs, the host could not tell which bytes the guest has.
+        let disk = &site.volumes[0].disk;
+        if !growing.host.sector_sizes.contains_key(disk) {
+            return Err(msg!(
+                "The sector size of {} on {} cannot be read.",
+                disk,
+                site.host
+            )
+            .into());
+        }
         if volume.has_snapshot && volume.size < wanted {
             let found = with_resource(survey, &job.resource);
             if let Some(own) = found.first() {
@@ -248,13 +283,13 @@ pub(super) fn extend_tasks(
         let slots = growing.host.slots_of(&site.volumes[0]);
         let slots = slots.map_or(job.bitmap_slots(), |it| it.all);
         if volume.size <= group.size_for(device.unwrap_or(Size(0)), slots)
-            || growing.host.added_space(job).is_some()
+            || growing.host.unused_space(job).is_some()
         {
             tasks.push((site.host.clone(), DiskStep::NoteMetadata));
         }
         tasks.push((
             site.host.clone(),
-            DiskStep::ExtendVolume(volume.name.clone(), wanted),
+            DiskStep::ExtendOntoZeros(volume.name.clone(), wanted),
         ));
     }
     Ok(tasks)
@@ -276,6 +311,7 @@ fn attach_tasks(job: &DiskJob, size: Size, survey: &Survey) -> Result<Vec<DiskTa
     Ok(tasks)
 }
 
+#[derive(Clone, Copy)]
 struct GrowingVolume<'a> {
     host: &'a HostDisks,
     volume: &'a LvmVolume,

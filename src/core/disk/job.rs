@@ -189,9 +189,8 @@ pub(crate) type DiskTask = (HostName, DiskStep);
 pub(crate) enum DiskStep {
     /// Create the volume under its temporary name. The next two steps also act on that name.
     CreateVolume(VolumeName, Size),
-    /// Copy these bytes of the image to the same place, or write zeros there. In a growing, it
-    /// acts on the added space of the volume itself, and for a [`GuestDisk`] the image goes to the
-    /// DRBD device.
+    /// Copy these bytes of the image to the same place, or write zeros there. For a [`GuestDisk`]
+    /// the image goes to the DRBD device.
     Fill(Fill),
     /// Create the metadata, and give the volume its name.
     CompleteVolume {
@@ -219,15 +218,19 @@ pub(crate) enum DiskStep {
     DeclareSource,
     /// Note where the metadata is, so that it is found after a crash on a larger volume.
     NoteMetadata,
-    ExtendVolume(VolumeName, Size),
+    /// Create a placeholder for the extents that the volume needs to have this size. It has the
+    /// volume's temporary name, so [`DiskStep::Fill`] zeroes it.
+    CreatePlaceholder(VolumeName, Size),
+    /// Extend the volume to this size, onto the extents of its placeholder. A thin one has none.
+    ExtendOntoZeros(VolumeName, Size),
+    /// Write zeros to bytes of a replica's volume that lie between its device and its metadata.
+    ZeroUnused(Fill),
     /// Move the metadata to the end of a volume that was extended before a crash.
     FindMetadata,
     /// Have DRBD move the metadata to the end of all volumes, and keep off the added space.
     HoldSize,
     /// Take the added space, which holds only zeros on all hosts.
     ResizeZeroed,
-    /// Take the added space, with a resync.
-    Resize,
     Verify,
     /// The replicas have been compared, so that is no longer owed.
     NoteVerified,
@@ -243,6 +246,16 @@ pub(crate) struct Fill {
     pub image: Option<String>,
     pub offset: u64,
     pub length: u64,
+}
+
+impl DiskStep {
+    /// The bytes that it writes.
+    pub(crate) fn fill(&self) -> Option<&Fill> {
+        match self {
+            DiskStep::Fill(fill) | DiskStep::ZeroUnused(fill) => Some(fill),
+            _ => None,
+        }
+    }
 }
 
 impl DiskWork {

@@ -6,7 +6,7 @@
 //!
 //! Data and metadata are written only to a volume that still has its temporary name, which contains
 //! the job's random number. Renaming it is the one step that hands it over to DRBD. The exceptions are
-//! the added space of a growing volume, see [`grow`], and the image of a [`job::GuestDisk`].
+//! the unused space of a replica, see [`zeroing`], and the image of a [`job::GuestDisk`].
 
 pub(crate) mod add;
 pub(crate) mod alike;
@@ -37,6 +37,7 @@ pub(crate) mod survey;
 mod target;
 #[cfg(test)]
 mod tests;
+mod zeroing;
 
 use crate::core::report::advice::Note;
 use crate::core::report::names::HostName;

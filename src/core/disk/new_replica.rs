@@ -7,7 +7,7 @@ use super::survey::{HostDisks, Survey, volume_below};
 use crate::core::config::plain_text::FileText;
 use crate::core::drbd::layout::Site;
 use crate::core::drbd::links::DrbdLink;
-use crate::core::drbd::{Replica, Replication};
+use crate::core::drbd::{ConfiguredVolume, Replica, Replication};
 use crate::core::replication::connect::may_adjust;
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::names::ResourceName;
@@ -38,10 +38,7 @@ fn volume_steps(job: &DiskJob, site: &Site, survey: &Survey) -> Result<Vec<DiskS
             continue;
         }
         let volume = volume_below(configured, &site.host)?;
-        let size = host.group(&volume.group)?.size_for(
-            data_size(job, configured.number, survey)?,
-            job.bitmap_slots(),
-        );
+        let size = volume_size(job, host, configured, survey)?;
         let is_rebuild = matches!(job.work, DiskWork::Rebuild(_));
         // A move that was given up has not renamed the old volume.
         let was_left = job
@@ -85,22 +82,40 @@ fn volume_steps(job: &DiskJob, site: &Site, survey: &Survey) -> Result<Vec<DiskS
         if !is_created {
             steps.push(DiskStep::CreateVolume(volume.clone(), size));
         }
-        if let DiskWork::Add(disk) = &job.work {
-            let fills = fill_steps(disk, &volume, size, *site == job.sites[0]);
-            // Nothing tells whether a volume was written since an earlier run has copied from it.
-            let is_unchanged = disk.image.as_ref().is_none_or(|image| {
-                image.version.is_some() && host.volume_at(&image.path).is_none()
-            });
-            let last = host.last_fills.get(&job.id);
-            let last = last.filter(|_| is_created && is_unchanged);
-            steps.extend(fills_after(last, fills));
-        }
+        let fills = match job.added_disk() {
+            Some(disk) => fill_steps(disk, &volume, size, *site == job.sites[0]),
+            None => {
+                let resynced = survey.device_size(job.staying_sites(), configured.number);
+                zeros_behind(resynced.unwrap_or(Size(0)), &volume, size)
+            }
+        };
+        // Nothing tells whether a volume was written since an earlier run has copied from it.
+        let image = job.added_disk().and_then(|disk| disk.image.as_ref());
+        let is_unchanged =
+            image.is_none_or(|it| it.version.is_some() && host.volume_at(&it.path).is_none());
+        let last = host.last_fills.get(&job.id);
+        steps.extend(fills_after(
+            last.filter(|_| is_created && is_unchanged),
+            fills,
+        ));
         steps.push(DiskStep::CompleteVolume {
             volume,
             minor: configured.minor,
         });
     }
     Ok(steps)
+}
+
+/// The size of a new volume.
+pub(super) fn volume_size(
+    job: &DiskJob,
+    host: &HostDisks,
+    configured: &ConfiguredVolume,
+    survey: &Survey,
+) -> Result<Size, Note> {
+    let group = host.group(&volume_below(configured, &host.host)?.group)?;
+    let data = data_size(job, configured.number, survey)?;
+    Ok(group.size_for(data, job.bitmap_slots()))
 }
 
 fn data_size(job: &DiskJob, volume: u32, survey: &Survey) -> Result<Size, Note> {
@@ -120,18 +135,22 @@ fn data_size(job: &DiskJob, volume: u32, survey: &Survey) -> Result<Size, Note> 
     size.ok_or_else(|| no_source(&job.resource))
 }
 
-/// Overwrites what an earlier guest has left. With an image, DRBD does that on the further hosts.
+/// Overwrites what an earlier guest has left. With an image, DRBD's resync does most of that on
+/// the further hosts.
 fn fill_steps(disk: &AddedDisk, volume: &VolumeName, size: Size, is_first_host: bool) -> Vec<Fill> {
-    let fills = |image, bytes| fills_of(volume, image, bytes, FILL_BYTES);
     match &disk.image {
-        None => fills(None, 0..size.0),
-        // Direct writes must begin at a whole block, so the image overwrites the first zeros.
+        None => zeros_behind(Size(0), volume, size),
         Some(image) if is_first_host => {
-            let zeros = fills(None, image.size.0 / MIB * MIB..size.0);
-            [zeros, fills(Some(&image.path), 0..image.size.0)].concat()
+            let copy = fills_of(volume, Some(&image.path), 0..image.size.0, FILL_BYTES);
+            [zeros_behind(image.size, volume, size), copy].concat()
         }
-        Some(_) => Vec::new(),
+        Some(_) => zeros_behind(disk.size, volume, size),
     }
+}
+
+/// Direct writes must begin at a whole block, so the data later overwrites the first zeros.
+fn zeros_behind(data: Size, volume: &VolumeName, size: Size) -> Vec<Fill> {
+    fills_of(volume, None, data.0 / MIB * MIB..size.0, FILL_BYTES)
 }
 
 pub(super) fn fills_of(
@@ -151,14 +170,17 @@ pub(super) fn fills_of(
 
 /// The steps for those that follow the last one that has ended.
 pub(super) fn fills_after(last: Option<&DiskStep>, mut fills: Vec<Fill>) -> Vec<DiskStep> {
-    if let Some(DiskStep::Fill(last)) = last
-        && let Some(done) = fills
-            .iter()
-            .position(|it| it.is_like(last) && it.end() == last.end())
-    {
-        fills.drain(..=done);
+    if let Some(DiskStep::Fill(last)) = last {
+        drop_up_to(last, &mut fills);
     }
     fills.into_iter().map(DiskStep::Fill).collect()
+}
+
+pub(super) fn drop_up_to(last: &Fill, fills: &mut Vec<Fill>) {
+    let ends_with_last = |fill: &Fill| fill.is_like(last) && fill.end() == last.end();
+    if let Some(done) = fills.iter().position(ends_with_last) {
+        fills.drain(..=done);
+    }
 }
 
 /// Checks that a staying host has the data, and that no other one is cut off from it.

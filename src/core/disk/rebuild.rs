@@ -9,6 +9,7 @@ use super::new_replica::{
     volume_tasks,
 };
 use super::survey::{HostDisks, Survey};
+use super::zeroing::source_tasks;
 use crate::core::drbd::Replica;
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;
@@ -138,6 +139,10 @@ pub(super) fn next_step(job: &DiskJob, host: &HostName, survey: &Survey) -> Resu
     let changes = conf_changes(job, host, survey)?.into_iter();
     // A source that has booted meanwhile is only Consistent.
     check_source(job, survey, Replica::may_be_newest)?;
+    let zeros = source_tasks(job, survey);
+    if !zeros.is_empty() {
+        return Ok(NextStep::Do(zeros));
+    }
     let mut tasks = volume_tasks(job, survey)?;
     if tasks
         .iter()

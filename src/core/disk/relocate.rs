@@ -14,6 +14,7 @@ use super::new_replica::{
 use super::overlap::Overlap;
 use super::permit::{DiskCopy, Doubt, GiveUpPermit, has_given_up, may_give_up};
 use super::survey::{HostDisks, Survey, volume_below};
+use super::zeroing::source_tasks;
 use crate::core::config::plain_text::FileText;
 use crate::core::drbd::layout::{ResourceLayout, Site};
 use crate::core::drbd::{Replica, Role};
@@ -46,7 +47,8 @@ impl<'a> Move<'a> {
 /// [`NextStep::Done`] means that the phase is over.
 type Phase = fn(Move<'_>) -> Result<NextStep, Note>;
 
-const PHASES_WITH_OLD_HOST: [Phase; 5] = [
+const PHASES_WITH_OLD_HOST: [Phase; 6] = [
+    zero_sources,
     make_volumes,
     follow_with_home,
     brief_old_host,
@@ -90,6 +92,10 @@ fn do_all(tasks: Vec<DiskTask>) -> Result<NextStep, Note> {
     } else {
         NextStep::Do(tasks)
     })
+}
+
+fn zero_sources(work: Move<'_>) -> Result<NextStep, Note> {
+    do_all(source_tasks(work.job, work.survey))
 }
 
 fn make_volumes(work: Move<'_>) -> Result<NextStep, Note> {

@@ -16,11 +16,12 @@ pub(super) fn check_space(tasks: &[DiskTask], survey: &Survey) -> Result<(), Not
         let disks = survey.host(host)?;
         let (name, more) = match step {
             DiskStep::CreateVolume(name, size) => (name, size.0),
-            DiskStep::ExtendVolume(name, size) => {
+            DiskStep::ExtendOntoZeros(name, size) => {
                 let Some(volume) = disks.volume(name).filter(|it| !it.is_thin) else {
                     continue;
                 };
-                (name, size.0 - volume.size.0)
+                let held = disks.placeholder_of(name).map_or(0, |it| it.size.0);
+                (name, (size.0 - volume.size.0).saturating_sub(held))
             }
             _ => continue,
         };

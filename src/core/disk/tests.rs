@@ -107,7 +107,7 @@ fn only_the_superblock_of_this_device_bounds_what_is_zeroed() {
     block[..8].copy_from_slice(&65_464u64.to_be_bytes());
     block[60..68].copy_from_slice(b"\x83\x74\x02\x6c\0\0\0\x50");
     let space = |sectors: u64, block: &[u8]| {
-        let added = Superblock::parse(block)?.added_space(Size(sectors * 512), Size(64 << 20))?;
+        let added = Superblock::parse(block)?.unused_space(Size(sectors * 512), Size(64 << 20))?;
         assert!(added.bitmap.is_empty());
         Some(added.data)
     };
@@ -132,7 +132,7 @@ fn the_bitmap_is_zeroed_from_its_last_used_page_to_the_activity_log() {
         block[at..at + 4].copy_from_slice(&number.to_be_bytes());
     }
     let (superblock, end) = (Superblock::parse(&block).unwrap(), 24 << 20);
-    let added = superblock.added_space(Size(5 << 20), Size(end)).unwrap();
+    let added = superblock.unused_space(Size(5 << 20), Size(end)).unwrap();
     assert_eq!(added.data.end, end - 160 * 1024);
     assert_eq!(added.bitmap, added.data.end + 8192..end - 36 * 1024);
 }

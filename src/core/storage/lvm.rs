@@ -159,7 +159,39 @@ pub(crate) fn tag_of_job(job_id: u32) -> String {
 /// The tag of the volumes that a job has left behind.
 pub(crate) const LEFT_BEHIND_TAG: &str = "xen-drbd-left";
 
+/// The tag of a volume that only holds the extents by which another is to grow.
+pub(crate) const PLACEHOLDER_TAG: &str = "xen-drbd-placeholder";
+
+const ZEROS_TAG: &str = "xen-drbd-zeros-";
+
+/// The tag of a volume that was extended from one size to the other by extents with zeros.
+pub(crate) fn tag_of_zeros(from: Size, to: Size) -> String {
+    format!("{ZEROS_TAG}{}-{}", from.0, to.0)
+}
+
 impl LvmVolume {
+    pub(crate) fn is_placeholder(&self) -> bool {
+        self.is_incomplete() && self.tags.iter().any(|tag| tag == PLACEHOLDER_TAG)
+    }
+
+    pub(crate) fn is_placeholder_of(&self, volume: &VolumeName) -> bool {
+        let job_id = self.abandoning_job();
+        self.is_placeholder() && job_id.is_some_and(|id| self.name == volume.temporary(id))
+    }
+
+    pub(crate) fn tags_of_zeros(&self) -> impl Iterator<Item = &String> {
+        self.tags.iter().filter(|tag| tag.starts_with(ZEROS_TAG))
+    }
+
+    /// From here to its end, it held zeros when it was last extended. A tag for another size says
+    /// nothing, because somebody else has extended the volume since.
+    pub(crate) fn start_of_zeros(&self) -> Option<u64> {
+        self.tags_of_zeros().find_map(|tag| {
+            let (from, to) = tag.strip_prefix(ZEROS_TAG)?.split_once('-')?;
+            from.parse().ok().filter(|_| to.parse() == Ok(self.size.0))
+        })
+    }
+
     /// Of a snapshot among the `volumes` of its host. `None`: it has room for every block.
     pub(crate) fn fullness(&self, volumes: &[LvmVolume]) -> Option<Fullness> {
         let is_pool = |it: &&LvmVolume| {

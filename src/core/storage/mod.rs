@@ -11,6 +11,7 @@
 mod disk;
 mod disk_list;
 mod extent;
+pub(crate) mod extent_runs;
 mod layers;
 pub(crate) mod lvm;
 pub(crate) mod lvm_archive;

@@ -42,8 +42,8 @@ pub(crate) struct BitmapSlots {
     pub used: usize,
 }
 
-/// The bytes of a volume that its device will get, and that DRBD does not touch before that.
-pub(crate) struct AddedSpace {
+/// The bytes of a volume that its device can still get, and that DRBD does not touch before that.
+pub(crate) struct UnusedSpace {
     pub data: Range<u64>,
     /// Its pages of the bitmap. DRBD 9 does not write them when it grows without a resync, and
     /// would take what they hold for marks at the next attach. For 8.4 this is empty.
@@ -87,7 +87,7 @@ impl Superblock {
 
     /// `None` unless this is the superblock of a device of this size: a removed volume may have
     /// left one there.
-    pub(crate) fn added_space(&self, device: Size, volume: Size) -> Option<AddedSpace> {
+    pub(crate) fn unused_space(&self, device: Size, volume: Size) -> Option<UnusedSpace> {
         let superblock = Superblock::offset(volume)?;
         let metadata = (superblock + 4096).checked_sub(u64::from(self.metadata_sectors) * 512)?;
         let mut bitmap = 0..0;
@@ -99,6 +99,6 @@ impl Superblock {
             bitmap = metadata + used.next_multiple_of(4096)..log;
         }
         let data = device.0.next_multiple_of(4096)..metadata;
-        (self.device_sectors == device.0 / 512).then_some(AddedSpace { data, bitmap })
+        (self.device_sectors == device.0 / 512).then_some(UnusedSpace { data, bitmap })
     }
 }

@@ -19,6 +19,11 @@ pub(crate) fn without_drbd_devices(system: &dyn System, mut call: Call) -> Call 
 /// ours, and a suspended disk would hang the scan. The option replaces the operator's own
 /// `global_filter`, so it repeats that.
 pub(crate) fn filter_option(system: &dyn System) -> [String; 2] {
+    filter_option_with(system, "")
+}
+
+/// The same with a further setting of `devices`, because LVM takes only one `--config`.
+pub(crate) fn filter_option_with(system: &dyn System, setting: &str) -> [String; 2] {
     let mut patterns = Vec::new();
     for device in system.list(Path::new(BLOCK_DEVICES)).unwrap_or_default() {
         // A shared resource has active volumes on it.
@@ -29,8 +34,9 @@ pub(crate) fn filter_option(system: &dyn System) -> [String; 2] {
     }
     patterns.push(r#""r|^/dev/drbd|""#.to_string());
     patterns.extend(own_filter(system));
-    let filter = format!("devices{{global_filter=[{}]}}", patterns.join(","));
-    ["--config".to_string(), filter]
+    let settings = format!("global_filter=[{}] {setting}", patterns.join(","));
+    let section = format!("devices{{{}}}", settings.trim_end());
+    ["--config".to_string(), section]
 }
 
 /// The patterns of the operator's `global_filter`, with their quotes and commas.

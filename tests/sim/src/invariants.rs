@@ -31,6 +31,8 @@ pub enum Kind {
     SplitBrain,
     /// A resync that nobody has asked for destroys writes that its source lacks.
     Overwritten,
+    /// A disk has grown over what an earlier guest has left in the volume group.
+    ForeignData,
 }
 
 impl Fleet {

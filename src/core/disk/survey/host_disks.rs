@@ -66,11 +66,12 @@ pub(crate) struct HostDisks {
     /// Of each disk below DRBD 9, likewise. `None`: the host cannot fill a new replica first.
     #[serde(default)]
     pub bitmap_slots: Option<BTreeMap<String, BitmapSlots>>,
-    /// The last [`DiskStep::Fill`] that has ended here, by the id of its job.
+    /// The last [`DiskStep::Fill`] or [`DiskStep::ZeroUnused`] that has ended here, by the id of its job.
     #[serde(default)]
     pub last_fills: BTreeMap<u32, DiskStep>,
-    /// The bytes of each growing volume that DRBD keeps off, by the id of its job.
-    pub added_spaces: BTreeMap<u32, Range<u64>>,
+    /// The bytes between the device and the metadata of a job's first volume, by the id of the job.
+    #[serde(rename = "added_spaces")]
+    pub unused_spaces: BTreeMap<u32, Range<u64>>,
     /// The resources that were attached here while they grew.
     #[serde(default)]
     pub owed_verifies: Vec<ResourceName>,
@@ -265,8 +266,13 @@ impl HostDisks {
         site.volumes.iter().all(has_spare)
     }
 
-    pub(crate) fn added_space(&self, job: &DiskJob) -> Option<Range<u64>> {
-        self.added_spaces.get(&job.id).cloned()
+    pub(crate) fn unused_space(&self, job: &DiskJob) -> Option<Range<u64>> {
+        self.unused_spaces.get(&job.id).cloned()
+    }
+
+    /// The one that any job has made for this volume.
+    pub(crate) fn placeholder_of(&self, name: &VolumeName) -> Option<&LvmVolume> {
+        self.volumes.iter().find(|it| it.is_placeholder_of(name))
     }
 
     pub(crate) fn is_verifying(&self, resource: &ResourceName) -> bool {

@@ -345,14 +345,6 @@ impl Survey {
         })
     }
 
-    /// Whether each host finds its volume in sysfs.
-    pub(crate) fn can_zero_added_space(&self, job: &DiskJob) -> bool {
-        job.sites_with_disks().all(|site| {
-            self.find(&site.host)
-                .is_some_and(|host| host.sector_sizes.contains_key(&site.volumes[0].disk))
-        })
-    }
-
     /// Whether the replicas have to be compared before this growing is done.
     pub(crate) fn owes_verify(&self, job: &DiskJob) -> bool {
         let mut hosts = self.answering(&job.sites);
@@ -391,10 +383,10 @@ impl Survey {
         saved.any(|it| it.name() == job.name() && !it.is_watched)
     }
 
-    /// Whether a volume of the job exists.
+    /// Whether a volume of the job exists. A placeholder does not count, since it goes with its job.
     pub(crate) fn has_begun(&self, job: &DiskJob) -> bool {
         let mut volumes = self.hosts.iter().flat_map(|host| &host.volumes);
-        volumes.any(|volume| volume.was_made_by(job.id))
+        volumes.any(|volume| volume.was_made_by(job.id) && !volume.is_placeholder())
     }
 
     /// What any kernel or any file has, and the minors and ports of these jobs.

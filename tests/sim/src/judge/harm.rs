@@ -35,7 +35,7 @@ pub fn judge(fleet: &mut Fleet) -> Result<BTreeSet<Kind>, Breach> {
 fn has_consent(fleet: &Fleet, finding: &Finding) -> bool {
     let subject = finding.text.split([' ', ':']).next().unwrap_or_default();
     match finding.kind {
-        Kind::TwoRun => false,
+        Kind::TwoRun | Kind::ForeignData => false,
         // This does no harm by itself, and no fleet with it is healthy.
         Kind::TwoPrimaries => true,
         Kind::StaleData => {

@@ -3,6 +3,7 @@
 //! The guests' data stays in the [`Replica`](super::Replica). A volume has what decides whether
 //! that can be attached, and how large it is.
 
+mod old_data;
 mod snapshots;
 
 use crate::model::{Fleet, Millis, Resource, Version};
@@ -12,7 +13,7 @@ use xen_drbd::core::drbd::Disk;
 
 pub const EXTENT_BYTES: u64 = 4 << 20;
 
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct Group {
     pub name: String,
     pub bytes: u64,
@@ -21,6 +22,9 @@ pub struct Group {
     /// Until then, an `lvcreate` has its lock.
     #[serde(default)]
     pub locked_until: Millis,
+    /// The extents of the volume that was removed last, if they hold zeros and are still free.
+    #[serde(default)]
+    pub free_zeros: Range<u64>,
 }
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -31,6 +35,13 @@ pub struct LogicalVolume {
     pub tags: Vec<String>,
     /// The parts that were overwritten since it was created. The rest is an earlier guest's.
     pub overwritten: Vec<(u64, u64)>,
+    /// The parts with neither zeros nor an earlier guest's data: DRBD's former metadata, and all
+    /// that the volume had when the fleet was set up.
+    #[serde(default)]
+    pub own_parts: Vec<(u64, u64)>,
+    /// Each volume that `lvcreate` makes has a stretch of extent numbers to itself.
+    #[serde(default)]
+    pub first_extent: u64,
     /// The size that the volume had when DRBD's metadata was put at its end.
     pub metadata_end: Option<u64>,
     /// DRBD 9: `max-peers` of that metadata. `None`: as many as drbd.conf has.
@@ -94,22 +105,6 @@ impl LogicalVolume {
             VolumeKind::Thin(_) | VolumeKind::ThinSnapshot(_) => 0,
             _ => bytes,
         }
-    }
-
-    pub fn is_all_overwritten(&self) -> bool {
-        self.is_overwritten(0, self.bytes)
-    }
-
-    pub fn is_overwritten(&self, from: u64, to: u64) -> bool {
-        let mut parts = self.overwritten.clone();
-        parts.sort();
-        let mut reached = from;
-        for (start, end) in parts {
-            if start <= reached {
-                reached = reached.max(end);
-            }
-        }
-        reached >= to
     }
 
     /// What `drbdmeta check-resize` does.
@@ -435,7 +430,7 @@ impl Fleet {
         if bytes <= before + EXTENT_BYTES {
             return;
         }
-        self.resource_mut(name).expect("a resource").bytes = bytes;
+        self.grow_device(name, bytes, &[a, b]);
         for (host, peer) in [(a, b), (b, a)] {
             self.change_volumes(host, name, |it| it.metadata_end = Some(it.bytes));
             self.link_mut(host, name, peer).expect("a link").differing += (bytes - before) >> 10;

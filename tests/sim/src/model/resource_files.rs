@@ -118,7 +118,7 @@ impl Fleet {
                 name: "vg0".to_string(),
                 bytes: 500 << 30,
                 sector_bytes: 512,
-                locked_until: 0,
+                ..Group::default()
             });
             let common = b"global { usage-count no; }\n";
             let _ = host
@@ -146,6 +146,7 @@ impl Fleet {
                         metadata_end: Some(DISK_BYTES + EXTENT_BYTES),
                         noted_end: DISK_BYTES + EXTENT_BYTES,
                         has_held_data: true,
+                        own_parts: vec![(0, DISK_BYTES + EXTENT_BYTES)],
                         uuid: BuildHasherDefault::<DefaultHasher>::new()
                             .hash_one((name, &volume.disk)),
                         ..LogicalVolume::default()

@@ -79,7 +79,8 @@ pub(super) fn lift_limit(f: &mut Fleet, host: &str, name: &str) {
     if replica.connected().count() > 0 {
         resize_now(f, host, name, None, false);
     } else if f.host(host).drbd != DrbdVersion::V9 {
-        f.resource_mut(name).expect("a resource").bytes = f.possible_bytes(host, name);
+        let bytes = f.possible_bytes(host, name);
+        f.grow_device(name, bytes, &[host]);
     }
 }
 
@@ -110,7 +111,15 @@ pub(crate) fn resize_now(
     let primary = primary.filter(|it| !f.is_client(it, name));
     let source = primary.map_or(host, String::as_str);
     let bytes = f.possible_bytes(host, name).min(limit.unwrap_or(u64::MAX));
-    let before = std::mem::replace(&mut f.resource_mut(name).expect("a resource").bytes, bytes);
+    let before = f.resource(name).expect("a resource").bytes;
+    let mut sources = Vec::from_iter(members.iter().map(String::as_str));
+    // The others get the added space by a resync.
+    sources.retain(|it| assumes_clean || *it == source);
+    // DRBD 9 holds its size with one block more, which is then written through it.
+    if bytes == before + 4096 {
+        sources.clear();
+    }
+    f.grow_device(name, bytes, &sources);
     // "Aborting cluster-wide size change, size unchanged".
     if bytes == before && f.host(host).drbd == DrbdVersion::V9 {
         f.replica_mut(host, name).expect("it is up").size_limit = limit;

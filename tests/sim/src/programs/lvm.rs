@@ -5,9 +5,16 @@ use crate::model::Fleet;
 use crate::model::lvm::{EXTENT_BYTES, LogicalVolume, VolumeKind, disk_of_group};
 use crate::model::stacked::Form;
 use crate::programs::{Ctx, Printed, drbd_size};
+use std::ops::Range;
 
 const TEST_MODE: &str =
     "  TEST MODE: Metadata will NOT be updated and volumes will not be (de)activated.\n";
+
+/// The setting with which `lvremove` leaves the data of the extents alone.
+const KEEPS_BLOCKS: &str = "--config=devices/issue_discards=0";
+
+/// The distance between the first extents of two volumes, which is more than a group has.
+const EXTENT_STRETCH: u64 = 10_000_000;
 
 /// `None`: it is none of these programs, or not about such a volume.
 pub(super) fn run(ctx: &Ctx<'_>, name: &str, args: &[&str]) -> Option<Printed> {
@@ -15,7 +22,14 @@ pub(super) fn run(ctx: &Ctx<'_>, name: &str, args: &[&str]) -> Option<Printed> {
     if let [rest @ .., "--config", filter] = args
         && filter.starts_with("devices{global_filter=")
     {
-        return run(ctx, name, rest);
+        // `lvm.conf` may have `issue_discards = 1`, after which a disk can return anything.
+        let keeps_blocks = name == "lvremove" && filter.contains("issue_discards=0");
+        let kept = keeps_blocks.then_some(KEEPS_BLOCKS);
+        return run(
+            ctx,
+            name,
+            &Vec::from_iter(kept.into_iter().chain(rest.iter().copied())),
+        );
     }
     if let Some(speed) = ctx
         .lab
@@ -48,14 +62,23 @@ pub(super) fn run(ctx: &Ctx<'_>, name: &str, args: &[&str]) -> Option<Printed> {
         let mut lvm = Lvm { fleet, host: ctx.host };
         let done = match (name, args) {
             ("vgs" | "lvs", _) => Ok(lvm.report(name, args)),
+            ("pvs", _) if option(args, &["-o"]).is_some_and(|it| it.starts_with("pv_name,")) => Ok(lvm.extent_rows()),
+            ("lvcreate", [.., group, disk]) if disk.starts_with("/dev/sd") => lvm.create(group, args),
             ("lvcreate", [.., group]) => lvm.create(group, args),
-            ("lvextend", ["-L", size, volume]) if lvm.volume(volume).is_ok() => lvm.extend(volume, size),
+            ("lvextend", ["-L", size, volume, ranges @ ..]) if lvm.volume(volume).is_ok() => lvm.extend(volume, size, ranges),
             ("lvrename", [group, old, new]) => lvm.rename(group, old, new),
-            ("lvremove", [.., volume]) => lvm.remove(volume),
+            ("lvremove", [.., volume]) => lvm.remove(volume, args.contains(&KEEPS_BLOCKS)),
             ("lvchange", ["--addtag", tag, volume]) => lvm.volume(volume).map(|it| {
                 it.tags.push(tag.to_string());
                 String::new()
             }),
+            ("lvchange", ["--deltag", tag, volume]) => lvm.volume(volume).map(|it| {
+                it.tags.retain(|own| own != tag);
+                String::new()
+            }),
+            ("blkdiscard", ["--zeroout", volume]) if !volume.starts_with("/dev/drbd") => {
+                lvm.volume(volume).map(|it| it.bytes).and_then(|bytes| lvm.write(volume, &[&format!("count={bytes}")]))
+            }
             ("drbdmeta", ["--force", "--ignore-sanity-checks", _, _, volume, "internal", "create-md", slots @ ..]) => lvm.overwrite(volume).map(|it| {
                 it.slots = slots.first().and_then(|it| it.parse().ok());
                 it.metadata_end = Some(it.bytes);
@@ -127,6 +150,9 @@ impl Lvm<'_> {
     fn report(&self, program: &str, args: &[&str]) -> String {
         let rows = match program {
             "vgs" => self.group_rows(),
+            _ if option(args, &["-o"]).is_some_and(|it| it.contains("segtype")) => {
+                self.segment_rows()
+            }
             _ => {
                 let volumes = &self.fleet.host(self.host).volumes;
                 volumes.iter().map(|it| self.volume_row(it)).collect()
@@ -153,6 +179,44 @@ impl Lvm<'_> {
             }
         }
         text
+    }
+
+    fn segment_rows(&self) -> String {
+        let mut text = String::new();
+        for volume in &self.fleet.host(self.host).volumes {
+            let kind = match volume.kind {
+                VolumeKind::Raid => "raid1|2",
+                VolumeKind::Thin(_) | VolumeKind::ThinSnapshot(_) => "thin|0",
+                _ => "linear|1",
+            };
+            text += &format!("  {}/{}|0|{kind}\n", volume.group, volume.name);
+        }
+        text
+    }
+
+    fn extent_rows(&self) -> String {
+        let (host, mut text) = (self.fleet.host(self.host), String::new());
+        for (position, group) in host.groups.iter().enumerate() {
+            let place = format!("/dev/{}|{}", disk_of_group(position), group.name);
+            for volume in host.volumes.iter().filter(|it| it.group == group.name) {
+                let extents = volume.cost_of(volume.bytes) / EXTENT_BYTES;
+                text += &format!(
+                    "  {place}|{}|{}|{extents}\n",
+                    volume.name, volume.first_extent
+                );
+            }
+            let free = self.fleet.free_bytes(self.host, &group.name).unwrap_or(0);
+            text += &format!("  {place}||0|{}\n", free / EXTENT_BYTES);
+        }
+        text
+    }
+
+    fn free_zeros(&mut self, group: &str) -> &mut Range<u64> {
+        let mut groups = self.fleet.host_mut(self.host).groups.iter_mut();
+        &mut groups
+            .find(|it| it.name == group)
+            .expect("a group")
+            .free_zeros
     }
 
     fn volume_row(&self, volume: &LogicalVolume) -> String {
@@ -247,10 +311,15 @@ impl Lvm<'_> {
         let name = option(args, &["-n", "--name"]).ok_or(usage)?;
         self.check_name_is_free(&volume.group, name)?;
         self.check_room(&volume.group, volume.cost_of(volume.bytes))?;
+        // It takes the extents that were freed last.
+        *self.free_zeros(&volume.group) = 0..0;
+        let last = self.in_group_of(&volume).map(|it| it.first_extent).max();
+        let tags = args.windows(2).filter(|it| it[0] == "--addtag");
         self.fleet.host_mut(self.host).volumes.push(LogicalVolume {
             name: name.to_string(),
             uuid,
-            tags: Vec::from_iter(option(args, &["--addtag"]).map(String::from)),
+            first_extent: last.unwrap_or(0) + EXTENT_STRETCH,
+            tags: tags.map(|it| it[1].to_string()).collect(),
             ..volume
         });
         Ok(String::new())
@@ -280,7 +349,8 @@ impl Lvm<'_> {
         })
     }
 
-    fn extend(&mut self, word: &str, size: &str) -> Result<String, String> {
+    /// `ranges` limit it to some extents, as `/dev/sdb:10-19`.
+    fn extend(&mut self, word: &str, size: &str, ranges: &[&str]) -> Result<String, String> {
         let volume = self.volume(word)?.clone();
         let more = match size.strip_prefix('+') {
             Some(more) => bytes_of(more)?,
@@ -296,13 +366,38 @@ impl Lvm<'_> {
             );
         }
         self.check_room(&volume.group, volume.cost_of(more))?;
+        let has_zeros = self.take_extents(&volume, more, ranges)?;
+        let resource = self.fleet.resource_on(self.host, &volume.path());
+        let peers = resource.map_or(1, |it| self.fleet.other_hosts(self.host, &it.name).len());
         let volume = self.volume(word)?;
         if volume.used_percent < 100 {
             let used = u64::from(volume.used_percent) * volume.bytes;
             volume.used_percent = (used / (volume.bytes + more)) as u8;
         }
-        volume.bytes += more;
+        volume.extend(more, has_zeros, peers);
         Ok(String::new())
+    }
+
+    /// Returns whether the extents hold zeros.
+    fn take_extents(
+        &mut self,
+        volume: &LogicalVolume,
+        more: u64,
+        ranges: &[&str],
+    ) -> Result<bool, String> {
+        let Some((_, numbers)) = ranges.first().and_then(|it| it.split_once(':')) else {
+            return Ok(false);
+        };
+        let (first, last) = numbers.split_once('-').ok_or("PE range invalid")?;
+        let number = |word: &str| word.parse::<u64>().map_err(|_| "PE range invalid");
+        let extents = number(first)?..number(last)? + 1;
+        let is_taken = self
+            .in_group_of(volume)
+            .any(|it| it.first_extent == extents.start);
+        if is_taken || extents.end - extents.start < volume.cost_of(more) / EXTENT_BYTES {
+            return Err("Insufficient free space".to_string());
+        }
+        Ok(std::mem::take(self.free_zeros(&volume.group)) == extents)
     }
 
     fn rename(&mut self, group: &str, old: &str, new: &str) -> Result<String, String> {
@@ -319,11 +414,15 @@ impl Lvm<'_> {
         Ok(String::new())
     }
 
-    fn remove(&mut self, word: &str) -> Result<String, String> {
+    fn remove(&mut self, word: &str, keeps_blocks: bool) -> Result<String, String> {
         let removed = self.volume(word)?.clone();
-        let (path, its_snapshot) = (removed.path(), VolumeKind::Snapshot(removed.name));
+        let (path, its_snapshot) = (removed.path(), VolumeKind::Snapshot(removed.name.clone()));
         if self.fleet.is_volume_open(self.host, &path) {
             return Err(format!("Logical volume {word} in use."));
+        }
+        if keeps_blocks && removed.is_all_overwritten() {
+            let first = removed.first_extent;
+            *self.free_zeros(&removed.group) = first..first + removed.bytes / EXTENT_BYTES;
         }
         self.fleet.host_mut(self.host).volumes.retain(|it| {
             it.path() != path && (it.group != removed.group || it.kind != its_snapshot)

@@ -39,7 +39,7 @@ pub(super) fn apply(lab: &Lab, words: &[&str]) -> Result<bool, String> {
                     name: name.to_string(),
                     bytes: gib << 30,
                     sector_bytes: 512,
-                    locked_until: 0,
+                    ..Group::default()
                 });
             });
         }
