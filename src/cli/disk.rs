@@ -4,6 +4,7 @@ use crate::cli::common::{BadValue, domu, expected, host};
 use crate::cli::xen_migrate::program;
 use crate::core::report::names::{BadName, DomuName, HostName, ResourceName, is_made_of};
 use crate::core::report::size::Size;
+use crate::core::storage::image_format::ImageFormat;
 use crate::msg;
 use clap::{Args, Subcommand};
 use std::net::IpAddr;
@@ -11,7 +12,7 @@ use std::net::IpAddr;
 pub(crate) const DISK_HELP: &str = "\
 A disk is a DRBD resource on LVM volumes. These commands work on any host, over
 root's own ssh. Each shows its plan and asks. If it is interrupted, type it
-again, or give it up with cancel. No volume is ever deleted.
+again, or give it up with cancel. No data is ever deleted.
 
 Examples:
   xen-migrate disk
@@ -122,9 +123,53 @@ pub struct DiskAddArgs {
     #[arg(long, value_name = "FILE", value_parser = absolute_path)]
     pub image: Option<String>,
     #[command(flatten)]
+    pub content: ImageContent,
+    #[command(flatten)]
     pub place: ReplicaPlace,
     #[command(flatten)]
     pub consent: DiskConsent,
+}
+
+/// What the operator knows about an image.
+#[derive(Debug, Clone, Copy, Default, Args)]
+pub struct ImageContent {
+    /// The format of the image; say raw for a file that a guest has written [default: by its header]
+    #[arg(long, value_name = "raw|qcow2|vhd|vmdk", value_parser = image_format, requires = "image", hide_short_help = true)]
+    pub(crate) format: Option<ImageFormat>,
+    /// The size of the sectors that the image was made for [default: 512, or that of the device]
+    #[arg(long, value_name = "512|4096", value_parser = sector_size, requires = "image", hide_short_help = true)]
+    pub(crate) sector_size: Option<u32>,
+}
+
+impl ImageContent {
+    /// As they were typed, each after a blank.
+    pub(crate) fn options(self) -> String {
+        let mut words = String::new();
+        words.extend(self.format.map(|it| format!(" --format {it}")));
+        words.extend(self.sector_size.map(|it| format!(" --sector-size {it}")));
+        words
+    }
+}
+
+fn image_format(word: &str) -> Result<ImageFormat, BadValue> {
+    match word.to_ascii_lowercase().as_str() {
+        "raw" => Ok(ImageFormat::Raw),
+        "qcow2" => Ok(ImageFormat::Qcow2),
+        "vhd" | "vpc" => Ok(ImageFormat::Vhd),
+        "vmdk" => Ok(ImageFormat::Vmdk),
+        _ => Err(BadValue(msg!(
+            "expected one of: {}",
+            "raw, qcow2, vhd, vmdk"
+        ))),
+    }
+}
+
+fn sector_size(word: &str) -> Result<u32, BadValue> {
+    match word.to_ascii_lowercase().as_str() {
+        "512" => Ok(512),
+        "4096" | "4k" => Ok(4096),
+        _ => Err(BadValue(msg!("expected one of: {}", "512, 4096"))),
+    }
 }
 
 #[derive(Debug, Clone, Args)]

@@ -1,7 +1,7 @@
 //! The arguments of `create`, `edit` and `remove`.
 
 use crate::cli::common::{BadValue, domu, expected, host};
-use crate::cli::disk::{DiskConsent, ReplicaPlace, absolute_path};
+use crate::cli::disk::{DiskConsent, ImageContent, ReplicaPlace, absolute_path};
 use crate::cli::xen_migrate::program;
 use crate::core::report::names::{DomuName, HostName, is_made_of};
 use crate::core::report::size::Size;
@@ -27,8 +27,10 @@ pub struct CreateArgs {
     /// Its system: a raw, qcow2, VHD or VMDK image, or an unused device, on this host
     #[arg(long, value_name = "FILE", value_parser = absolute_path, required_unless_present = "from")]
     pub image: Option<String>,
-    /// Clone this domU, as it is now
-    #[arg(long, value_name = "DOMU", value_parser = domu, conflicts_with_all = ["image", "guest_type"])]
+    #[command(flatten)]
+    pub content: ImageContent,
+    /// Clone this domU, as it is now. The clone starts only on another network
+    #[arg(long, value_name = "DOMU", value_parser = domu, conflicts_with_all = ["image", "guest_type", "format", "sector_size"])]
     pub from: Option<DomuName>,
     /// With --from: as it was in this snapshot
     #[arg(long, value_name = "LABEL", value_parser = expected::<Label>, requires = "from", conflicts_with = "image", hide_short_help = true)]
@@ -38,10 +40,10 @@ pub struct CreateArgs {
     pub size: Option<Size>,
     #[command(flatten)]
     pub resources: GuestResources,
-    /// The bridge of its network card [default: that of the other domUs]
+    /// The bridge of its first network card [default: that of the other domUs]
     #[arg(long, value_parser = bridge)]
     pub bridge: Option<String>,
-    /// hvm boots the image's own loader, the others need pygrub [default: hvm]
+    /// hvm boots the image's own loader, the others read its /boot/grub/grub.cfg [default: hvm]
     #[arg(long = "type", value_name = "hvm|pvh|pv", value_parser = ["hvm", "pvh", "pv"], hide_possible_values = true, hide_short_help = true)]
     pub guest_type: Option<String>,
     /// Its home, and then its standbys, with commas between them
@@ -93,6 +95,9 @@ pub struct EditArgs {
     pub domu: DomuName,
     #[command(flatten)]
     pub resources: GuestResources,
+    /// Turn off a VNC console without a password, and take root's rights from pygrub
+    #[arg(long)]
+    pub harden: bool,
     #[command(flatten)]
     pub how: RootOptions,
 }

@@ -9,7 +9,6 @@ use crate::host::store::record;
 use crate::msg;
 use crate::system::System;
 use serde::Deserialize;
-use serde_json::json;
 use std::collections::BTreeMap;
 
 /// Without this note, the volume is filled from its beginning.
@@ -44,7 +43,7 @@ pub(super) fn check_image_is_unchanged(
     copied: &DiskImage,
 ) -> Result<(), Message> {
     if copied.format != ImageFormat::Snapshot
-        && !image::examine(system, &copied.path)?.is_same_as(copied)
+        && !image::examine(system, &copied.path, Some(copied.format))?.is_same_as(copied)
     {
         return Err(msg!("{} has changed while it was copied", copied.path));
     }
@@ -86,24 +85,14 @@ impl Filler<'_> {
     /// Copies the same bytes of the image. The disk of a guest holds zeros already.
     pub(super) fn copy(&self, image: &DiskImage) -> Result<(), Message> {
         let is_zeroed = self.job.guest_disk().is_some();
-        let Some(source) = qemu_image::source(self.system, image) else {
+        if image.format.driver().is_none() {
             let sparse = if is_zeroed { ",sparse" } else { "" };
             return self.dd(&self.system.real_path(&image.path), self.offset, sparse);
-        };
+        }
         // Another file in its place could refer to a third.
         check_image_is_unchanged(self.system, image)?;
-        let target = json!({ "driver": "host_device", "filename": self.device });
-        let [source, target] = [source, target].map(|file| {
-            let part = json!({ "driver": "raw", "offset": self.offset, "size": self.length, "file": file });
-            format!("json:{part}")
-        });
-        // By default, `convert` never flushes.
-        let mut words = vec!["convert", "-n", "-t", "none", "-f", "raw", "-O", "raw"];
-        if is_zeroed {
-            words.push("--target-is-zero");
-        }
-        words.extend([source.as_str(), &target]);
-        self.run("qemu-img", &words)
+        let bytes = self.offset..self.offset + self.length;
+        qemu_image::copy(self.system, image, bytes, self.device, is_zeroed)
     }
 
     fn dd(&self, source: &str, skip: u64, more_conversions: &str) -> Result<(), Message> {

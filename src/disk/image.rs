@@ -2,83 +2,112 @@
 
 use super::steps::query;
 use super::{lvm, qemu_image};
+use crate::core::disk::image_file::{BLOCK_BYTES, ImageFile};
 use crate::core::disk::job::{DiskImage, ImageFormat};
 use crate::core::report::message::Message;
 use crate::core::report::size::Size;
 use crate::core::storage::lvm::VolumeName;
 use crate::core::storage::superblock::Superblock;
 use crate::host::act::services::file_error;
-use crate::host::observe::block_layers::{is_claimed, sectors_of, written_sectors};
+use crate::host::observe::block_layers::{is_claimed, sector_size, sectors_of, written_sectors};
 use crate::host::store::growing_disks::BOOT_ID;
 use crate::msg;
-use crate::system::System;
+use crate::system::{System, quoted};
 use std::path::Path;
 
-/// How files begin that the operator has to unpack or convert.
-const OTHER_FORMATS: [(&[u8], &str); 15] = [
-    (b"QFI\xfb", "qcow"),
-    (b"COWD", "VMDK 3"),
-    (b"# Disk DescriptorFile", "VMDK descriptor"),
-    (b"vhdxfile", "VHDX"),
-    (b"<<< ", "VDI"),
-    (b"\x1f\x8b\x08", "gzip"),
-    (b"\xfd7zXZ", "xz"),
-    (b"\x28\xb5\x2f\xfd", "zstd"),
-    (b"BZh", "bzip2"),
-    (b"PK\x03\x04", "zip"),
-    (b"\x89LZO", "lzo"),
-    (b"\x04\x22\x4d\x18", "lz4"),
-    (b"\x02\x21\x4c\x18", "lz4"),
-    (b"7z\xbc\xaf", "7z"),
-    (b"VMA\0", "VMA"),
-];
-
-/// A tar archive, as OVA and XVA are too, has this word at this offset.
-const TAR: (&[u8], usize) = (b"ustar", 257);
-
-/// The error says why it cannot be copied.
-pub(super) fn examine(system: &dyn System, path: &str) -> Result<DiskImage, Message> {
-    let name = VolumeName::of_path(path);
-    let volumes = lvm::volumes(system)?;
-    let volume = volumes.iter().find(|it| Some(&it.name) == name.as_ref());
-    let in_use = || msg!("{} is in use; take a snapshot of it instead", path);
-    let (size, version) = match (volume, sectors_of(system, path)) {
-        (Some(volume), _) if volume.is_open => return Err(in_use()),
-        (Some(volume), _) => (
-            volume.size,
-            version_of(system, path, volume.uuid.as_deref()),
-        ),
-        (None, Some(_)) if is_claimed(system, path) => return Err(in_use()),
-        (None, Some(sectors @ 1..)) => {
-            let device = system.resolve(Path::new(path))?;
-            (Size(sectors * 512), version_of(system, path, Some(&device)))
+/// `given` is the format that the operator has named. The error says why it cannot be copied.
+pub(super) fn examine(
+    system: &dyn System,
+    path: &str,
+    given: Option<ImageFormat>,
+) -> Result<DiskImage, Message> {
+    let image = match examine_device(system, path)? {
+        Some(_) if given.is_some_and(|it| !it.is_raw()) => {
+            return Err(msg!(
+                "{} is a block device, which is always raw. Leave out --format.",
+                path
+            ));
         }
-        (None, _) => examine_file(system, path)?,
+        Some(device) => device,
+        None => examine_file(system, path, given)?,
     };
-    let head = system.read_part(Path::new(path), 0, size.0.min(512) as usize);
-    let head = head.map_err(file_error(path))?;
-    let mut image = DiskImage {
-        path: path.to_string(),
-        size,
-        version,
-        format: qemu_image::format_of(&head),
-    };
-    if image.format != ImageFormat::Raw {
-        image.size = qemu_image::virtual_size(system, &image, &head)?;
-        return Ok(image);
-    }
-    if let Some(format) = other_format(&head) {
-        return Err(msg!(
-            "{} is a {} file; unpack it, or convert it to a raw image",
-            path,
-            format
-        ));
-    }
-    if is_inconsistent_replica(system, path, size)? {
+    if image.format.is_raw() && is_inconsistent_replica(system, path, image.size)? {
         return Err(msg!(
             "{} is an Inconsistent replica of DRBD, which has only a part of the data",
             path
         ));
+    }
+    Ok(image)
+}
+
+/// The same before a copy begins, when it is worth reading all tables of the image.
+pub(super) fn examine_in_depth(
+    system: &dyn System,
+    path: &str,
+    given: Option<ImageFormat>,
+) -> Result<DiskImage, Message> {
+    let image = examine(system, path, given)?;
+    if image.format.driver().is_some() {
+        qemu_image::check_is_whole(system, &image, stat(system, path)?.0)?;
+    }
+    Ok(image)
+}
+
+/// `None` if it is no block device. A guest may have written it, so it is raw whatever it begins with.
+fn examine_device(system: &dyn System, path: &str) -> Result<Option<DiskImage>, Message> {
+    let name = VolumeName::of_path(path);
+    let volumes = lvm::volumes(system)?;
+    let volume = volumes.iter().find(|it| Some(&it.name) == name.as_ref());
+    let in_use = || msg!("{} is in use; take a snapshot of it instead", path);
+    let (size, identity) = match (volume, sectors_of(system, path)) {
+        (Some(volume), _) if volume.is_open => return Err(in_use()),
+        (Some(volume), _) => (volume.size, volume.uuid.clone()),
+        (None, Some(_)) if is_claimed(system, path) => return Err(in_use()),
+        (None, Some(sectors @ 1..)) => {
+            (Size(sectors * 512), Some(system.resolve(Path::new(path))?))
+        }
+        (None, _) => return Ok(None),
+    };
+    Ok(Some(DiskImage {
+        path: path.to_string(),
+        size,
+        version: version_of(system, path, identity.as_deref()),
+        format: ImageFormat::Raw,
+        sector_size: sector_size(system, path),
+    }))
+}
+
+fn examine_file(
+    system: &dyn System,
+    path: &str,
+    given: Option<ImageFormat>,
+) -> Result<DiskImage, Message> {
+    let (size, changed) = stat(system, path)?;
+    let mut image = DiskImage {
+        path: path.to_string(),
+        size,
+        version: Some(changed),
+        format: ImageFormat::Raw,
+        sector_size: None,
+    };
+    if given == Some(ImageFormat::Raw) {
+        return Ok(image);
+    }
+    let length = size.0.min(BLOCK_BYTES);
+    let block_at = |offset| {
+        let block = system.read_part(Path::new(path), offset, length as usize);
+        block.map_err(file_error(path))
+    };
+    let file = ImageFile {
+        path,
+        quoted_path: &quoted(path),
+        size,
+        head: &block_at(0)?,
+        tail: &block_at(size.0 - length)?,
+    };
+    image.format = file.format(given)?;
+    if !image.format.is_raw() {
+        image.size = qemu_image::virtual_size(system, &image)?;
     }
     Ok(image)
 }
@@ -90,8 +119,8 @@ fn version_of(system: &dyn System, path: &str, identity: Option<&str>) -> Option
     Some(format!("{} {} {written}", identity?, boot.trim()))
 }
 
-/// Its size, and the time of its last change.
-fn examine_file(system: &dyn System, path: &str) -> Result<(Size, Option<String>), Message> {
+/// The size of a file, and the time of its last change.
+fn stat(system: &dyn System, path: &str) -> Result<(Size, String), Message> {
     let real_path = system.real_path(path);
     let shown = query(system, "stat", &["-L", "-c", "%s %Y %F", "--", &real_path])?;
     let no_image = || msg!("{} is neither a file with data nor a block device", path);
@@ -100,18 +129,7 @@ fn examine_file(system: &dyn System, path: &str) -> Result<(Size, Option<String>
         .and_then(|it| it.split_once(' '))
         .ok_or_else(no_image)?;
     let bytes: u64 = bytes.parse().map_err(|_| no_image())?;
-    Ok((Size(bytes), Some(changed.to_string())))
-}
-
-fn other_format(head: &[u8]) -> Option<&'static str> {
-    let (word, offset) = TAR;
-    if head.get(offset..).is_some_and(|it| it.starts_with(word)) {
-        return Some("tar");
-    }
-    let (_, format) = OTHER_FORMATS
-        .iter()
-        .find(|(magic, _)| head.starts_with(magic))?;
-    Some(format)
+    Ok((Size(bytes), changed.to_string()))
 }
 
 /// `None` if the volume or the file, which has this size, has no metadata of DRBD.
@@ -139,15 +157,6 @@ pub(super) fn is_inconsistent_replica(
 mod tests {
     use super::*;
     use crate::system::real::RealSystem;
-
-    #[test]
-    fn archives_are_known_by_their_first_block() {
-        let tar = [&[b'a'; 257][..], b"ustar\x0000"].concat();
-        assert_eq!(other_format(&tar), Some("tar"));
-        assert_eq!(other_format(b"\x89LZO\0\r\n"), Some("lzo"));
-        assert_eq!(other_format(b"\x04\x22\x4d\x18d"), Some("lz4"));
-        assert_eq!(other_format(&[0; 512]), None);
-    }
 
     #[test]
     fn the_flags_of_a_superblock_are_read() {

@@ -5,6 +5,7 @@ use super::{COMMAND_LOCK, fill, image, lvm, verify};
 use crate::core::cluster::attributes::NodeAttributes;
 use crate::core::config::migrate_tab;
 use crate::core::config::plain_text::FileText;
+use crate::core::disk::guests::hardening::GRUB_LOADERS;
 use crate::core::disk::job::{DiskJob, DiskWork};
 use crate::core::disk::survey::{DRBD_CONF, DataOfDisks, HostDisks, RESOURCE_FOLDER, UsedByDrbd};
 use crate::core::drbd::generation::{JUST_CREATED, ROLE_BIT};
@@ -79,6 +80,7 @@ pub(super) fn inspect(
         can_rehearse: true,
         takes_lists: false,
         takes_guest_orders: true,
+        loaders: loaders(system),
         peers: Vec::new(),
         dead_hosts: dead_hosts::read(system)
             .into_iter()
@@ -186,6 +188,12 @@ pub(super) fn read_dump(
         return Ok((drbd, ConfLayout::default()));
     }
     Ok((drbd, parse_layout(&dump.stdout).map_err(Message::plain)?))
+}
+
+fn loaders(system: &dyn System) -> Vec<String> {
+    let mut paths = Vec::from_iter(GRUB_LOADERS.map(|(_, path)| path.to_string()));
+    paths.retain(|path| system.access(Path::new(path)).is_ok());
+    paths
 }
 
 fn is_supported(system: &dyn System, version: DrbdVersion) -> bool {

@@ -10,6 +10,8 @@ pub(crate) mod free_space;
 pub(crate) mod guests;
 mod hosts;
 mod image;
+#[cfg(test)]
+mod image_tests;
 mod inspect;
 pub(crate) mod kept;
 mod list;

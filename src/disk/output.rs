@@ -4,7 +4,7 @@ use super::steps::COPIES_FOLDER;
 use crate::core::disk::alike::remarks;
 use crate::core::disk::domus::{disks_left_to_move, preview, without_config_on};
 use crate::core::disk::edit::FileChange;
-use crate::core::disk::job::{DiskJob, DiskStep, DiskWork, Relocation};
+use crate::core::disk::job::{DiskImage, DiskJob, DiskStep, DiskWork, Relocation};
 use crate::core::disk::left_volumes::{LeftVolume, LeftVolumes};
 use crate::core::disk::overlap::Overlap;
 use crate::core::disk::plan::{DiskPlan, PlannedJob};
@@ -231,8 +231,16 @@ fn print_volumes(context: Context<'_>, planned: &PlannedJob, survey: &Survey) {
     for (host, step) in &planned.volume_tasks {
         print_volume_step(context, host, step, survey);
     }
+    print_conversion(context, planned.job.image());
     for remark in remarks(&planned.job, survey) {
         context.out(msg!("  {}", remark));
+    }
+}
+
+/// Says so if the image's header decides what the disk gets.
+pub(super) fn print_conversion(context: Context<'_>, image: Option<&DiskImage>) {
+    if let Some(image) = image.filter(|it| it.format.driver().is_some()) {
+        context.out(msg!("  {} is converted from {}.", image.path, image.format));
     }
 }
 

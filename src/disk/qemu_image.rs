@@ -1,98 +1,53 @@
-//! The images that `qemu-img` converts. An image may come from anybody, and these formats can name
-//! other files, such as another guest's disk. `qemu-img` opens some of those even to describe the
-//! image, so the header is read here first, and it is never left to guess a format.
+//! The images that `qemu-img` converts. An image may come from anybody, so `qemu-img` is confined,
+//! is never left to guess a format, and gets no other file: see [`Confinement`].
 
-use super::steps::output_of;
+use super::steps::{TIME_LIMIT, output_of};
+use crate::core::disk::image_file::refers_to_another_file;
 use crate::core::disk::job::{DiskImage, ImageFormat};
 use crate::core::report::message::Message;
-use crate::core::report::size::Size;
-use crate::host::observe::block_layers::sectors_of;
+use crate::core::report::size::{MIB, Size};
 use crate::msg;
-use crate::system::{Call, CallError, System};
+use crate::system::{Call, CallError, Confinement, Output, System};
 use serde::Deserialize;
 use serde_json::{Value, json};
+use std::ops::Range;
+use std::time::Duration;
+
+/// For each of the calls that examine an image, which share one login.
+const CHECK_TIME_LIMIT: Duration = Duration::from_secs(90);
+
+/// The exit codes of `qemu-img check` for an image with all its data: a sound one, one that only
+/// wastes clusters, and one in a format without a check.
+const WHOLE: [i32; 3] = [0, 3, 63];
+
+/// The largest cluster that qcow2 compresses.
+const LARGEST_CLUSTER: u64 = 2 * MIB;
 
 #[derive(Deserialize)]
 #[serde(rename_all = "kebab-case")]
 struct ImageInfo {
     virtual_size: u64,
+    cluster_size: Option<u64>,
     backing_filename: Option<String>,
     #[serde(default)]
     encrypted: bool,
 }
 
-/// `head` is the first block. A VHD of fixed size has no header, and is raw.
-pub(super) fn format_of(head: &[u8]) -> ImageFormat {
-    match head {
-        [b'Q', b'F', b'I', 0xfb, 0, 0, 0, 2 | 3, ..] => ImageFormat::Qcow2,
-        _ if head.starts_with(b"conectix") => ImageFormat::Vhd,
-        _ if head.starts_with(b"KDMV") => ImageFormat::Vmdk,
-        _ => ImageFormat::Raw,
-    }
-}
-
-fn names_other_file(format: ImageFormat, head: &[u8]) -> bool {
-    let is_set = |from: usize, to: usize| {
-        head.get(from..to)
-            .is_some_and(|it| it.iter().any(|byte| *byte != 0))
-    };
-    match format {
-        // A backing file, or from version 3 on the feature of an external data file.
-        ImageFormat::Qcow2 => {
-            is_set(8, 16) || (head[7] == 3 && head.get(79).is_some_and(|it| it & 4 != 0))
-        }
-        // A differencing disk. QEMU would read zeros in place of its parent.
-        ImageFormat::Vhd => head.get(60..64) == Some(&[0, 0, 0, 4]),
-        // Without a capacity, the file is a list of others.
-        ImageFormat::Vmdk => !is_set(12, 20),
-        ImageFormat::Raw | ImageFormat::Snapshot => false,
-    }
-}
-
-/// The options with which `qemu-img` opens the image. `None` if it needs no conversion.
-pub(super) fn source(system: &dyn System, image: &DiskImage) -> Option<Value> {
-    let driver = image.format.driver()?;
-    let file = match sectors_of(system, &image.path) {
-        Some(_) => json!({ "driver": "host_device", "filename": image.path }),
-        None => json!({ "driver": "file", "filename": system.real_path(&image.path) }),
-    };
-    let mut options = json!({ "driver": driver, "backing": null, "file": file });
-    if image.format == ImageFormat::Vhd {
-        // The size by its geometry can cut off the end.
-        options["force_size_calc"] = json!("current_size");
-    }
-    Some(options)
+/// A run of the guest's bytes, as `qemu-img map` lists it.
+#[derive(Deserialize)]
+struct MappedRun {
+    start: u64,
+    length: u64,
+    data: bool,
+    /// Its place in the file. Compressed data has none.
+    offset: Option<u64>,
 }
 
 /// The size that a guest sees. The error says why the image is not taken.
-pub(super) fn virtual_size(
-    system: &dyn System,
-    image: &DiskImage,
-    head: &[u8],
-) -> Result<Size, Message> {
-    let path = &image.path;
-    let incomplete = || {
-        msg!(
-            "{} refers to another file, which is never opened; make one image of both",
-            path
-        )
-    };
-    if names_other_file(image.format, head) {
-        return Err(incomplete());
-    }
-    let options = format!("json:{}", source(system, image).unwrap_or_default());
-    let call = Call::new("qemu-img", ["info", "--output=json", &options]);
-    let shown = match system.run(&call) {
-        Err(CallError::NotFound(_)) => {
-            return Err(msg!("{} needs qemu-img, from the package qemu-utils", path));
-        }
-        output => output_of(&call, output?),
-    };
-    let shown =
-        shown.map_err(|why| msg!("{} is no readable qcow2, VHD or VMDK image: {}", path, why))?;
-    let info: ImageInfo = serde_json::from_str(&shown)?;
+pub(super) fn virtual_size(system: &dyn System, image: &DiskImage) -> Result<Size, Message> {
+    let (path, info) = (&image.path, info(system, image)?);
     if info.backing_filename.is_some() {
-        Err(incomplete())
+        Err(refers_to_another_file(path))
     } else if info.encrypted {
         Err(msg!("{} is encrypted; convert it to a raw image", path))
     } else if !(1..=Size::LARGEST.0).contains(&info.virtual_size) {
@@ -102,25 +57,158 @@ pub(super) fn virtual_size(
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn refers(start: &[u8], byte_at: usize, byte: u8) -> bool {
-        let mut head = [start, &[0; 512]].concat();
-        head[byte_at] = byte;
-        names_other_file(format_of(&head), &head)
+/// A conversion would read zeros for whatever lies behind the end of the file, and succeed.
+pub(super) fn check_is_whole(
+    system: &dyn System,
+    image: &DiskImage,
+    file_size: Size,
+) -> Result<(), Message> {
+    let check = call(image, &["check", &as_argument(source(image))]);
+    let mut output = system.run(&check)?;
+    if !output.code().is_some_and(|code| WHOLE.contains(&code)) {
+        // It has a line for each missing cluster.
+        output.stderr = output.stderr.lines().next().unwrap_or_default().to_string();
+        return stdout_of(image, &check, output).map(drop);
     }
-
-    #[test]
-    fn a_header_that_names_another_file_is_seen() {
-        assert!(refers(b"QFI\xfb\0\0\0\x03", 14, 2));
-        assert!(refers(b"QFI\xfb\0\0\0\x03", 79, 4));
-        assert!(!refers(b"QFI\xfb\0\0\0\x03", 79, 8));
-        assert!(!refers(b"QFI\xfb\0\0\0\x02", 79, 4));
-        assert!(refers(b"conectix", 63, 4));
-        assert!(!refers(b"conectix", 63, 3));
-        assert!(refers(b"KDMV", 28, 1));
-        assert!(!refers(b"KDMV", 13, 8));
+    // That check lets the last cluster be incomplete, as it often is in a sound image.
+    let cluster = info(system, image)?.cluster_size.unwrap_or(0);
+    if file_size.0.is_multiple_of(cluster) {
+        return Ok(());
     }
+    let mut end_of_compressed = None;
+    for run in map(system, image, 0..image.size.0)? {
+        match run.offset {
+            Some(offset) if run.data && offset.saturating_add(run.length) > file_size.0 => {
+                return Err(damaged(image, msg!("data lies behind the end of the file")));
+            }
+            None if run.data => end_of_compressed = Some(run.start.saturating_add(run.length)),
+            _ => {}
+        }
+    }
+    // Compressed clusters are written in order, so the file ends with the last of them.
+    if let Some(end) = end_of_compressed {
+        let last = end.saturating_sub(LARGEST_CLUSTER)..end;
+        let nowhere = json!({ "driver": "null-co", "size": LARGEST_CLUSTER });
+        let trial = conversion(image, last, nowhere, false);
+        stdout_of(image, &trial, system.run(&trial)?)?;
+    }
+    Ok(())
+}
+
+/// Copies these bytes of the guest's disk to the same place of a device, and flushes them.
+pub(super) fn copy(
+    system: &dyn System,
+    image: &DiskImage,
+    bytes: Range<u64>,
+    device: &str,
+    is_zeroed: bool,
+) -> Result<(), Message> {
+    let mut call =
+        conversion(image, bytes.clone(), socket(1), is_zeroed).with_time_limit(TIME_LIMIT);
+    call.confinement = Some(Confinement {
+        source: image.path.clone(),
+        target: Some((device.to_string(), bytes)),
+    });
+    output_of(&call, system.run(&call)?).map(drop)
+}
+
+fn info(system: &dyn System, image: &DiskImage) -> Result<ImageInfo, Message> {
+    let call = call(
+        image,
+        &["info", "--output=json", &as_argument(source(image))],
+    );
+    match system.run(&call) {
+        Err(CallError::NotFound(program)) if program == call.program => Err(msg!(
+            "{} needs qemu-img, from the package qemu-utils",
+            image.path
+        )),
+        output => Ok(serde_json::from_str(&stdout_of(image, &call, output?)?)?),
+    }
+}
+
+/// The map of a large image in many pieces is longer than a program may print, so it is halved.
+fn map(
+    system: &dyn System,
+    image: &DiskImage,
+    bytes: Range<u64>,
+) -> Result<Vec<MappedRun>, Message> {
+    let part = as_argument(part_of(image, &bytes));
+    let call = call(image, &["map", "--output=json", "-f", "raw", &part]);
+    let middle = bytes
+        .start
+        .midpoint(bytes.end)
+        .next_multiple_of(LARGEST_CLUSTER);
+    let mut runs: Vec<MappedRun> = match system.run(&call) {
+        Err(CallError::TooMuchOutput { .. }) if middle < bytes.end => {
+            let mut runs = map(system, image, bytes.start..middle)?;
+            runs.extend(map(system, image, middle..bytes.end)?);
+            return Ok(runs);
+        }
+        output => serde_json::from_str(&stdout_of(image, &call, output?)?)?,
+    };
+    for run in &mut runs {
+        run.start = run.start.saturating_add(bytes.start);
+    }
+    Ok(runs)
+}
+
+fn conversion(image: &DiskImage, bytes: Range<u64>, target: Value, is_zeroed: bool) -> Call {
+    let mut words = vec!["convert", "-n", "-f", "raw", "-O", "raw"];
+    if is_zeroed {
+        words.push("--target-is-zero");
+    }
+    let target = json!({ "driver": "raw", "file": target });
+    let files = [part_of(image, &bytes), target].map(as_argument);
+    words.extend(files.iter().map(String::as_str));
+    call(image, &words)
+}
+
+fn call(image: &DiskImage, words: &[&str]) -> Call {
+    let mut call = Call::new("qemu-img", words.iter().copied()).with_time_limit(CHECK_TIME_LIMIT);
+    call.confinement = Some(Confinement {
+        source: image.path.clone(),
+        target: None,
+    });
+    call
+}
+
+/// The options with which `qemu-img` opens the image.
+fn source(image: &DiskImage) -> Value {
+    let mut options =
+        json!({ "driver": image.format.driver(), "backing": null, "file": socket(0) });
+    if image.format == ImageFormat::Vhd {
+        // The size by its geometry can cut off the end.
+        options["force_size_calc"] = json!("current_size");
+    }
+    options
+}
+
+fn part_of(image: &DiskImage, bytes: &Range<u64>) -> Value {
+    let size = bytes.end - bytes.start;
+    json!({ "driver": "raw", "offset": bytes.start, "size": size, "file": source(image) })
+}
+
+/// What a [`Confinement`] serves at this descriptor.
+fn socket(descriptor: u8) -> Value {
+    json!({ "driver": "nbd", "server": { "type": "fd", "str": descriptor.to_string() } })
+}
+
+fn as_argument(options: Value) -> String {
+    format!("json:{options}")
+}
+
+fn stdout_of(image: &DiskImage, call: &Call, mut output: Output) -> Result<String, Message> {
+    // Our options would take the place of the cause.
+    for options in call.args.iter().filter(|it| it.starts_with("json:")) {
+        output.stderr = output.stderr.replace(options, &image.path);
+    }
+    output_of(call, output).map_err(|why| damaged(image, why))
+}
+
+fn damaged(image: &DiskImage, why: Message) -> Message {
+    msg!(
+        "{} is cut off or damaged. Download or copy it again.\n{}",
+        image.path,
+        why
+    )
 }

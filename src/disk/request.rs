@@ -3,8 +3,11 @@
 use super::hosts::DiskHosts;
 use super::refused;
 use super::serve::{DiskAnswer, DiskOrder};
-use crate::cli::disk::{DiskAddArgs, DiskArgument, DiskConsent, DiskVerb, NewSize, ReplicaPlace};
+use crate::cli::disk::{
+    DiskAddArgs, DiskArgument, DiskConsent, DiskVerb, ImageContent, NewSize, ReplicaPlace,
+};
 use crate::core::disk::add::copied_image;
+use crate::core::disk::alike::USUAL_SECTOR_SIZE;
 use crate::core::disk::choose::Choices;
 use crate::core::disk::job::{AddedDisk, DiskImage};
 use crate::core::disk::plan::unreachable;
@@ -78,7 +81,7 @@ pub(super) fn command_line(verb: &DiskVerb, us: &HostName) -> String {
                 None => format!(" --on {}", join(with_image_first(add, us), ",")),
             };
             if let Some(path) = &add.image {
-                words += &format!(" --image {}", quoted(path));
+                words += &format!(" --image {}{}", quoted(path), add.content.options());
             }
             words
         }
@@ -227,11 +230,11 @@ fn wish_to_add(add: &DiskAddArgs, hosts: &DiskHosts<'_>) -> CommandResult<DiskWi
         let copied = begun.and_then(|job| copied_image(job, &hosts.survey));
         let image = match copied.filter(|image| image.path == *path) {
             Some(copied) => {
-                check_copy_is_current(copied, &on[0], hosts)?;
+                check_copy_is_current(copied, add.content, &on[0], hosts)?;
                 copied.clone()
             }
-            None if begun.is_some() => examine_image(path, &on[0], hosts)?,
-            None => examine_named_image(path, &on, hosts)?,
+            None if begun.is_some() => examine_image(path, add.content, &on[0], hosts)?,
+            None => examine_named_image(path, add.content, &on, hosts)?,
         };
         disk.size = size_to_hold(path, image.size, add.size)?;
         disk.image = Some(image);
@@ -254,10 +257,11 @@ pub(super) fn size_to_hold(source: &str, data: Size, wanted: Option<Size>) -> Co
 /// An image that is gone is no longer needed. Another one in its place is what the operator means.
 fn check_copy_is_current(
     copied: &DiskImage,
+    content: ImageContent,
     host: &HostName,
     hosts: &DiskHosts<'_>,
 ) -> CommandResult<()> {
-    let is_current = match examine_image(&copied.path, host, hosts) {
+    let is_current = match examine_image(&copied.path, content, host, hosts) {
         Ok(image) => image.is_same_as(copied),
         // These are the words of `stat`, which are all that a host sends.
         Err(failure) => {
@@ -283,13 +287,14 @@ pub(super) fn image_reader<'a>(on: &'a [HostName], hosts: &'a DiskHosts<'_>) -> 
 /// The image as its [`image_reader`] has it. If this host has another there, the operator may mean that.
 pub(super) fn examine_named_image(
     path: &str,
+    content: ImageContent,
     on: &[HostName],
     hosts: &DiskHosts<'_>,
 ) -> CommandResult<DiskImage> {
     let reader = image_reader(on, hosts);
-    let image = examine_image(path, reader, hosts)?;
+    let image = examine_image(path, content, reader, hosts)?;
     if reader != hosts.us()
-        && let Ok(own) = examine_image(path, hosts.us(), hosts)
+        && let Ok(own) = examine_image(path, content, hosts.us(), hosts)
         && (own.size, own.format) != (image.size, image.format)
     {
         return Err(refused(msg!(
@@ -303,15 +308,21 @@ pub(super) fn examine_named_image(
 
 pub(super) fn examine_image(
     path: &str,
+    content: ImageContent,
     host: &HostName,
     hosts: &DiskHosts<'_>,
 ) -> CommandResult<DiskImage> {
-    let answer = hosts.order(host, &DiskOrder::ExamineImage(path.to_string()));
+    let order = match content.format {
+        Some(format) => DiskOrder::ExamineImageAs(path.to_string(), format),
+        None => DiskOrder::ExamineImage(path.to_string()),
+    };
+    let answer = hosts.order(host, &order);
     let DiskAnswer::Image {
         size,
         resolved_path,
         version,
         format,
+        sector_size,
     } = answer.map_err(refused)?
     else {
         return Err(refused(DiskAnswer::unexpected()));
@@ -329,5 +340,9 @@ pub(super) fn examine_image(
         size,
         version,
         format,
+        sector_size: content
+            .sector_size
+            .or(sector_size)
+            .or(Some(USUAL_SECTOR_SIZE)),
     })
 }

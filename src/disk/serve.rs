@@ -45,6 +45,8 @@ pub(super) enum DiskOrder {
         with_records: bool,
     },
     ExamineImage(String),
+    /// The same for an image whose format the operator has named.
+    ExamineImageAs(String, ImageFormat),
     /// Check that this host has the address, and reaches the others from it.
     Probe {
         own: IpAddr,
@@ -102,6 +104,9 @@ pub(super) enum DiskAnswer {
         version: Option<String>,
         #[serde(default, skip_serializing_if = "ImageFormat::is_raw")]
         format: ImageFormat,
+        /// Only a device has one.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        sector_size: Option<u32>,
     },
     Config(Box<TriedConfig>),
     Hardware(Hardware),
@@ -150,14 +155,9 @@ pub(super) fn perform(context: Context<'_>, order: &DiskOrder) -> Result<DiskAns
         DiskOrder::Try(domus) => {
             return standby_check::try_here(context, domus).map(DiskAnswer::Obstacles);
         }
-        DiskOrder::ExamineImage(path) => {
-            let image = image::examine(system, path)?;
-            return Ok(DiskAnswer::Image {
-                size: image.size,
-                version: image.version,
-                format: image.format,
-                resolved_path: system.resolve(Path::new(path)).unwrap_or(path.clone()),
-            });
+        DiskOrder::ExamineImage(path) => return examine_image(system, path, None),
+        DiskOrder::ExamineImageAs(path, format) => {
+            return examine_image(system, path, Some(*format));
         }
         DiskOrder::Snapshot(order) => return snapshots::serve::perform(context, order),
         DiskOrder::Guest(order) => return guests::serve::perform(context, order),
@@ -212,6 +212,21 @@ pub(super) fn perform(context: Context<'_>, order: &DiskOrder) -> Result<DiskAns
         } => finish(context, job, *has_old_host_left)?,
     }
     Ok(DiskAnswer::Done)
+}
+
+fn examine_image(
+    system: &dyn System,
+    path: &str,
+    format: Option<ImageFormat>,
+) -> Result<DiskAnswer, Message> {
+    let image = image::examine_in_depth(system, path, format)?;
+    Ok(DiskAnswer::Image {
+        size: image.size,
+        version: image.version,
+        format: image.format,
+        sector_size: image.sector_size,
+        resolved_path: system.resolve(Path::new(path)).unwrap_or(image.path),
+    })
 }
 
 pub(super) fn step_lock<'a>(

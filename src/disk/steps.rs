@@ -34,7 +34,7 @@ use crate::system::{Call, System};
 use std::time::Duration;
 
 /// Below the limit of root's login.
-const TIME_LIMIT: Duration = Duration::from_mins(4);
+pub(super) const TIME_LIMIT: Duration = Duration::from_mins(4);
 
 /// What a bit of DRBD's bitmap stands for.
 const BLOCK: u64 = 4096;
@@ -547,7 +547,7 @@ pub(super) fn change(
     let mut call = Call::new(program, words.iter().copied())
         .with_time_limit(TIME_LIMIT)
         .marked_as_change();
-    if !["dd", "blkdiscard", "sync", "qemu-img"].contains(&program) {
+    if !["dd", "blkdiscard", "sync"].contains(&program) {
         system.log(&format!("disk {}: {call}", job.resource));
     }
     if program.starts_with("lv") && !words.contains(&"--config") {

@@ -76,7 +76,7 @@ fn differing_runs(wanted: &[u8], present: &[u8]) -> Vec<Range<usize>> {
 }
 
 /// The kind of the file is checked first, because opening another kind of device can act on it.
-fn open(path: &Path, access: OFlags) -> io::Result<File> {
+pub(super) fn open(path: &Path, access: OFlags) -> io::Result<File> {
     let kind = fs::metadata(path)?.file_type();
     if !kind.is_file() && !kind.is_block_device() {
         return Err(refused("not a disk"));
@@ -87,7 +87,7 @@ fn open(path: &Path, access: OFlags) -> io::Result<File> {
 }
 
 /// `O_DIRECT` takes only memory that is aligned like the blocks.
-fn aligned(memory: &mut Vec<u8>, length: usize) -> &mut [u8] {
+pub(super) fn aligned(memory: &mut Vec<u8>, length: usize) -> &mut [u8] {
     *memory = vec![0; length + BLOCK];
     let start = memory.as_ptr().align_offset(BLOCK);
     &mut memory[start..start + length]

@@ -8,6 +8,7 @@
 use super::System;
 use crate::system::text::quoted;
 use std::fmt;
+use std::ops::Range;
 use std::time::Duration;
 use thiserror::Error;
 
@@ -19,6 +20,9 @@ pub struct Call {
     /// The arguments. No shell sees them.
     pub args: Vec<String>,
     pub stdin: Input,
+    /// The program reads data that may be hostile, so it runs without root's rights. Only
+    /// [`System::run`] knows this.
+    pub confinement: Option<Confinement>,
 
     // Time limits.
     /// How long it may run.
@@ -68,6 +72,15 @@ pub struct Call {
     /// stop ends only its transport. The guest is suspending then, and if xl were killed, nothing
     /// would resume it.
     pub grace_after_companion: Duration,
+}
+
+/// All that a confined program gets of root's files. Each comes as a socket that speaks NBD.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Confinement {
+    /// The file that it can read through its standard input.
+    pub source: String,
+    /// The device and the bytes of it that it can write through its standard output.
+    pub target: Option<(String, Range<u64>)>,
 }
 
 /// Replaces [`Call::silence_limit`] once the program has printed a line with this text.
@@ -218,6 +231,9 @@ pub enum CallError {
     /// not be taken for the whole.
     #[error("{call}: more than {} MiB of output, ended", .most / 1024 / 1024)]
     TooMuchOutput { call: String, most: usize },
+    /// A file or a device of a [`Confinement`] could not be read or written.
+    #[error("{call}: {why}")]
+    DiskFailed { call: String, why: String },
     /// The program ran, but the kernel does not tell how it ended.
     #[error("{call}: how it ended cannot be seen: {why}")]
     ExitUnknown { call: String, why: String },

@@ -18,12 +18,14 @@
 mod background;
 mod blocks;
 mod call;
+mod confined;
 pub(crate) mod console;
 #[cfg(test)]
 pub(crate) mod fake;
 pub(crate) mod files;
 pub(crate) mod lock;
 mod memory_stream;
+mod nbd;
 pub(crate) mod poll;
 pub(crate) mod process;
 pub(crate) mod progress_bar;
@@ -47,7 +49,7 @@ use crate::core::memory_stream::options::WireOptions;
 use crate::core::pause::{MemoryCopyEvent, StreamControl};
 use crate::core::report::message::Message;
 pub use call::{
-    Call, CallError, CallResult, ExitStatus, Input, Output, SilenceLimitAfterLine,
+    Call, CallError, CallResult, Confinement, ExitStatus, Input, Output, SilenceLimitAfterLine,
     silence_limit_in_force,
 };
 pub use console::{Console, To};

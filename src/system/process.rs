@@ -11,11 +11,11 @@
 //! long as it runs. So [`spawn`] lets only one thread of this process start a program at a time.
 
 use crate::core::report::names::add_missing;
-use crate::system::files;
 use crate::system::real::RealSystem;
 use crate::system::running::{self, ChildProgram};
 use crate::system::service;
 use crate::system::{Call, CallError, CallResult, ExitStatus, Input, Output, System};
+use crate::system::{confined, files};
 use rustix::fs::Access;
 use rustix::process::{Pid, PidfdFlags};
 use std::borrow::Cow;
@@ -51,7 +51,9 @@ pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// about it.
 pub(crate) fn run(real: &RealSystem, call: &Call) -> CallResult {
     let call = &limited_by_deadline(real, call)?;
-    if call.hides_lock_from_children {
+    if let Some(confinement) = &call.confinement {
+        confined::run(real, call, confinement)
+    } else if call.hides_lock_from_children {
         service::run_through_lock_keeper(real, call)
     } else {
         run_command(real, call, service::command_or_bound_helper(real, call)?)
@@ -75,7 +77,12 @@ fn limited_by_deadline<'a>(real: &RealSystem, call: &'a Call) -> Result<Cow<'a, 
 /// For a program that a second process is to start. That process could not report that the program
 /// is not installed.
 pub(super) fn check_is_installed(real: &RealSystem, call: &Call) -> Result<(), CallError> {
-    find(call, &search_path(real)).map(drop)
+    locate(real, call).map(drop)
+}
+
+/// The file of the program.
+pub(super) fn locate(real: &RealSystem, call: &Call) -> Result<PathBuf, CallError> {
+    find(call, &search_path(real))
 }
 
 /// Runs a prepared command until it ends, exceeds its time limit, or prints too much.

@@ -62,6 +62,12 @@ impl ChildProgram {
             let created = LogFile::create(real, path, &mut command);
             let why = |why| process::not_started(call, &format!("{path}: {why}"));
             log = Some(created.map_err(why)?);
+        } else if call
+            .confinement
+            .as_ref()
+            .is_some_and(|it| it.target.is_some())
+        {
+            command.stderr(Stdio::piped());
         } else if call.stdin != Input::Inherited {
             command.stdout(Stdio::piped()).stderr(Stdio::piped());
         }

@@ -134,7 +134,7 @@ fn a_backup_has_the_config_and_all_disks_and_can_be_restored() {
     assert_eq!(host.read("backup/web.img"), data_of("web"));
     assert!(
         host.read("calls")
-            .contains("disk add web2 --image backup/web.img ")
+            .contains("disk add web2 --image backup/web.img --format raw ")
     );
     assert!(host.succeeds(&recipe("backup.md", "sh-dev"), NO_STEP));
     assert_eq!(host.read(DEVICE), data_of("web"));

@@ -1,6 +1,6 @@
 //! Whether the volumes of a new replica can stand in for those of the others.
 
-use super::job::DiskJob;
+use super::job::{DiskImage, DiskJob};
 use super::survey::{HostDisks, Survey};
 use crate::core::drbd::layout::Site;
 use crate::core::report::advice::{Advice, Note};
@@ -8,6 +8,9 @@ use crate::core::report::message::Message;
 use crate::core::report::names::HostName;
 use crate::core::storage::lvm::{LvmVolume, VolumeName};
 use crate::msg;
+
+/// In bytes. A file does not tell its own, and nearly every image is made for this one.
+pub(crate) const USUAL_SECTOR_SIZE: u32 = 512;
 
 /// Checks the volume groups that are to get a replica.
 pub(super) fn check_groups(job: &DiskJob, survey: &Survey) -> Result<(), Note> {
@@ -38,6 +41,55 @@ pub(super) fn check_groups(job: &DiskJob, survey: &Survey) -> Result<(), Note> {
                 ));
             }
             check_sectors(job, site, number, &name.group, survey)?;
+        }
+    }
+    job.image()
+        .map_or(Ok(()), |image| check_image_fits(job, image, survey))
+}
+
+pub(crate) fn check_image_fits(
+    job: &DiskJob,
+    image: &DiskImage,
+    survey: &Survey,
+) -> Result<(), Note> {
+    let Some(sector_size) = image.sector_size else {
+        return Ok(());
+    };
+    check_data_fits(job, &image.path, sector_size, survey).map_err(|mut why| {
+        why.advice.push(Advice::Do(msg!(
+            "If the image suits that group, name the group's size with --sector-size."
+        )));
+        why
+    })
+}
+
+/// A partition table counts in sectors, so a guest would find nothing on sectors of another size.
+/// `source` names the data.
+pub(crate) fn check_data_fits(
+    job: &DiskJob,
+    source: &str,
+    sector_size: u32,
+    survey: &Survey,
+) -> Result<(), Note> {
+    for site in job.new_sites() {
+        for (number, name) in volumes_of(site) {
+            let mut sizes = sector_sizes(job, site, number, survey).into_iter();
+            let Some(other) = sizes.find(|it| *it != sector_size) else {
+                continue;
+            };
+            let what = msg!(
+                "{} is for sectors of {} bytes, and the volume group {} on {} has {}. A guest could not read it there.",
+                source,
+                sector_size,
+                name.group,
+                site.host,
+                other
+            );
+            let advice = msg!(
+                "Choose a group with sectors of {} bytes, with --vg.",
+                sector_size
+            );
+            return Err(Note::new(what, [Advice::Do(advice)]));
         }
     }
     Ok(())

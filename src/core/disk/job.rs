@@ -6,6 +6,7 @@ use crate::core::drbd::layout::{ResourceLayout, Site};
 use crate::core::lifecycle::events::replica_move::MoveWrite;
 use crate::core::report::names::{DomuName, HostName, ResourceName};
 use crate::core::report::size::Size;
+pub(crate) use crate::core::storage::image_format::ImageFormat;
 use crate::core::storage::lvm::VolumeName;
 use crate::core::stored::former_replica::FormerReplica;
 use serde::{Deserialize, Serialize};
@@ -87,34 +88,9 @@ pub(crate) struct DiskImage {
     pub version: Option<String>,
     #[serde(default, skip_serializing_if = "ImageFormat::is_raw")]
     pub format: ImageFormat,
-}
-
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub(crate) enum ImageFormat {
-    #[default]
-    Raw,
-    /// A snapshot of a guest's disk. It is raw, whatever the guest has written to its first block.
-    Snapshot,
-    Qcow2,
-    Vhd,
-    Vmdk,
-}
-
-impl ImageFormat {
-    pub(crate) fn is_raw(&self) -> bool {
-        *self == ImageFormat::Raw
-    }
-
-    /// The driver of `qemu-img`, for a format that has to be converted.
-    pub(crate) fn driver(self) -> Option<&'static str> {
-        match self {
-            ImageFormat::Raw | ImageFormat::Snapshot => None,
-            ImageFormat::Qcow2 => Some("qcow2"),
-            ImageFormat::Vhd => Some("vpc"),
-            ImageFormat::Vmdk => Some("vmdk"),
-        }
-    }
+    /// The size of the sectors that its data was laid out for, in bytes. `None`: it is not checked.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sector_size: Option<u32>,
 }
 
 impl DiskImage {

@@ -18,6 +18,7 @@ pub(crate) mod domus;
 pub(crate) mod edit;
 pub(crate) mod grow;
 pub(crate) mod guests;
+pub(crate) mod image_file;
 pub(crate) mod job;
 pub(crate) mod left_volumes;
 pub(crate) mod listing;

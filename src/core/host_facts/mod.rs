@@ -2,6 +2,7 @@
 
 pub mod asked;
 pub(crate) mod cpu;
+pub mod exposure;
 pub mod lock_holder;
 pub(crate) mod needs;
 pub mod network;

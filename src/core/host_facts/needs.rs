@@ -1,6 +1,7 @@
 //! What a domU needs on a host, apart from its DRBD resources.
 
 use crate::core::host_facts::cpu::Cpuid;
+use crate::core::host_facts::exposure::Exposure;
 use crate::core::report::xen::is_older_xen;
 use serde::{Deserialize, Serialize};
 
@@ -46,6 +47,8 @@ pub struct Needs {
     pub macs: Vec<Option<String>>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub console_ports: Vec<ConsolePort>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub exposures: Vec<Exposure>,
     /// The CPUID that the domU has. It is only known after an inquiry.
     pub cpuid: Option<Cpuid>,
 }

@@ -67,6 +67,7 @@ pub(crate) enum OwnCommand<'a> {
     Autostart(&'static str),
     Stop(&'a DomuName),
     Restart(&'a DomuName),
+    Harden(&'a DomuName),
     Forget(&'a DomuName),
     Remove(&'a DomuName),
 
@@ -208,6 +209,7 @@ impl fmt::Display for OwnCommand<'_> {
             OwnCommand::ReplaceBlockDrbd => write!(f, "xen-drbd replace-block-drbd"),
             OwnCommand::Start(domu) => write!(f, "xen-migrate start {domu}"),
             OwnCommand::Stop(domu) => write!(f, "xen-migrate stop {domu}"),
+            OwnCommand::Harden(domu) => write!(f, "xen-migrate edit {domu} --harden --yes"),
             OwnCommand::Restart(domu) => write!(f, "xen-migrate restart {domu}"),
             OwnCommand::Forget(domu) => write!(f, "xen-migrate forget {domu}"),
             OwnCommand::Remove(domu) => write!(f, "xen-migrate remove {domu}"),

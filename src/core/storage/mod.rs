@@ -12,6 +12,7 @@ mod disk;
 mod disk_list;
 mod extent;
 pub(crate) mod extent_runs;
+pub(crate) mod image_format;
 mod layers;
 pub(crate) mod lvm;
 pub(crate) mod lvm_archive;

@@ -64,7 +64,7 @@ fn checked_plan(
     }
     let source = image_reader(&on, hosts).clone();
     let path = args.image.as_deref();
-    let image = path.map(|it| examine_named_image(it, &on, hosts));
+    let image = path.map(|it| examine_named_image(it, args.content, &on, hosts));
     let image = image.transpose()?;
     let data = image.as_ref().map_or(Size(0), |it| it.size);
     let disk = WantedDisk {

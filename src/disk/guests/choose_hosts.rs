@@ -169,6 +169,11 @@ impl Chooser<'_> {
         let requests =
             disks.map(|(disk, _)| disk.request(&guest, &self.template.sources, &choices, &command));
         let plan = new_disks::plan(self.hosts, &Vec::from_iter(requests))?;
+        for (planned, (_, source)) in plan.jobs.iter().zip(&self.template.disks) {
+            source
+                .check_fits(&planned.job, &self.hosts.survey)
+                .map_err(refusal)?;
+        }
         for host in on {
             if !self.obstacles.contains_key(host) {
                 self.obstacles

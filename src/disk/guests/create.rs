@@ -3,12 +3,15 @@
 
 use super::serve::{GuestOrder, seed_path};
 use super::template::{self, DiskSource, Template};
-use super::{choose_hosts, do_tasks, new_disks, print_tasks, unfinished};
+use super::{choose_hosts, do_tasks, new_disks, print_tasks, try_config, unfinished};
+use crate::cli::disk::ImageContent;
 use crate::cli::guests::CreateArgs;
 use crate::core::config::plain_text::FileText;
 use crate::core::disk::checks;
 use crate::core::disk::guests::SurveyedGuest;
-use crate::core::disk::guests::new_guest::{check_name_is_free, home_tasks, jobs_for, label_for};
+use crate::core::disk::guests::new_guest::{
+    check_name_is_free, home_tasks, jobs_for, label_for, may_meet_original,
+};
 use crate::core::disk::job::{DiskImage, DiskJob, DiskStep, DiskTask, GuestDisk, ImageFormat};
 use crate::core::disk::plan::{DiskPlan, refusal};
 use crate::core::disk::snapshots::usable;
@@ -16,13 +19,15 @@ use crate::core::report::advice::Advice;
 use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::{CommandResult, Exit, failed};
 use crate::core::report::names::{DomuName, HostName, ResourceName, join};
+use crate::core::stored::domu_record::{self, StopMark};
 use crate::core::stored::history::Operation;
+use crate::core::stored::state_file::Moment;
 use crate::disk::hosts::DiskHosts;
 use crate::disk::request::{choices_of, examine_image, replica_hosts};
 use crate::disk::serve::DiskOrder;
 use crate::disk::{HostSearch, dry_run, is_agreed, output, refused, snapshots, unchanged, work};
 use crate::host::context::Context;
-use crate::host::store::history::HistoryRecorder;
+use crate::host::store::history::{self, HistoryRecorder};
 use crate::msg;
 use crate::peer::printable;
 use crate::system::{To, quoted};
@@ -55,6 +60,7 @@ pub(super) fn command_line(args: &CreateArgs, on: &[HostName]) -> String {
     for (option, value) in options {
         command.extend(value.map(|it| format!(" --{option} {}", quoted(&it))));
     }
+    command += &args.content.options();
     if args.no_start {
         command += " --no-start";
     }
@@ -71,7 +77,14 @@ fn create(hosts: &mut DiskHosts<'_>, args: &CreateArgs) -> CommandResult {
         return Err(refused(msg!("{} has no disk on DRBD.", domu)));
     };
     let config = guest.config.clone().unwrap_or_default();
-    print_plan(hosts, args, &plan, guest, &config).map_err(unchanged)?;
+    let is_kept_off =
+        !args.no_start && meets_original(hosts, args, guest, &config).map_err(unchanged)?;
+    print_plan(hosts, args, &plan, guest, template.as_ref()).map_err(unchanged)?;
+    if is_kept_off {
+        context.out(msg!(
+            "It is not started: it has the same fixed IP addresses and cron jobs as its original, and may share a network with it."
+        ));
+    }
     if !is_agreed(context, args.how.consent, true)? {
         return Ok(Exit::Done);
     }
@@ -92,7 +105,7 @@ fn create(hosts: &mut DiskHosts<'_>, args: &CreateArgs) -> CommandResult {
         HistoryRecorder::begin(context, Operation::Create, domu).with_target(&guest.hosts[0]);
     let started = new_disks::fill(hosts, &mut plan)
         .and_then(|()| delete_sources(hosts, args, &job.sites[0].host))
-        .and_then(|()| write_and_start(hosts, args, guest, &config))
+        .and_then(|()| write_and_start(hosts, guest, &config, args.no_start || is_kept_off))
         .and_then(|started| new_disks::end(hosts, &plan).map(|()| started));
     let remove = OwnCommand::Remove(domu).as_fix_if(msg!("it is no longer wanted"));
     history.end_with(match started {
@@ -142,15 +155,31 @@ fn checked_plan(
     Ok((plan, Some(template)))
 }
 
+/// Whether it is a clone that may meet its original on a network.
+fn meets_original(
+    hosts: &DiskHosts<'_>,
+    args: &CreateArgs,
+    guest: &GuestDisk,
+    config: &FileText,
+) -> CommandResult<bool> {
+    let Some(original) = &args.from else {
+        return Ok(false);
+    };
+    let clone = try_config(hosts, &guest.hosts[0], &args.domu, config)?.config;
+    let original = SurveyedGuest::of(original, &hosts.survey);
+    Ok(may_meet_original(&clone, args.bridge.as_deref(), &original))
+}
+
 fn print_plan(
     hosts: &DiskHosts<'_>,
     args: &CreateArgs,
     plan: &DiskPlan,
     guest: &GuestDisk,
-    config: &FileText,
+    template: Option<&Template>,
 ) -> CommandResult<()> {
-    let context = hosts.context;
-    let tasks = home_tasks(&args.domu, config, &guest.hosts, &hosts.survey).map_err(refusal)?;
+    let (context, config) = (hosts.context, &guest.config.clone().unwrap_or_default());
+    let tasks =
+        home_tasks(&args.domu, config, None, &guest.hosts, &hosts.survey).map_err(refusal)?;
     let reader = plan.jobs.first().map(|it| &it.job.sites[0].host);
     let source = match (&args.image, reader.filter(|it| *it != hosts.us())) {
         (Some(path), Some(reader)) => Some(format!("{reader}:{path}")),
@@ -165,6 +194,11 @@ fn print_plan(
         join(&guest.hosts[1..], ", ")
     ));
     output::print_new_disks(context, plan, &hosts.survey);
+    for (_, source) in template.iter().flat_map(|it| &it.disks) {
+        if let DiskSource::Image(image) = source {
+            output::print_conversion(context, Some(image));
+        }
+    }
     let is_config = |(_, step): &DiskTask| matches!(step, DiskStep::WriteRecord(..));
     let (configs, tables) = tasks.split_at(tasks.partition_point(is_config));
     print_tasks(hosts, configs);
@@ -177,11 +211,6 @@ fn print_plan(
         }
     }
     print_tasks(hosts, tables);
-    if args.from.is_some() && !args.no_start {
-        context.out(msg!(
-            "It starts with the same system, and so with any fixed IP address of the original."
-        ));
-    }
     Ok(())
 }
 
@@ -200,7 +229,7 @@ fn add_images(
         let job = &mut planned.job;
         job.set_guest_image(Some(match source {
             DiskSource::Image(image) => image.clone(),
-            DiskSource::Snapshot(resource) => {
+            DiskSource::Snapshot(resource, _) => {
                 snapshot_image(hosts, args, resource, &job.sites[0].host)?
             }
             DiskSource::Seed(user_data) => make_seed(hosts, job, &args.domu, user_data)?,
@@ -227,6 +256,7 @@ fn snapshot_image(
         size: copy.disk.size,
         version: None,
         format: ImageFormat::Snapshot,
+        sector_size: None,
     })
 }
 
@@ -243,7 +273,7 @@ fn make_seed(
         job.id,
     ));
     hosts.order(host, &order).map_err(refused)?;
-    examine_image(&seed_path(domu), host, hosts)
+    examine_image(&seed_path(domu), ImageContent::default(), host, hosts)
 }
 
 /// Deletes what [`add_images`] has made on this host and for it.
@@ -265,23 +295,34 @@ fn delete_sources(
 /// Returns the exit code of the start.
 fn write_and_start(
     hosts: &mut DiskHosts<'_>,
-    args: &CreateArgs,
     guest: &GuestDisk,
     config: &FileText,
+    stays_off: bool,
 ) -> CommandResult {
-    let (domu, home) = (&args.domu, &guest.hosts[0]);
+    let (domu, home) = (&guest.domu, &guest.hosts[0]);
     hosts.refresh(&guest.hosts, true)?;
     check_has_its_disks(hosts, domu, config, home)?;
-    let tasks = home_tasks(domu, config, &guest.hosts, &hosts.survey).map_err(refusal)?;
+    let stop = stays_off.then(|| stop_mark(hosts, domu));
+    let tasks = home_tasks(domu, config, stop, &guest.hosts, &hosts.survey).map_err(refusal)?;
     do_tasks(hosts, domu, &tasks)?;
     // The operator may have started it since an earlier run, or given it another home.
     let present = SurveyedGuest::of(domu, &hosts.survey);
     let home = present.keeper().map_or(home, |(keeper, _)| keeper.name);
-    if args.no_start && present.runner().is_some() {
+    if stays_off && present.runner().is_some() {
         return Ok(Exit::Done);
     }
-    let (verb, is_quiet) = (if args.no_start { "stop" } else { "start" }, false);
+    let (verb, is_quiet) = (if stays_off { "stop" } else { "start" }, false);
     hosts.run_verb(home, verb, domu, is_quiet)
+}
+
+fn stop_mark(hosts: &DiskHosts<'_>, domu: &DomuName) -> StopMark {
+    let marks = hosts
+        .survey
+        .views_of(domu)
+        .filter_map(|it| it.records.mark.as_ref());
+    let by = history::requester(hosts.context).unwrap_or(hosts.us().to_string());
+    let (is_off, now) = (true, Moment::from(hosts.context.system.now()));
+    StopMark::superseding(domu_record::newest(marks), is_off, now, &by, None)
 }
 
 /// `disk cancel` may have taken one away between two runs, and the name may be another disk's since.

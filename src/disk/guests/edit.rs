@@ -1,6 +1,6 @@
 //! `xen-migrate edit`.
 
-use super::{save_config, try_config, with_resources};
+use super::{harden, save_config, try_config, with_resources};
 use crate::cli::guests::EditArgs;
 use crate::core::config::plain_text::FileText;
 use crate::core::disk::guests::edited::check_edit;
@@ -38,10 +38,14 @@ pub(crate) fn run(context: Context<'_>, args: &EditArgs) -> CommandResult {
         guest.config_changes(&text).map_err(unchanged)?;
         Ok(text)
     };
-    if args.resources.memory.is_some() || args.resources.vcpus.is_some() {
+    if args.resources.memory.is_some() || args.resources.vcpus.is_some() || args.harden {
         return search.run(context, &command, |hosts| {
             let before = present_text(hosts)?;
-            let after = with_resources(before.clone(), args.resources);
+            let mut after = with_resources(before.clone(), args.resources);
+            if args.harden {
+                let (keeper, _) = SurveyedGuest::of(domu, &hosts.survey).editable_config()?;
+                after = harden(hosts, keeper, domu, &after).map_err(unchanged)?;
+            }
             let review = review(hosts, domu, &before, &after).map_err(unchanged)?;
             ask_and_save(hosts, args, &after, review)
         });

@@ -21,6 +21,7 @@ use crate::cli::guests::GuestResources;
 use crate::core::config::plain_text::FileText;
 use crate::core::disk::domus::line_about_config;
 use crate::core::disk::edit::FileChange;
+use crate::core::disk::guests::hardening::hardened;
 use crate::core::disk::guests::{SurveyedGuest, is_marked_off};
 use crate::core::disk::job::{DiskJob, DiskStep, DiskTask};
 use crate::core::report::advice::{Advice, Note};
@@ -42,6 +43,23 @@ fn try_config(
         DiskAnswer::Config(tried) => Ok(*tried),
         _ => Err(refused(DiskAnswer::unexpected())),
     }
+}
+
+/// The config without an open VNC console, and without a pygrub that has root's rights.
+fn harden(
+    hosts: &DiskHosts<'_>,
+    keeper: &HostName,
+    domu: &DomuName,
+    config: &FileText,
+) -> CommandResult<FileText> {
+    // The keeper may have a version that tells of no exposures, and this host may have no Xen.
+    let has_xl = hosts.survey.hosts[0].takes_lists;
+    let reader = if has_xl { hosts.us() } else { keeper };
+    let exposures = try_config(hosts, reader, domu, config)?
+        .config
+        .needs
+        .exposures;
+    Ok(hardened(config, &exposures))
 }
 
 /// A host with 0.9.0 knows none of the orders, and would drop a guest's part of a job.

@@ -1,17 +1,20 @@
 //! What `create` makes a guest from: an image, or a snapshot of another guest.
 
-use super::{try_config, with_resources};
+use super::{harden, try_config, with_resources};
 use crate::cli::guests::CreateArgs;
 use crate::core::config::plain_text::FileText;
+use crate::core::disk::alike::{USUAL_SECTOR_SIZE, check_data_fits, check_image_fits};
 use crate::core::disk::guests::SurveyedGuest;
 use crate::core::disk::guests::new_guest::{
     WantedDisk, free_macs, fresh_config, name_in_clone, usual_bridge, with_further_disk,
     with_own_cards,
 };
-use crate::core::disk::job::DiskImage;
+use crate::core::disk::job::{DiskImage, DiskJob};
 use crate::core::disk::plan::refusal;
 use crate::core::disk::snapshots::usable;
+use crate::core::disk::survey::Survey;
 use crate::core::domu_config::resolve_resource;
+use crate::core::report::advice::Note;
 use crate::core::report::exit::{CommandResult, Exit, Failure};
 use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, HostName, ResourceName};
@@ -37,10 +40,25 @@ pub(super) struct Template {
 
 pub(super) enum DiskSource {
     Image(DiskImage),
-    /// This disk in the snapshot.
-    Snapshot(ResourceName),
+    /// This disk in the snapshot, with the size of its sectors if the host shows that.
+    Snapshot(ResourceName, Option<u32>),
     /// With this user data.
     Seed(FileText),
+}
+
+impl DiskSource {
+    /// Checks that the data can be read from the disk that this job makes.
+    pub(super) fn check_fits(&self, job: &DiskJob, survey: &Survey) -> Result<(), Note> {
+        match self {
+            DiskSource::Image(image) => check_image_fits(job, image, survey),
+            DiskSource::Snapshot(resource, Some(sector_size)) => {
+                check_data_fits(job, resource.as_str(), *sector_size, survey)
+            }
+            DiskSource::Snapshot(_, None) => Ok(()),
+            // Linux does not mount a CD's file system from sectors of 4096 bytes.
+            DiskSource::Seed(_) => check_data_fits(job, "--user-data", USUAL_SECTOR_SIZE, survey),
+        }
+    }
 }
 
 pub(super) fn read(hosts: &DiskHosts<'_>, args: &CreateArgs) -> CommandResult<Template> {
@@ -80,13 +98,14 @@ fn new_disk(hosts: &DiskHosts<'_>, name: &str, size: Size) -> CommandResult<Want
 }
 
 fn of_image(hosts: &DiskHosts<'_>, path: &str, args: &CreateArgs) -> CommandResult<Template> {
-    let image = examine_named_image(path, &args.on, hosts)?;
+    let image = examine_named_image(path, args.content, &args.on, hosts)?;
     let disk = new_disk(
         hosts,
         args.domu.as_str(),
         size_to_hold(path, image.size, args.size)?,
     )?;
-    let config = fresh_config(&args.domu, args.guest_type.as_deref().unwrap_or("hvm"));
+    let guest_type = args.guest_type.as_deref().unwrap_or("hvm");
+    let config = fresh_config(&args.domu, guest_type, &args.on, &hosts.survey);
     Ok(Template {
         config: with_further_disk(&config, &[], &disk.resource).map_err(refusal)?,
         disks: vec![(disk, DiskSource::Image(image))],
@@ -148,7 +167,11 @@ fn of_guest(
                 let name = name_in_clone(&saved.resource, original, &args.domu);
                 let new = new_disk(hosts, &name, size)?;
                 *item = format!("drbd:{},{},w", new.resource, disk.vdev);
-                disks.push((new, DiskSource::Snapshot(saved.resource.clone())));
+                let sector_size = source.sector_size_of(&saved.resource);
+                disks.push((
+                    new,
+                    DiskSource::Snapshot(saved.resource.clone(), sector_size),
+                ));
             }
             _ => {
                 return Err(cannot_clone(msg!(
@@ -158,8 +181,7 @@ fn of_guest(
             }
         }
     }
-    let config = snapshot
-        .config
+    let config = harden(hosts, &source.host, original, &snapshot.config)?
         .with_items("disk", &items)
         .without_setting("uuid");
     Ok(Template {

@@ -139,6 +139,13 @@ impl HostState {
         self.stored_config(system, domain.id)?.kind.clone()
     }
 
+    /// The bridges of a domU that runs here.
+    pub(crate) fn running_bridges(&self, system: &dyn System, domu: &DomuName) -> Vec<String> {
+        let domain = self.domains.iter().find(|it| it.name == domu.as_str());
+        let stored = domain.and_then(|it| self.stored_config(system, it.id));
+        stored.map_or(Vec::new(), |it| it.bridges.clone())
+    }
+
     /// What a start from this config would need here, and what would be in its way.
     fn start_needs(
         &self,

@@ -42,6 +42,7 @@ pub(crate) fn records(
         let placement = state.placement(system, &domu, config.as_ref().map(|it| it.path.as_str()));
         let mut records = DomuRecords {
             has_domain: state.has_domain(&domu),
+            running_bridges: state.running_bridges(system, &domu),
             entry: state.table.entry(&domu).map(|entry| ListedEntry {
                 hosts: entry.hosts.clone(),
                 options: entry.options.clone(),

@@ -4,6 +4,7 @@
 //! `b_info`, here called `build`, is its build info. `kind` is the guest type, such as `pv` or
 //! `hvm`. libxl leaves out most values that are at their default.
 
+use crate::core::host_facts::exposure::Exposure;
 use crate::core::host_facts::needs::{ConsolePort, Needs};
 use crate::core::paths::file_name;
 use crate::core::report::xen::DomainDisk;
@@ -54,19 +55,49 @@ pub(super) fn needs(config: &Value, kind: Option<&str>, disks: &[DomainDisk]) ->
         cached_disks: Some(cached_disks(config, kind, disks)),
         macs: items(&config["nics"]).map(mac).collect(),
         console_ports: console_ports(config, kind),
+        exposures: exposures(config, kind),
         // The CPUID is not in the config, and is only read for an inquiry.
         cpuid: None,
     }
 }
 
+/// The settings of VNC. A guest that is not HVM has them only with a frame buffer.
+fn vnc<'a>(config: &'a Value, kind: Option<&str>) -> Option<&'a Value> {
+    match kind {
+        Some("hvm") => Some(&config["b_info"]["type.hvm"]["vnc"]),
+        _ => Some(&items(&config["vfbs"]).next()?["vnc"]),
+    }
+}
+
+fn exposures(config: &Value, kind: Option<&str>) -> Vec<Exposure> {
+    let mut found = Vec::new();
+    if let Some(vnc) = vnc(config, kind) {
+        let text = |key: &str| vnc[key].as_str().unwrap_or_default();
+        // Only root can open the socket that qemu makes for `unix:PATH`.
+        if text("enable") != "False"
+            && text("passwd").is_empty()
+            && !text("listen").starts_with("unix:")
+        {
+            found.push(Exposure::OpenVnc);
+        }
+    }
+    let build = &config["b_info"];
+    let loader = boot_setting(build, "bootloader").as_str();
+    let is_user = |word: &Value| word.as_str().is_some_and(|it| it.starts_with("--runas"));
+    if loader.map(file_name) == Some("pygrub")
+        && !items(&build["bootloader_args"]).any(is_user)
+        && !is_true(&build["bootloader_restrict"])
+        && build["bootloader_user"].is_null()
+    {
+        found.push(Exposure::PygrubAsRoot);
+    }
+    found
+}
+
 /// The ports on which qemu must listen (`libxl__build_device_model_args_new`).
 fn console_ports(config: &Value, kind: Option<&str>) -> Vec<ConsolePort> {
     let hvm = &config["b_info"]["type.hvm"];
-    let vnc = match kind {
-        Some("hvm") => &hvm["vnc"],
-        _ => &config["vfbs"][0]["vnc"],
-    };
-    let mut ports = Vec::from_iter(vnc_port(vnc));
+    let mut ports = Vec::from_iter(vnc(config, kind).and_then(vnc_port));
     let spice = &hvm["spice"];
     if is_true(&spice["enable"]) {
         let numbers = ["port", "tls_port"].map(|key| spice[key].as_u64().unwrap_or(0));
@@ -165,15 +196,17 @@ fn overhead(build: &Value, has_stub_domain: bool, pages_per_mib: u64) -> u64 {
     overhead.div_ceil(KIB_IN_MIB)
 }
 
+/// Before Xen 4.10 these settings were in the part for PV guests, `type.pv` or `u`.
+fn boot_setting<'a>(build: &'a Value, key: &str) -> &'a Value {
+    [&build[key], &build["type.pv"][key], &build["u"][key]]
+        .into_iter()
+        .find(|value| value.is_string())
+        .unwrap_or(&Value::Null)
+}
+
 /// The files in Dom0 from which the guest boots: boot loader or kernel and ramdisk, and firmware.
 fn boot_files(build: &Value) -> Vec<String> {
-    // Before Xen 4.10 these settings were in the part for PV guests, `type.pv` or `u`.
-    let setting = |key: &str| {
-        [&build[key], &build["type.pv"][key], &build["u"][key]]
-            .into_iter()
-            .find(|value| value.is_string())
-            .unwrap_or(&Value::Null)
-    };
+    let setting = |key: &str| boot_setting(build, key);
     // With a boot loader, kernel and ramdisk are files inside the guest.
     let keys: &[&str] = if setting("bootloader").is_string() {
         &["bootloader"]

@@ -29,7 +29,8 @@ gives 0
 on a 'xen-migrate create web --image /root/child.qcow2 --yes'
 gives 3 'refers to another file'
 
-say "--- create"
+say "--- create: GRUB does not boot the small kernel, so this guest gets pygrub"
+everywhere 'rm -r /usr/lib/grub-xen'
 on a 'xen-migrate create web --image /root/web.qcow2 --size 32M --memory 16M --type pvh --on dom0-a,dom0-b \
 	--address dom0-a=192.0.2.1,dom0-b=192.0.2.2 --yes'
 gives 0 'web is now running on dom0-a'
@@ -37,7 +38,7 @@ writes_on a
 everywhere '! dmesg | grep "Began resync" && ! head -c 32M /dev/vg0/web | grep -a xxxxxxxx'
 
 say "--- edit: this guest writes over its file system, so it needs a kernel from outside"
-on b 'EDITOR="sed -i s,^bootloader.*,kernel=\"/root/domu/small\"," xen-migrate edit web --yes'
+on b 'EDITOR="sed -i -e /^bootloader_args/d -e s,^bootloader.*,kernel=\"/root/domu/small\"," xen-migrate edit web --yes'
 gives 0 'xen-migrate restart web'
 on b 'xen-migrate hosts'
 gives 0 dom0-a dom0-b
@@ -88,6 +89,8 @@ gives 0 "$saved"
 on b 'head -c 64K /dev/vg0/shop-seed | grep -aom1 cidata'
 gives 0 cidata
 on a 'xen-migrate create twin --from web --yes'
+gives 0 'It is not started'
+on a 'xen-migrate start twin'
 gives 0 'twin is now running'
 for disk in web shop twin; do verify_finds_nothing b $disk; done
 

@@ -196,6 +196,7 @@ impl<'a> SimSystem<'a> {
                     relay,
                     keeps_lock: call.inherited_lock.as_deref(),
                     log: call.log_file.as_deref(),
+                    confinement: call.confinement.as_ref(),
                 };
                 programs::run(&ctx, &command)
             }

@@ -4,6 +4,7 @@
 
 pub(crate) mod config_text;
 pub(crate) mod edited;
+pub(crate) mod hardening;
 pub(crate) mod home;
 pub(crate) mod new_guest;
 pub(crate) mod placing;

@@ -1,6 +1,7 @@
 //! The config and the entry of a new guest, and the disks that a guest is given.
 
 use super::SurveyedGuest;
+use super::hardening::{GRUB_LOADERS, boot_lines};
 use super::removal::saved_jobs;
 use crate::core::config::plain_text::FileText;
 use crate::core::disk::checks::unfinished;
@@ -9,9 +10,10 @@ use crate::core::disk::domus::task_for;
 use crate::core::disk::job::{AddedDisk, DiskJob, DiskTask, GuestDisk};
 use crate::core::disk::request::{DiskRequest, DiskWish};
 use crate::core::disk::survey::Survey;
-use crate::core::domu_config::BOOT_FOLDER;
 use crate::core::domu_config::settings::Settings;
-use crate::core::lifecycle::events::replica_move::MoveWrite;
+use crate::core::domu_config::{BOOT_FOLDER, DomuConfig};
+use crate::core::lifecycle::events::PlacementWrite;
+use crate::core::lifecycle::events::replica_move::{DomuRecords, MoveWrite};
 use crate::core::protocol::hex;
 use crate::core::report::advice::Note;
 use crate::core::report::command::OwnCommand;
@@ -20,6 +22,7 @@ use crate::core::report::names::{DomuName, HostName, ResourceName, join, unique}
 use crate::core::report::size::Size;
 use crate::core::report::xen::{DEFAULT_BRIDGE, DomainDisk};
 use crate::core::stored::domu_list::ListedEntry;
+use crate::core::stored::domu_record::StopMark;
 use crate::core::stored::guest_snapshot::{CLONE_LABEL, Label};
 use crate::msg;
 
@@ -158,12 +161,20 @@ pub(crate) fn free_macs(survey: &Survey, random: u32) -> impl Iterator<Item = St
     all.filter(move |mac| !taken.contains(mac))
 }
 
-/// It has no disks yet. An HVM guest boots the image's own loader, and logs to its serial port.
-pub(crate) fn fresh_config(name: &DomuName, guest_type: &str) -> FileText {
-    let boot = match guest_type {
-        "hvm" => "serial = \"pty\"",
-        _ => "bootloader = \"pygrub\"",
-    };
+/// It has no disks yet. `on` are the hosts of the guest, or none if it may get any.
+pub(crate) fn fresh_config(
+    name: &DomuName,
+    guest_type: &str,
+    on: &[HostName],
+    survey: &Survey,
+) -> FileText {
+    let mut loaders = Vec::from_iter(GRUB_LOADERS.map(|(_, path)| path));
+    for host in survey.hosts.iter().filter(|it| it.takes_lists) {
+        if on.is_empty() || on.contains(&host.host) {
+            loaders.retain(|path| host.loaders.iter().any(|own| own == path));
+        }
+    }
+    let boot = boot_lines(guest_type, &loaders);
     FileText(format!(
         "name = \"{name}\"\ntype = \"{guest_type}\"\n{boot}\nmemory = 1024\nvcpus = 1\nvif = [ \"\" ]\n"
     ))
@@ -183,13 +194,47 @@ pub(crate) fn with_own_cards(
         for option in card.split(',').map(str::trim) {
             match option.split('=').next().unwrap_or_default().trim() {
                 "" | "mac" | "vifname" => {}
-                "bridge" if bridge.is_some() => {}
+                // With these, Dom0 would route the original's address to the clone.
+                "bridge" | "ip" | "gatewaydev" if bridge.is_some() => {}
+                "script" if bridge.is_some() && is_routing(option) => {}
                 _ => options.push(option.to_string()),
             }
         }
         cards.push(options.join(","));
     }
     config.with_items("vif", &cards)
+}
+
+fn is_routing(script: &str) -> bool {
+    script.ends_with("vif-route") || script.ends_with("vif-nat")
+}
+
+/// Whether a clone may meet its original on a network. It has the same fixed addresses, cron jobs
+/// and mail queue, so it then starts only when the operator says so. `bridge` is that of its first
+/// card, if that was given.
+pub(crate) fn may_meet_original(
+    clone: &DomuConfig,
+    bridge: Option<&str>,
+    original: &SurveyedGuest<'_>,
+) -> bool {
+    // Every further card is where the original has it, and a PCI device may be a card too.
+    let cards = clone.needs.macs.len();
+    if cards > 1 || !clone.needs.pci.is_empty() {
+        return true;
+    }
+    let Some(bridge) = bridge else {
+        return cards == 1;
+    };
+    let may_use_it = |records: &DomuRecords| {
+        let mut configs = records.config.iter();
+        records.running_bridges.iter().any(|it| it == bridge)
+            || configs.any(|it| {
+                it.settings
+                    .as_ref()
+                    .is_none_or(|it| it.may_use_bridge(bridge))
+            })
+    };
+    original.keeper().is_none() || original.hosts.iter().any(|it| may_use_it(it.records))
 }
 
 /// Adds a disk under the device name after the highest of `present`.
@@ -235,10 +280,12 @@ pub(crate) fn config_path(domu: &DomuName) -> String {
     format!("{BOOT_FOLDER}/{domu}.cfg")
 }
 
-/// The steps that the home of a new guest still needs. `hosts` has the home first.
+/// The steps that the home of a new guest still needs. `hosts` has the home first. `stop` is the
+/// mark for a guest that is to stay off.
 pub(crate) fn home_tasks(
     domu: &DomuName,
     config: &FileText,
+    stop: Option<StopMark>,
     hosts: &[HostName],
     survey: &Survey,
 ) -> Result<Vec<DiskTask>, Note> {
@@ -251,6 +298,8 @@ pub(crate) fn home_tasks(
     let present = survey.host(home)?.domu(domu).map(|it| it.records);
     let mut writes = Vec::new();
     if present.is_none_or(|it| it.config.is_none()) {
+        // With the config alone, the next boot would start it.
+        writes.extend(stop.map(|mark| MoveWrite::Placement(PlacementWrite::Mark(mark))));
         writes.push(MoveWrite::Config {
             path: config_path(domu),
             text: hex(&config.to_bytes()),
@@ -283,6 +332,22 @@ mod tests {
             clone.0,
             "vif = ['mac=A,bridge=test,rate=1Mb/s', 'mac=B,bridge=dmz']"
         );
+    }
+
+    #[test]
+    fn a_card_on_another_bridge_is_no_longer_routed() {
+        for (card, expected) in [
+            ("script=vif-route,ip=192.0.2.5,gatewaydev=eth0", ""),
+            ("script = /etc/xen/scripts/vif-nat", ""),
+            (
+                "script=vif-openvswitch,bridge=br0.20",
+                ",script=vif-openvswitch",
+            ),
+        ] {
+            let original = FileText(format!("vif = ['{card}']"));
+            let clone = with_own_cards(&original, Some("test"), ["A".to_string()].into_iter());
+            assert_eq!(clone.0, format!("vif = ['mac=A,bridge=test{expected}']"));
+        }
     }
 
     #[test]

@@ -86,6 +86,9 @@ pub(crate) struct HostDisks {
     /// It knows the orders of `create`, `edit` and `remove`.
     #[serde(default)]
     pub takes_guest_orders: bool,
+    /// The paths of the loaders of grub-xen-host that it has.
+    #[serde(default)]
+    pub loaders: Vec<String>,
     /// The files of drbd.conf and the table, by path.
     pub files: BTreeMap<String, FileText>,
     pub symlinks: Vec<String>,
@@ -254,6 +257,12 @@ impl HostDisks {
     pub(crate) fn has_brought_up(&self, resource: &ResourceName, site: &Site) -> bool {
         self.has_all_disks_attached(resource)
             || (!site.has_disks() && self.replica(resource).is_some())
+    }
+
+    /// Of the resource's first volume, in bytes.
+    pub(crate) fn sector_size_of(&self, resource: &ResourceName) -> Option<u32> {
+        let volume = self.config_of(resource)?.volumes.first()?;
+        self.sector_sizes.get(&volume.disk).copied()
     }
 
     pub(crate) fn slots_of(&self, volume: &ConfiguredVolume) -> Option<&BitmapSlots> {

@@ -11,6 +11,7 @@
 //! out, and [`way_back`] the return. What both need is in [`both_ways`].
 
 mod both_ways;
+mod exposures;
 mod partners;
 mod way_back;
 
@@ -57,6 +58,7 @@ impl DomuCheck<'_> {
     /// Checks its problems, its config, and then its next migration.
     fn run(&self, findings: &mut Findings) {
         let (domu, here) = (&self.checked.domu, self.here);
+        self.check_exposures(findings);
         let problems = self.on_all_hosts.problems();
         if self.report_problems(&problems, findings).is_break() {
             return;

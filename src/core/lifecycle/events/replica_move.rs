@@ -22,6 +22,9 @@ use std::collections::BTreeMap;
 #[serde(default)]
 pub(crate) struct DomuRecords {
     pub has_domain: bool,
+    /// Those of that domain, which an edit of the config does not change.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub running_bridges: Vec<String>,
     /// It may be a copy of the home's.
     pub entry: Option<ListedEntry>,
     pub state_entry: Option<StateEntry>,

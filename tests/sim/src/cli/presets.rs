@@ -164,9 +164,6 @@ pub fn make(new: &New, tool: Option<&Path>) -> Result<Folder, Fault> {
     }
     let folder = as_fault(Folder::make(&new.target, lab, &build::programs(tool)?))?;
     as_fault(folder.set_pace(new.pace))?;
-    if matches!(new.preset, Preset::Fresh) {
-        as_fault(make_device_of(&installed_system(), &folder))?;
-    }
     Ok(folder)
 }
 
@@ -204,13 +201,6 @@ fn installed_system() -> sim::model::lvm::LogicalVolume {
         has_held_data: true,
         ..Default::default()
     }
-}
-
-/// `disk add` reads the end of its image by itself. The file is sparse.
-fn make_device_of(volume: &sim::model::lvm::LogicalVolume, folder: &Folder) -> std::io::Result<()> {
-    let group = folder.root("dom0-alpha").join("dev").join(&volume.group);
-    std::fs::create_dir_all(&group)?;
-    std::fs::File::create(group.join(&volume.name))?.set_len(volume.bytes)
 }
 
 /// Sets what docs/first-migration.md asks for in drbd.conf. DRBD 8.3 cannot allow two Primaries at

@@ -392,3 +392,8 @@ pub(super) fn is_snapshot_incomplete(asked: &Question<'_>) -> Answer {
     }
     Answer::Yes
 }
+
+pub(super) fn can_root_log_in(question: &Question<'_>) -> Answer {
+    let has_logins = question.fleet.hosts.values().all(|host| host.root_ssh);
+    is_fleet_whole(question).max(has_logins.into())
+}

@@ -61,6 +61,7 @@ const CONDITIONS: &[(&str, Answering)] = &[
     ("HOST is up", are_reachable),
     ("HOST is up again", are_reachable),
     ("all its hosts are up", is_fleet_whole),
+    ("root can log in to its other hosts", can_root_log_in),
     ("you have found the cause", are_all_outlets_on),
     ("NAME is called NAME now", has_lost_its_name),
     // Where a guest is.
@@ -189,6 +190,8 @@ const CONDITIONS: &[(&str, Answering)] = &[
         "you can log in to HOST another way, look there",
         only_a_person,
     ),
+    ("it is a whole raw disk, add", only_a_person),
+    ("it is a NAME image, add", only_a_person),
     ("the disk is in order", only_a_person),
     ("the disk is good", only_a_person),
     ("the disk here is sound", only_a_person),

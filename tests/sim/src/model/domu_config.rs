@@ -30,7 +30,10 @@ pub struct DomuConfig {
     #[serde(default)]
     pub bootloader: Option<String>,
     #[serde(default)]
-    pub vncpasswd: Option<String>,
+    pub bootloader_args: Vec<String>,
+    /// The settings of VNC and SPICE, at the top or in the first `vfb`.
+    #[serde(default)]
+    pub console: Vec<(String, String)>,
     #[serde(default)]
     pub kernel: Option<String>,
     #[serde(default)]
@@ -74,7 +77,7 @@ pub fn parse(text: &str) -> Result<DomuConfig, String> {
         on_crash: one("on_crash"),
         on_reboot: one("on_reboot"),
         bootloader: one("bootloader"),
-        vncpasswd: one("vncpasswd"),
+        bootloader_args: values.get("bootloader_args").cloned().unwrap_or_default(),
         kernel: one("kernel"),
         pool: one("pool"),
         bios: one("bios"),
@@ -87,6 +90,17 @@ pub fn parse(text: &str) -> Result<DomuConfig, String> {
             .unwrap_or_else(|| "pvh".to_string()),
         ..DomuConfig::default()
     };
+    for key in values.keys() {
+        if key.starts_with("vnc") || key.starts_with("spice") {
+            file.console
+                .extend(one(key).map(|value| (key.to_string(), value)));
+        }
+    }
+    for option in one("vfb").unwrap_or_default().split(',') {
+        let setting = option.trim().split_once('=');
+        file.console
+            .extend(setting.map(|(key, value)| (key.to_string(), value.to_string())));
+    }
     for vif in values.get("vif").into_iter().flatten() {
         let value = |key| vif.split(',').find_map(|it| it.trim().strip_prefix(key));
         let bridge = value("bridge=").unwrap_or_default();

@@ -3,8 +3,9 @@
 use crate::Lab;
 use crate::model::lvm::disk_of_group;
 use crate::processes::session::put;
+use crate::programs::drbd_size::describe_bitmap;
 use crate::programs::{net_files, virtual_file};
-use std::os::unix::fs::symlink;
+use std::os::unix::fs::{FileExt, symlink};
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
@@ -41,6 +42,7 @@ pub(crate) fn write(lab: &Lab, dir: &Path) -> io::Result<()> {
             write_if_changed(&root.join(&path[1..]), &text)?;
         }
         disks_of_groups(lab, &host, &root)?;
+        backing_devices(lab, &host, &root)?;
         interfaces(lab, &host, &root)?;
         volumes(lab, &host, &root)?;
         snapshots(lab, &host, &root)?;
@@ -64,27 +66,78 @@ fn disks_of_groups(lab: &Lab, host: &str, root: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// A rollback reads a snapshot, and writes to a DRBD device. Both are files of zeros that take no room.
+/// The volumes below DRBD, with their superblocks, and the links to them. A device has the number
+/// of its volume's uuid, so it keeps its content through a rename.
+fn backing_devices(lab: &Lab, host: &str, root: &Path) -> io::Result<()> {
+    let (groups, volumes) =
+        lab.with(|f| (f.host(host).groups.clone(), f.host(host).volumes.clone()));
+    for group in &groups {
+        let folder = root.join("dev").join(&group.name);
+        fs::create_dir_all(&folder)?;
+        let own = volumes
+            .iter()
+            .filter(|it| it.group == group.name && it.device_bytes == 0);
+        let mut links = Vec::new();
+        for volume in own {
+            let name = format!("dm-{}", volume.uuid);
+            let in_sysfs = root.join("sys/class/block").join(&name);
+            write_if_changed(&in_sysfs.join("size"), &format!("{}\n", volume.bytes / 512))?;
+            let sector_size = format!("{}\n", group.sector_bytes);
+            write_if_changed(&in_sysfs.join("queue/logical_block_size"), &sector_size)?;
+
+            let device = sparse_file(&root.join("dev").join(&name), volume.bytes)?;
+            let (path, offset) = (volume.path(), volume.bytes - 4096);
+            if let Some(mut block) = lab.with(|f| f.superblock_part(host, &path, offset)) {
+                lab.with(|f| describe_bitmap(f, host, &path, &mut block));
+                device.write_all_at(&block, offset)?;
+            }
+            links.push((folder.join(&volume.name), Path::new("..").join(name)));
+        }
+        for entry in fs::read_dir(&folder)? {
+            let link = entry?.path();
+            if fs::read_link(&link).is_ok_and(|target| !links.contains(&(link.clone(), target))) {
+                fs::remove_file(link)?;
+            }
+        }
+        for (link, target) in links.iter().filter(|(link, _)| !link.exists()) {
+            symlink(target, link)?;
+        }
+    }
+    Ok(())
+}
+
+/// A rollback reads a snapshot, and like an image it is written to a DRBD device.
 fn snapshots(lab: &Lab, host: &str, root: &Path) -> io::Result<()> {
     let devices = lab.with(|f| {
         let volumes = f.host(host).volumes.iter().filter(|it| it.device_bytes > 0);
         let mut devices = Vec::from_iter(volumes.map(|it| (it.path(), it.device_bytes)));
-        if !devices.is_empty() {
-            for resource in f.resources.iter().filter(|it| it.stacked.is_empty()) {
-                for volume in resource.volumes_on(host) {
-                    devices.push((format!("/dev/drbd{}", volume.minor), resource.bytes));
-                }
+        for resource in f
+            .resources
+            .iter()
+            .filter(|it| f.has_storage && it.stacked.is_empty())
+        {
+            for volume in resource.volumes_on(host) {
+                devices.push((format!("/dev/drbd{}", volume.minor), resource.bytes));
             }
         }
         devices
     });
     for (path, bytes) in devices {
-        let path = root.join(&path[1..]);
-        fs::create_dir_all(path.parent().unwrap_or(root))?;
-        let file = fs::File::options().append(true).create(true).open(path)?;
-        file.set_len(bytes)?;
+        sparse_file(&root.join(&path[1..]), bytes)?;
     }
     Ok(())
+}
+
+/// A file of zeros that takes no room.
+fn sparse_file(path: &Path, bytes: u64) -> io::Result<fs::File> {
+    fs::create_dir_all(path.parent().unwrap_or(path))?;
+    let file = fs::File::options()
+        .write(true)
+        .create(true)
+        .truncate(false)
+        .open(path)?;
+    file.set_len(bytes)?;
+    Ok(file)
 }
 
 /// The devices of the logical volumes that are active, and the links to them.

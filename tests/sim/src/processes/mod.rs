@@ -79,10 +79,9 @@ fn real_fence_agents() -> Vec<String> {
 }
 
 /// The programs that are simulated on every host.
-pub const SIMULATED: [&str; 31] = [
+pub const SIMULATED: [&str; 30] = [
     "blkdiscard",
     "cloud-localds",
-    "qemu-img",
     "drbdmeta",
     "lvcreate",
     "lvm",

@@ -1,11 +1,13 @@
 //! The programs of `create` and `edit`: `qemu-img`, `cloud-localds`, `sync`, and the editor.
 //!
 //! An image has a real header, or is a text such as `conectix size=2G`, which may go on with
-//! `backing=FILE`.
+//! `backing=FILE`, or with `cut` for one whose tables lead behind its end.
 
 use crate::programs::{Ctx, Printed};
 use serde_json::{Value, json};
+use std::ops::Range;
 use xen_drbd::core::report::size::Size;
+use xen_drbd::system::Confinement;
 
 /// The editor saves this file of the host in place of the one that it opens.
 const EDITED: &str = "/root/edited";
@@ -13,11 +15,7 @@ const EDITED: &str = "/root/edited";
 pub(super) fn run(ctx: &Ctx<'_>, name: &str, args: &[&str]) -> Option<Printed> {
     Some(match (name, args) {
         ("sync", [_]) => Printed::ok(""),
-        ("qemu-img", ["info", "--output=json", image]) => info(ctx, &options(image)),
-        ("qemu-img", ["convert", "-n", .., source, target]) => {
-            convert(ctx, &options(source), &options(target))?
-        }
-        ("qemu-img", _) => Printed::fail(1, "Only the calls of xen-migrate are simulated.\n"),
+        ("qemu-img", _) => qemu_img(ctx, args)?,
         ("cloud-localds", [image, sources @ ..]) => {
             let texts = sources.iter().filter_map(|it| ctx.lab.file(ctx.host, it));
             ctx.lab.put(ctx.host, image, &texts.collect::<String>());
@@ -37,11 +35,31 @@ fn options(word: &str) -> Value {
     serde_json::from_str(word.trim_start_matches("json:")).unwrap_or_default()
 }
 
-fn info(ctx: &Ctx<'_>, image: &Value) -> Printed {
-    let path = image["file"]["filename"].as_str().unwrap_or_default();
-    let bytes = ctx.lab.with(|f| f.host(ctx.host).files.read(path));
+fn qemu_img(ctx: &Ctx<'_>, args: &[&str]) -> Option<Printed> {
+    let Confinement { source, target } = ctx.confinement.expect("qemu-img is always confined");
+    assert!(
+        !source.starts_with("/dev/"),
+        "qemu-img reads the device {source}"
+    );
+    let bytes = ctx.lab.with(|f| f.host(ctx.host).files.read(source));
     let bytes = bytes.unwrap_or_default();
-    let text = String::from_utf8_lossy(&bytes);
+    let is_cut = bytes.ends_with(b" cut") || bytes.ends_with(b" cut\n");
+    Some(match (args, target) {
+        (["info", "--output=json", image], None) => info(source, &bytes, &options(image)),
+        (["check", _], None) if is_cut => Printed::fail(
+            2,
+            "ERROR: counting reference for region exceeding the end of the file by one cluster or more\n",
+        ),
+        (["check", _], None) => Printed::ok("No errors were found on the image.\n"),
+        (["convert", "-n", .., image, _], Some((device, bytes))) => {
+            convert(ctx, &options(image), device, bytes)?
+        }
+        _ => Printed::fail(1, "Only the calls of xen-migrate are simulated.\n"),
+    })
+}
+
+fn info(path: &str, bytes: &[u8], image: &Value) -> Printed {
+    let text = String::from_utf8_lossy(bytes);
     let value = |key| text.split_whitespace().find_map(|it| it.strip_prefix(key));
     let field = |offset: usize| bytes.get(offset..offset + 8)?.try_into().ok();
     let size = match (value("size="), image["driver"].as_str()) {
@@ -52,7 +70,7 @@ fn info(ctx: &Ctx<'_>, image: &Value) -> Printed {
     };
     match size {
         Some(size) => Printed::ok(
-            json!({ "virtual-size": size, "backing-filename": value("backing=") }).to_string(),
+            json!({ "virtual-size": size, "cluster-size": 1, "backing-filename": value("backing=") }).to_string(),
         ),
         None => Printed::fail(
             1,
@@ -62,16 +80,16 @@ fn info(ctx: &Ctx<'_>, image: &Value) -> Printed {
 }
 
 /// It takes as long as `dd`, and writes the same part.
-fn convert(ctx: &Ctx<'_>, source: &Value, target: &Value) -> Option<Printed> {
+fn convert(ctx: &Ctx<'_>, source: &Value, device: &str, bytes: &Range<u64>) -> Option<Printed> {
     assert_eq!(
         source["file"].get("backing"),
         Some(&Value::Null),
         "{source}"
     );
     let words = [
-        format!("of={}", target["file"]["filename"].as_str()?),
-        format!("seek={}", target["offset"]),
-        format!("count={}", target["size"]),
+        format!("of={device}"),
+        format!("seek={}", bytes.start),
+        format!("count={}", bytes.end - bytes.start),
     ];
     super::lvm::run(ctx, "dd", &words.each_ref().map(String::as_str))
 }

@@ -110,6 +110,8 @@ pub struct Ctx<'a> {
     pub keeps_lock: Option<&'a str>,
     /// The file for its messages.
     pub log: Option<&'a str>,
+    /// The files that it gets in place of root's rights.
+    pub confinement: Option<&'a xen_drbd::system::Confinement>,
 }
 
 impl<'a> Ctx<'a> {
@@ -126,6 +128,7 @@ impl<'a> Ctx<'a> {
             relay: None,
             keeps_lock: None,
             log: None,
+            confinement: None,
         }
     }
 }

@@ -433,6 +433,10 @@ fn add_settings(json: &mut Value, config: &DomuConfig) {
     if let Some(bootloader) = &config.bootloader {
         json["b_info"]["bootloader"] = json!(bootloader);
     }
+    if !config.bootloader_args.is_empty() {
+        json["b_info"]["bootloader_args"] = json!(config.bootloader_args);
+    }
+    add_console(json, config);
     if let Some(cpu) = config.pinned_to {
         json["b_info"]["vcpu_hard_affinity"] = json!([[cpu]]);
     }
@@ -447,6 +451,34 @@ fn add_settings(json: &mut Value, config: &DomuConfig) {
     }
     if !config.pci.is_empty() {
         json["pcidevs"] = config.pci.iter().map(|it| pci_json(it)).collect();
+    }
+}
+
+/// A guest that is not HVM has its VNC in a frame buffer, and no SPICE.
+fn add_console(json: &mut Value, config: &DomuConfig) {
+    for (key, word) in &config.console {
+        let flag = json!(if word == "0" { "False" } else { "True" });
+        let number = json!(word.parse::<u64>().unwrap_or(0));
+        let (part, field, value) = match key.as_str() {
+            "vnc" => ("vnc", "enable", flag),
+            "vncunused" => ("vnc", "findunused", flag),
+            "vncdisplay" => ("vnc", "display", number),
+            "vnclisten" => ("vnc", "listen", json!(word)),
+            "vncpasswd" => ("vnc", "passwd", json!(word)),
+            "spice" => ("spice", "enable", flag),
+            "spiceport" => ("spice", "port", number),
+            "spicetls_port" => ("spice", "tls_port", number),
+            "spicehost" => ("spice", "host", json!(word)),
+            _ => continue,
+        };
+        if config.kind == "hvm" {
+            json["b_info"]["type.hvm"][part][field] = value;
+        } else if part == "vnc" {
+            if json["vfbs"].is_null() {
+                json["vfbs"] = json!([{}]);
+            }
+            json["vfbs"][0][part][field] = value;
+        }
     }
 }
 
@@ -507,9 +539,6 @@ pub fn config_json(config: &DomuConfig) -> String {
     });
     json["b_info"]["max_vcpus"] = json!(config.vcpus);
     json["b_info"]["avail_vcpus"] = (0..config.vcpus).collect();
-    if let Some(password) = &config.vncpasswd {
-        json["vfbs"] = json!([{ "vnc": { "passwd": password } }]);
-    }
     add_settings(&mut json, config);
     four_blanks(&serde_json::to_string_pretty(&json).unwrap_or_default()) + "\n"
 }

@@ -3,7 +3,6 @@
 use crate::model::domu_config::{self, DomuConfig};
 use crate::model::xen::{AttachError, CreateError};
 use crate::programs::{Ctx, Printed, xl};
-use serde_json::{Value, json};
 
 pub const NO_SUCH_CPU: &str = "libxl: error: libxl_sched.c:62:libxl__set_vcpuaffinity: Setting vcpu affinity: Invalid argument";
 
@@ -79,7 +78,7 @@ pub fn create(ctx: &Ctx<'_>, args: &[&str]) -> Printed {
     }
     if dry {
         return Printed {
-            out: with_console(xl::config_json(&config), &config, &text),
+            out: xl::config_json(&config),
             err,
             ..Printed::default()
         };
@@ -215,47 +214,4 @@ pub fn gone(id: u32) -> String {
     format!(
         "libxl: error: libxl_domain.c:1183:libxl__destroy_domid: Domain {id}:Non-existant domain\nlibxl: error: libxl_domain.c:1137:domain_destroy_callback: Domain {id}:Unable to destroy guest\nlibxl: error: libxl_domain.c:1064:domain_destroy_cb: Domain {id}:Destruction of domain failed\n"
     )
-}
-
-/// Adds the settings of VNC and SPICE in the config's `text` to what `xl create -n` prints. A guest
-/// that is not HVM has its VNC in a frame buffer, and no SPICE.
-fn with_console(mut printed: String, config: &DomuConfig, text: &str) -> String {
-    let mut settings = Vec::new();
-    for line in text.lines() {
-        match line
-            .split(['"', '\''])
-            .nth(1)
-            .filter(|_| line.starts_with("vfb"))
-        {
-            Some(frame_buffer) => settings.extend(frame_buffer.split(',')),
-            None => settings.push(line),
-        }
-    }
-    for (key, word) in settings.iter().filter_map(|it| it.split_once('=')) {
-        let word = word.trim().trim_matches(['"', '\'']);
-        let flag = json!(if word == "0" { "False" } else { "True" });
-        let number = json!(word.parse::<u64>().unwrap_or(0));
-        let (part, field, value) = match key.trim() {
-            "vnc" => ("vnc", "enable", flag),
-            "vncunused" => ("vnc", "findunused", flag),
-            "vncdisplay" => ("vnc", "display", number),
-            "vnclisten" => ("vnc", "listen", json!(word)),
-            "spice" => ("spice", "enable", flag),
-            "spiceport" => ("spice", "port", number),
-            "spicetls_port" => ("spice", "tls_port", number),
-            "spicehost" => ("spice", "host", json!(word)),
-            _ => continue,
-        };
-        let mut json: Value = serde_json::from_str(&printed).expect("xl prints JSON");
-        if config.kind == "hvm" {
-            json["b_info"]["type.hvm"][part][field] = value;
-        } else if part == "vnc" {
-            if json["vfbs"].is_null() {
-                json["vfbs"] = json!([{}]);
-            }
-            json["vfbs"][0][part][field] = value;
-        }
-        printed = format!("{json:#}\n");
-    }
-    printed
 }

@@ -153,6 +153,9 @@ pub(super) fn apply(lab: &Lab, words: &[&str], line: &str) -> Result<(), String>
             let cpu = Cpu::of_word(word).ok_or("no such CPU")?;
             lab.with(|f| f.host_mut(host).cpu = cpu);
         }
+        ["bridge", host, name] => {
+            lab.with(|fleet| fleet.host_mut(host).bridges.push(name.to_string()))
+        }
         ["cpus", host, count] => {
             let count = count.parse().map_err(|_| "a number is expected")?;
             lab.with(|f| f.host_mut(host).cpus = count);
