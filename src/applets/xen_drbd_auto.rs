@@ -38,7 +38,14 @@ fn run_verb(context: Context<'_>, verb: &XenDrbdAutoVerb) -> CommandResult<i32> 
             single::start(context, domu, StartCause::Boot, options.trust_quorum)
         }
         XenDrbdAutoVerb::Start { options, .. } => {
+            no_saving::end_single_user_mode(context);
             service::start(context, RoundTrigger::Start(*options))
+        }
+        XenDrbdAutoVerb::Stop if no_saving::is_init_going_down(context) => {
+            // The guests must not lose their power because the daemon was slow to end.
+            let stopped = service::stop(context);
+            let code = no_saving::shut_down_domus(context)?;
+            Ok(stopped?.max(code))
         }
         XenDrbdAutoVerb::Stop => service::stop(context),
         XenDrbdAutoVerb::Restart(options) => service::stop(context)

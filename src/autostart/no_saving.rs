@@ -2,7 +2,8 @@
 //! disk that another host has written to meanwhile, and DRBD's roles do not show that.
 //!
 //! `xen-drbd-shutdown.service` runs [`shut_down_domus`] before xendomains stops, and
-//! `xen-drbd-no-restore.service` runs [`set_images_aside`] before it starts.
+//! `xen-drbd-no-restore.service` runs [`set_images_aside`] before it starts. With sysvinit,
+//! `xen-drbd-auto stop` does the former.
 
 use crate::core::paths::{file_name, folder_of};
 use crate::core::report::exit::{CommandResult, failed};
@@ -30,6 +31,24 @@ const LONGEST_WAIT_SECONDS: u64 = 20 * 60;
 
 /// A request can fail, and Windows may take the first press of the button only to wake up.
 const ASK_AGAIN_AFTER: Duration = Duration::from_secs(30);
+
+/// Whether sysvinit runs this command on its way to a runlevel without Xen and DRBD.
+pub(crate) fn is_init_going_down(context: Context<'_>) -> bool {
+    matches!(runlevel(context), Some("0" | "1" | "6"))
+}
+
+/// After runlevel 1 the host accepts domUs again, although `/run` has not been emptied.
+pub(crate) fn end_single_user_mode(context: Context<'_>) {
+    if matches!(runlevel(context), Some("2" | "3" | "4" | "5")) {
+        shutdown_mark::clear_shutdown_mark(context.system, context.console);
+    }
+}
+
+/// `None` under systemd, whose units see to a shutdown.
+fn runlevel(context: Context<'_>) -> Option<&str> {
+    let runlevel = context.environment.runlevel.as_deref();
+    runlevel.filter(|_| !context.system.exists("/run/systemd/system"))
+}
 
 /// Shuts all domUs on DRBD down at once, and destroys those that have not ended in time.
 pub(crate) fn shut_down_domus(context: Context<'_>) -> CommandResult<i32> {

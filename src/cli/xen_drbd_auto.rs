@@ -60,6 +60,7 @@ Examples:
 
 const STOP: &str = "\
 Running domUs are not affected. Waiting domUs are not started any more.
+Only when sysvinit takes the host down, the domUs on DRBD are shut down.
 
 Examples:
   xen-drbd-auto stop";

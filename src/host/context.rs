@@ -34,6 +34,8 @@ pub struct Environment {
     pub drbd: BTreeMap<String, String>,
     /// `XENBUS_PATH`: the disk for which Xen runs a hotplug script.
     pub xenbus_path: Option<String>,
+    /// `RUNLEVEL`: the runlevel that sysvinit is entering.
+    pub runlevel: Option<String>,
     /// Who has typed the command, see [`history::invoking_user`].
     pub user: Option<String>,
 }
@@ -55,6 +57,7 @@ impl Environment {
             fails_fast: fail_fast.is_some_and(|value| !is_off(&value.to_lowercase())),
             drbd: with_prefix("DRBD_"),
             xenbus_path: var("XENBUS_PATH"),
+            runlevel: var("RUNLEVEL"),
             user: history::invoking_user(var),
         }
     }
