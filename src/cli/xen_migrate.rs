@@ -455,6 +455,7 @@ const SETUP_HELP: &str = "\
 ALL connects every host to every other, over root's own ssh from this one.
 Each host may then start, stop, migrate and fail over the domUs of all others.
 ALL also replaces the defaults of Xen and DRBD that endanger a domU.
+It gives the disks of domUs the DRBD options that disk add writes.
 The key for a single HOST allows only what a migration needs.
 
 Examples:

@@ -1,4 +1,4 @@
-//! Gives the resync of a job the rate options of [`crate::core::disk::resync`], and takes them back
+//! Gives the resync of a job the rate options of [`crate::core::drbd::rate_options`], and takes them back
 //! when the job ends. They are only in the kernel, so a boot or a `drbdadm adjust` does that too.
 //! A migration resets `max-buffers`, which only slows the rest of the resync.
 
@@ -6,8 +6,8 @@ use super::inspect::{busy_domus, read_drbd};
 use super::steps::{change, query};
 use crate::core::config::plain_text::FileText;
 use crate::core::disk::job::DiskJob;
-use crate::core::disk::resync::{RateOption, undecided_options};
 use crate::core::drbd::conf_text::{Statement, statements};
+use crate::core::drbd::rate_options::{RateOption, undecided_options};
 use crate::core::drbd::{ConfiguredVolume, DrbdVersion};
 use crate::core::report::message::Message;
 use crate::core::report::names::ResourceName;

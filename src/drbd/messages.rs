@@ -2,6 +2,7 @@
 //! quotes them takes them from [`lines`], because they can have the `shared-secret`.
 
 use crate::core::report::names::unique;
+use std::path::Path;
 
 /// The words behind which drbdadm may print a secret. A secret can have spaces and quotes, so its
 /// end cannot be told, and the whole rest of the line is hidden.
@@ -47,6 +48,23 @@ pub(crate) fn dangling_resync_afters(stderr: &str) -> Vec<DanglingResyncAfter> {
     unique(lines(stderr).array_windows().filter_map(read))
 }
 
+/// The file in which drbdadm has met `fencing` in a section that does not have this option. It
+/// names an included file as drbd.conf does.
+pub(crate) fn file_with_misplaced_fencing(stderr: &str) -> Option<String> {
+    let (before, _) = stderr.split_once("but got 'fencing'")?;
+    let (place, error) = before
+        .trim_end()
+        .lines()
+        .last()?
+        .split_once(": Parse error: ")?;
+    // Then the statement before it lacks its end.
+    if error.starts_with("';'") {
+        return None;
+    }
+    let (file, _line) = place.rsplit_once(':')?;
+    Some(Path::new("/etc").join(file).to_str()?.to_string())
+}
+
 fn without_secret(line: &str) -> String {
     let starts = BEFORE_SECRET
         .iter()
@@ -60,6 +78,18 @@ fn without_secret(line: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// As drbd-utils 9.22 print it, for DRBD 9 and for 8.4.
+    #[test]
+    fn the_file_with_the_fencing_of_another_version_is_found() {
+        for printed in [
+            "drbd.d/web.res:5: Parse error: 'resync-rate | c-plan-ahead | c-delay-target | c-fill-target | c-max-rate | c-min-rate | bitmap' expected,\n\tbut got 'fencing'\n",
+            "/etc/drbd.d/web.res:1: Parse error: 'an option keyword' expected,\n\tbut got 'fencing'\n",
+        ] {
+            let file = file_with_misplaced_fencing(printed);
+            assert_eq!(file.unwrap(), "/etc/drbd.d/web.res");
+        }
+    }
 
     /// The errors in drbd.conf are as drbd-utils 9.22 prints them, for DRBD 8.4 and 9.
     #[test]

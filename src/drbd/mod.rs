@@ -3,6 +3,7 @@
 //! * [`argv`]: the commands with their time limits.
 //! * [`events2`], [`mod@proc_drbd`], [`dump_xml`], [`show`] and [`command_error`]: parsers of what
 //!   the programs print, each from text to the types of `core/drbd`.
+//! * [`kernel_options`]: reads and sets single options of a resource that is up.
 //! * [`get_gi`]: reads the UUIDs of the data generations.
 //! * [`messages`]: removes the secret from what the programs print about a failure.
 //!
@@ -21,6 +22,7 @@ pub(crate) mod events2;
 pub(crate) mod fuzz;
 pub(crate) mod get_gi;
 pub(crate) mod kernel_log;
+pub(crate) mod kernel_options;
 pub(crate) mod messages;
 pub(crate) mod proc_drbd;
 pub(crate) mod show;
@@ -35,12 +37,13 @@ pub(crate) use crate::drbd::dump_xml::ParsedDrbdConf;
 pub(crate) use crate::drbd::events2::Events2State;
 pub use crate::drbd::show::ShowOutput;
 
+use crate::core::drbd::completion::FileOptions;
 use crate::core::drbd::policies::SplitBrainPolicies;
-use crate::core::drbd::terms::{HMAC_ALGORITHM, HMAC_OPTION, SECRET_OPTION};
 use crate::core::drbd::{
     ConfiguredVolume, Disk, DrbdVersion, Options, Peer, Replica, ResourceConfig,
 };
 use crate::core::replication::connect::ConnectPermit;
+use crate::core::report::command::OwnCommand;
 use crate::core::report::names::ResourceName;
 use crate::core::snapshot::OptionChange;
 use crate::drbd::argv::{CHANGE_TIMEOUT, QUERY_TIMEOUT, ROLE_CHANGE_TIMEOUT};
@@ -158,11 +161,33 @@ pub fn configuration(dump: CallResult, host: &str) -> Result<ParsedDrbdConf, Drb
         // 8.3 prints this when drbd.conf has no resource; later versions dump an empty <config>.
         return Ok(ParsedDrbdConf::default());
     }
+    if let Some(path) = messages::file_with_misplaced_fencing(&output.stderr) {
+        return Err(DrbdError(format!(
+            "{path}: DRBD 9 reads fencing in the net section, and 8.4 in the disk section; to move it: {}",
+            OwnCommand::SetupAll
+        )));
+    }
     let dangling_resync_afters = messages::dangling_resync_afters(&output.stderr);
     let dump = stdout_if_ok(&call, output)?;
     let mut conf = dump_xml::parse_dump(&dump, host).map_err(|it| not_understood(&call, &it))?;
     conf.dangling_resync_afters = dangling_resync_afters;
     Ok(conf)
+}
+
+/// The file that `drbdadm` refuses because it has `fencing` where another version of DRBD reads it.
+pub(crate) fn file_with_misplaced_fencing(system: &dyn System) -> Option<String> {
+    messages::file_with_misplaced_fencing(&system.run(&argv::dump_xml()).ok()?.stderr)
+}
+
+/// All options that drbd.conf gives a resource.
+pub(crate) fn file_options(
+    system: &dyn System,
+    resource: &ResourceName,
+) -> Result<FileOptions, DrbdError> {
+    let call = argv::dump_xml();
+    let all = dump_xml::options::parse_options(&run_query(system, &call)?);
+    let mut all = all.map_err(|why| not_understood(&call, &why))?;
+    Ok(all.remove(resource.as_str()).unwrap_or_default())
 }
 
 /// The full version of the module, as `/proc/drbd` has it.
@@ -244,24 +269,6 @@ fn options_in(shown: &ShowOutput, configured: &ResourceConfig) -> Option<Running
 pub(crate) fn new_secret(system: &dyn System) -> String {
     let [high, low] = [(); 2].map(|()| system.random_below(u64::MAX));
     format!("{high:016x}{low:016x}")
-}
-
-/// Gives the connections of a resource a secret for their next handshake. The error does not quote
-/// the command, which has the secret.
-pub(crate) fn set_secret(
-    system: &dyn System,
-    resource: &ResourceName,
-    secret: &str,
-) -> Result<(), DrbdError> {
-    let algorithm = format!("--{HMAC_OPTION}={HMAC_ALGORITHM}");
-    let secret = format!("--{SECRET_OPTION}={secret}");
-    let words = ["net-options", &algorithm, &secret, resource.as_str()];
-    let why = match system.run(&argv::change(&words, CHANGE_TIMEOUT)) {
-        Ok(output) if output.is_success() => return Ok(()),
-        Ok(output) => messages::lines(&output.stderr).join("; "),
-        Err(_) => "no answer".to_string(),
-    };
-    Err(DrbdError(format!("drbdadm net-options {resource}: {why}")))
 }
 
 /// Makes this host Primary. Succeeds also when it is Primary already.

@@ -155,6 +155,11 @@ pub(crate) fn program_here() -> String {
     link_beside_executable().unwrap_or_else(|| PROGRAM.to_string())
 }
 
+/// The path of `xen-drbd` on this host, for the handlers in drbd.conf.
+pub(crate) fn handler_program() -> String {
+    format!("{}xen-drbd", program_here().trim_end_matches("xen-migrate"))
+}
+
 /// The path of `xen-migrate` in the folder of this executable. `None` unless that folder is named
 /// `bin`, the link exists, and its path needs no quotes in a shell.
 fn link_beside_executable() -> Option<String> {

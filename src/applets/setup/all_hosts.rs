@@ -9,9 +9,10 @@ use super::admit::{AdmittedHost, add_spellings};
 use super::cluster::steps::ClusterStep;
 use super::retired::Retirement;
 use super::steps::{self, SetupStep, StepReport};
-use super::{cluster, harden};
+use super::{cluster, harden, resources};
 use crate::cli::xen_migrate::SetupArgs;
 use crate::core::config::migrate_tab;
+use crate::core::drbd::completion::Goal;
 use crate::core::login::AUTHORIZED_KEYS;
 use crate::core::report::advice::Advice;
 use crate::core::report::command::OwnCommand;
@@ -106,6 +107,7 @@ pub(super) fn run(context: Context<'_>, args: &SetupArgs) -> CommandResult {
         added_hosts(args)
     );
     if !args.install {
+        resources::print_plan(&setup, &resources::plan(&setup, Goal::Safety));
         context.out(msg!(
             "No changes made. To install them: {}",
             Message::command(install)
@@ -119,8 +121,15 @@ pub(super) fn run(context: Context<'_>, args: &SetupArgs) -> CommandResult {
 
     setup.connect(&args.key_type);
     retirement.drop_keys(&mut setup);
+    let are_connected = !setup.has_problems;
+    let completion = resources::plan(&setup, Goal::Safety);
+    resources::install(&mut setup, &completion);
     if setup.has_problems {
-        context.err(msg!("Not all hosts are connected."));
+        context.err(if are_connected {
+            msg!("The set-up is not complete.")
+        } else {
+            msg!("Not all hosts are connected.")
+        });
         context.err(Advice::If(msg!("that is corrected"), install).to_message());
         return Ok(Exit::PartlyFailed);
     }
@@ -427,11 +436,19 @@ impl<'a> FleetSetup<'a> {
         positions: Range<usize>,
         step_for: impl Fn(&FoundHost<'_>) -> SetupStep,
     ) -> Vec<StepReport> {
-        let (context, hosts) = (self.context, &self.hosts[positions]);
-        if context.should_stop() {
+        if self.context.should_stop() {
             self.has_problems = true;
-            return vec![StepReport::default(); hosts.len()];
+            return vec![StepReport::default(); positions.len()];
         }
+        self.run_steps(positions, step_for)
+    }
+
+    fn run_steps(
+        &self,
+        positions: Range<usize>,
+        step_for: impl Fn(&FoundHost<'_>) -> SetupStep,
+    ) -> Vec<StepReport> {
+        let (context, hosts) = (self.context, &self.hosts[positions]);
         let mut calls = Vec::new();
         for found in hosts {
             let login = found.login.iter();
@@ -463,6 +480,19 @@ impl<'a> FleetSetup<'a> {
         let mut reports = self.collect_reports(position..position + 1, |_| step());
         self.print_problems(&self.host_names()[position], &reports[0]);
         reports.remove(0)
+    }
+
+    /// For a step that must not be left out once another host has done its part.
+    pub(super) fn on_host_even_if_cancelled(
+        &mut self,
+        host: &HostName,
+        step: impl Fn() -> SetupStep,
+    ) -> StepReport {
+        let position = self.hosts.iter().position(|it| it.host == *host);
+        let position = position.expect("only hosts that take part are planned for");
+        let report = self.run_steps(position..position + 1, |_| step()).remove(0);
+        self.print_problems(host, &report);
+        report
     }
 
     pub(super) fn cluster_step(&mut self, step: ClusterStep) -> Vec<StepReport> {

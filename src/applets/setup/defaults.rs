@@ -1,38 +1,41 @@
 //! Replaces the defaults of a stock host that endanger a domU on DRBD. A value that the operator has
 //! set stays as it is, and each file that is edited is kept beside the new one.
 
-use super::drbd_files;
+use super::resources::misplaced_fencing;
 use crate::core::config::plain_text::FileText;
 use crate::core::config::settings::shell_value;
 use crate::core::inventory::xendomains::SAVE_SETTING;
 use crate::core::report::message::Message;
-use crate::core::report::names::{HostName, join};
 use crate::host::act::services::{keep_copy, read, run, write};
-use crate::host::observe::health::DISABLE_SENDPAGE_PARAMETER;
+use crate::host::observe::health::{DISABLE_SENDPAGE_PARAMETER, foreign_helper};
+use crate::host::observe::inspect::DrbdState;
 use crate::host::observe::inventory::BLOCK_DRBD;
 use crate::host::observe::xendomains::{SETTINGS_FILES, USUAL_SAVE_FOLDER};
 use crate::host::observe::{conflicts, hotplug_script};
-use crate::msg;
 use crate::system::{Call, System};
+use crate::{drbd, msg};
 use std::path::Path;
 
 const MODULE_OPTIONS_FOLDER: &str = "/etc/modprobe.d";
+const PACKAGES_OPTIONS_FOLDER: &str = "/usr/lib/modprobe.d";
 const SENDPAGE_FILE: &str = "/etc/modprobe.d/xen-drbd-sendpage.conf";
 
 /// What the name of a file gets that is kept. `symlinks.sh` does the same for `block-drbd`.
 const KEPT_SUFFIX: &str = ".before-xen-drbd";
 
+#[derive(PartialEq)]
 pub(super) enum DefaultChange {
     BlockScript,
     DrbdAtBoot,
     Sendpage,
     /// The settings file of xendomains.
     NoSaving(&'static str),
-    CommonOptions(Vec<drbd_files::DrbdOption>),
+    Helper,
+    MisplacedFencing,
 }
 
 /// The changes that this host still needs.
-pub(super) fn pending(system: &dyn System, us: &HostName) -> Vec<DefaultChange> {
+pub(super) fn pending(system: &dyn System, drbd: &DrbdState) -> Vec<DefaultChange> {
     let mut changes = Vec::new();
     if has_stock_block_script(system) {
         changes.push(DefaultChange::BlockScript);
@@ -48,9 +51,11 @@ pub(super) fn pending(system: &dyn System, us: &HostName) -> Vec<DefaultChange> 
             changes.push(DefaultChange::NoSaving(file));
         }
     }
-    let options = drbd_files::missing_common_options(system, us);
-    if !options.is_empty() {
-        changes.push(DefaultChange::CommonOptions(options));
+    if lacks_helper(system) {
+        changes.push(DefaultChange::Helper);
+    }
+    if drbd.conf_read_error().is_some() && drbd::file_with_misplaced_fencing(system).is_some() {
+        changes.push(DefaultChange::MisplacedFencing);
     }
     changes
 }
@@ -66,18 +71,41 @@ fn has_stock_block_script(system: &dyn System) -> bool {
 }
 
 fn lacks_sendpage_option(system: &dyn System) -> bool {
-    let Ok(files) = system.list(Path::new(MODULE_OPTIONS_FOLDER)) else {
+    module_options(system, MODULE_OPTIONS_FOLDER)
+        .is_some_and(|lines| !lines.iter().any(|it| it.contains("disable_sendpage")))
+}
+
+/// The lines `options …` in a folder of modprobe. `None` if there is no such folder.
+fn module_options(system: &dyn System, folder: &str) -> Option<Vec<String>> {
+    let mut options = Vec::new();
+    for file in system.list(Path::new(folder)).ok()? {
+        if file.ends_with(".conf") {
+            let text = system.read_text_or_empty(&format!("{folder}/{file}"));
+            let lines = text.lines().map(str::trim_start);
+            options.extend(
+                lines
+                    .filter(|it| it.starts_with("options"))
+                    .map(String::from),
+            );
+        }
+    }
+    Some(options)
+}
+
+/// A helper that the operator has chosen stays, whether for the next boot or in the kernel.
+fn lacks_helper(system: &dyn System) -> bool {
+    let is_ours = |text: &str| text.contains("xen-drbd/drbd-helper");
+    let folders = [MODULE_OPTIONS_FOLDER, PACKAGES_OPTIONS_FOLDER];
+    let folders = folders.map(|folder| module_options(system, folder));
+    let mut chosen = Vec::from_iter(folders.iter().flatten().flatten());
+    chosen.retain(|line| line.contains("usermode_helper"));
+    if !chosen.iter().all(|line| is_ours(line)) {
         return false;
-    };
-    let sets_it =
-        |line: &str| line.trim_start().starts_with("options") && line.contains("disable_sendpage");
-    let mut files = files.iter().filter(|it| it.ends_with(".conf"));
-    !files.any(|file| {
-        system
-            .read_text_or_empty(&format!("{MODULE_OPTIONS_FOLDER}/{file}"))
-            .lines()
-            .any(sets_it)
-    })
+    }
+    match foreign_helper(system) {
+        Some(helper) => helper.ends_with("sbin/drbdadm") || is_ours(&helper),
+        None => chosen.is_empty() && folders.iter().any(Option::is_some),
+    }
 }
 
 impl DefaultChange {
@@ -89,26 +117,18 @@ impl DefaultChange {
             DefaultChange::NoSaving(file) => {
                 msg!("set {} in {}", format!("{SAVE_SETTING}=\"\""), file)
             }
-            DefaultChange::CommonOptions(options) => {
-                msg!("set {} in {}", join(options, ", "), drbd_files::COMMON_FILE)
+            DefaultChange::Helper => msg!("have DRBD call xen-drbd (usermode_helper)"),
+            DefaultChange::MisplacedFencing => {
+                msg!("move fencing in drbd.conf to where this version of DRBD reads it")
             }
         }
     }
 
     /// Returns the path under which the old file is kept, if there is one.
-    pub(super) fn make(
-        &self,
-        system: &dyn System,
-        us: &HostName,
-    ) -> Result<Option<String>, Message> {
+    pub(super) fn make(&self, system: &dyn System) -> Result<Option<String>, Message> {
         match self {
             DefaultChange::BlockScript => {
-                let root = format!("DESTDIR={}", system.real_path("/"));
-                run(
-                    system,
-                    "env",
-                    &[&root, &system.own_executable(), "replace-block-drbd"],
-                )?;
+                run_installer(system, "replace-block-drbd")?;
                 Ok(Some(format!("{BLOCK_DRBD}{KEPT_SUFFIX}")))
             }
             DefaultChange::DrbdAtBoot => {
@@ -125,9 +145,27 @@ impl DefaultChange {
                 );
                 edit(system, file, &before, &FileText(after)).map(Some)
             }
-            DefaultChange::CommonOptions(_) => drbd_files::add_common_options(system, us).map(Some),
+            DefaultChange::Helper => add_helper(system).map(|()| None),
+            DefaultChange::MisplacedFencing => misplaced_fencing::move_all(system).map(Some),
         }
     }
+}
+
+fn run_installer(system: &dyn System, verb: &str) -> Result<(), Message> {
+    let root = format!("DESTDIR={}", system.real_path("/"));
+    run(system, "env", &[&root, &system.own_executable(), verb])
+}
+
+fn add_helper(system: &dyn System) -> Result<(), Message> {
+    run_installer(system, "add-drbd-helper")?;
+    if lacks_helper(system) {
+        return Err(msg!(
+            "{} does not show the new {}",
+            "DRBD",
+            "usermode_helper"
+        ));
+    }
+    Ok(())
 }
 
 /// Without the option, a link that fails during a write can keep a disk Primary until a reboot.

@@ -2,13 +2,15 @@
 //! the others as root, with a [`SetupStep`] on standard input, and reads a [`StepReport`].
 
 use super::cluster::steps::ClusterStep;
+use super::defaults::DefaultChange;
 use super::way_back::obstacle_of_own_sshd;
-use super::{cluster, defaults, drbd_files, harden, key, retired};
+use super::{cluster, defaults, harden, key, resources, retired};
 use crate::applets::init;
 use crate::cli::common::{BadValue, Verbosity};
 use crate::cli::xen_migrate;
 use crate::core::cluster::plan::MemberFacts;
-use crate::host::observe::{hostname, inspect, readiness};
+use crate::host::observe::inspect::{DrbdState, parse_drbd_conf};
+use crate::host::observe::{hostname, readiness};
 use crate::power;
 use std::collections::BTreeMap;
 
@@ -19,14 +21,16 @@ use serde::{Deserialize, Serialize};
 use super::admit::{AdmittedHost, add_spellings, admit};
 use crate::core::cluster::qdevice::Guest;
 use crate::core::cluster::readiness::Readiness;
+use crate::core::drbd::completion::{ReplicaOptions, ResourceChange};
 use crate::core::inventory::InventoryScope;
 use crate::core::login;
 use crate::core::report::advice::Note;
 use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::{CommandResult, Exit, failed};
 use crate::core::report::message::{Message, ToMessage};
-use crate::core::report::names::{HostName, ResourceName};
+use crate::core::report::names::HostName;
 use crate::core::report::stored_note::StoredNote;
+use crate::drbd;
 use crate::fleet;
 use crate::fleet::{FleetRequest, WithoutKey};
 use crate::host::context::Context;
@@ -47,10 +51,10 @@ const MAX_STEP_BYTES: usize = 1024 * 1024;
 pub(super) enum SetupStep {
     /// Report the name of this host, and its peers.
     Describe,
-    /// Replace the dangerous defaults, and give these disks these secrets.
-    Harden {
-        secrets: Vec<(ResourceName, String)>,
-    },
+    /// Replace the dangerous defaults, and report the resources again.
+    Harden {},
+    /// Change the options of a resource, in drbd.conf and in the kernel.
+    ChangeResource(ResourceChange),
     /// Create the migration key, and report it with the addresses from which it comes to `hosts`.
     Prepare {
         key_type: String,
@@ -78,7 +82,7 @@ impl RootStep for SetupStep {
 }
 
 /// What the steps find. Each fills in its own fields.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[derive(Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct StepReport {
     pub host: Option<HostName>,
@@ -90,8 +94,9 @@ pub(super) struct StepReport {
     /// What the step `Harden` would change on this host by itself.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub pending_changes: Vec<Message>,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub own_disks: Vec<drbd_files::OwnDisk>,
+    /// A version that cannot change their options does not report them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub resources: Option<Vec<ReplicaOptions>>,
     pub public_key: String,
     pub host_keys: Vec<String>,
     /// By the exact name, since two names of a host can have different routes.
@@ -108,6 +113,20 @@ pub(super) struct StepReport {
     pub problems: Vec<Message>,
     /// The last of them with its advice, whose commands a `Message` would not keep whole.
     pub cause: Option<StoredNote>,
+}
+
+impl StepReport {
+    /// `kept` is the path of the old file, if the change has edited one.
+    pub(super) fn add_outcome(&mut self, change: Message, kept: Result<Option<String>, Message>) {
+        match kept {
+            Ok(None) => self.notes.push(msg!("done: {}", change)),
+            Ok(Some(path)) => {
+                let note = msg!("done: {} (the old file is {})", change, path);
+                self.notes.push(note);
+            }
+            Err(why) => self.problems.push(msg!("could not {}: {}", change, why)),
+        }
+    }
 }
 
 /// Runs `setup ALL --step`.
@@ -147,7 +166,13 @@ fn try_step(
     let context = Context { console, ..context };
     match step {
         SetupStep::Describe => describe(system, &us, report)?,
-        SetupStep::Harden { secrets } => harden::here(system, &us, secrets, report),
+        SetupStep::Harden {} => {
+            harden::here(system, &us, report);
+            read_resources(system, &us, report);
+        }
+        SetupStep::ChangeResource(change) => {
+            report.add_outcome(change.describe(), resources::change::make(system, change));
+        }
         SetupStep::Prepare { key_type, hosts } => prepare(context, &us, key_type, hosts, report)?,
         SetupStep::Admit { program, hosts } => {
             let program = xen_migrate::program(program).map_err(|BadValue(why)| why)?;
@@ -180,20 +205,33 @@ fn try_step(
 }
 
 fn describe(system: &dyn System, us: &HostName, report: &mut StepReport) -> Result<(), Message> {
-    let drbd = inspect::read_drbd_conf(system, us);
+    let drbd = read_resources(system, us, report);
     let peers = drbd.peer_names().filter_map(|name| name.parse().ok());
     add_spellings(&mut report.peers, peers);
-    report.problems = Vec::from_iter(drbd.conf_read_error().map(Message::plain));
+    let pending = defaults::pending(system, &drbd);
+    if !pending.contains(&DefaultChange::MisplacedFencing) {
+        let error = drbd.conf_read_error();
+        report.problems.extend(error.map(Message::plain));
+    }
     for entry in migrate_tab::read(system)?.entries {
         add_spellings(&mut report.peers, entry.hosts);
     }
     report.members = remembered_fleet::members(system);
-    let pending = defaults::pending(system, us);
     report.pending_changes = pending.iter().map(|it| it.describe()).collect();
-    report.own_disks = drbd_files::own_disks(system, us, &drbd);
     report.former_hosts = retired::former_hosts(system);
 
     Ok(())
+}
+
+/// Reports the resources, and returns drbd.conf.
+fn read_resources(system: &dyn System, us: &HostName, report: &mut StepReport) -> DrbdState {
+    let dump = system.run(&drbd::argv::dump_xml());
+    let text = dump.as_ref().map_or(String::new(), |it| it.stdout.clone());
+    let drbd = parse_drbd_conf(system, us, dump);
+    let resources = resources::facts::read_all(system, us, &drbd, &text);
+    report.problems.extend(resources.as_ref().err().cloned());
+    report.resources = Some(resources.unwrap_or_default());
+    drbd
 }
 
 fn prepare(

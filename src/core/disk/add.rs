@@ -8,12 +8,11 @@ use super::new_replica::{
     has_final_conf, volume_tasks,
 };
 use super::removal::check_is_unused;
-use super::resync::undecided_options;
 use super::survey::{HostDisks, Survey, volume_below};
 use crate::core::drbd::conf_text::head_of_our_resource;
 use crate::core::drbd::layout::Site;
-use crate::core::drbd::terms::{HMAC_ALGORITHM, HMAC_OPTION, SECRET_OPTION};
-use crate::core::drbd::{ConfiguredVolume, DrbdVersion, Fencing};
+use crate::core::drbd::own_options::{self, OwnOption};
+use crate::core::drbd::{ConfiguredVolume, DrbdVersion};
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::names::{HostName, ResourceName, join, unique};
 use crate::core::storage::lvm::VolumeName;
@@ -145,42 +144,37 @@ pub(super) fn conf_changes(
     Ok(changes)
 }
 
-/// The section, name and value of an option.
-type ConfOption = (&'static str, &'static str, String);
-
 /// The options by which the peers authenticate each other, unless `common` sees to that alike on
 /// all hosts.
-fn authentication(job: &DiskJob, survey: &Survey) -> Vec<ConfOption> {
+fn authentication(job: &DiskJob, survey: &Survey) -> Vec<OwnOption> {
     let hosts = Vec::from_iter(survey.answering(&job.sites));
     let begun = hosts
         .iter()
         .find(|it| it.any_layout(&job.resource).is_some());
-    let new_secret = job.added_disk().and_then(|disk| disk.secret.clone());
+    let new_secret = job.added_disk().and_then(|disk| disk.secret.as_deref());
     let mut options = Vec::new();
-    for (name, ours) in [
-        (HMAC_OPTION, Some(HMAC_ALGORITHM.to_string())),
-        (SECRET_OPTION, new_secret),
-    ] {
-        let in_common = unique(hosts.iter().map(|it| it.conf.common.get(name)));
+    for ours in own_options::authentication(new_secret.unwrap_or_default()) {
+        let in_common = unique(hosts.iter().map(|it| it.conf.common.get(ours.name)));
         let value = match begun {
             // An interrupted run has decided it.
-            Some(host) => host.option_of(&job.resource, name),
+            Some(host) => host.option_of(&job.resource, ours.name),
             None if matches!(in_common[..], [Some(_)]) => None,
-            None => ours,
+            None => Some(ours.value).filter(|it| !it.is_empty()),
         };
-        options.extend(value.map(|it| ("net", name, format!("\"{it}\""))));
+        options.extend(value.map(|it| OwnOption::new(ours.section, ours.name, &it)));
     }
     options
 }
 
-fn definition(job: &DiskJob, host: &HostDisks, authentication: Vec<ConfOption>) -> String {
+fn definition(job: &DiskJob, host: &HostDisks, authentication: Vec<OwnOption>) -> String {
     let is_drbd9 = host.version == Some(DrbdVersion::V9);
     let mut text = head_of_our_resource(&job.resource, &job.sites[0].volumes[0].device);
-    let options = [options(host), authentication].concat();
+    let handler_program = host.handler_program.as_deref();
+    let mut options = own_options::options(host.version, handler_program, &host.conf.common);
+    options.extend(authentication);
     for section in ["startup", "disk", "net", "handlers"] {
-        let own = options.iter().filter(|(place, ..)| *place == section);
-        let lines = own.map(|(_, name, value)| format!("{name} {value}"));
-        text += &section_text(section, lines.collect());
+        let own = options.iter().filter(|it| it.section == section);
+        text += &section_text(section, own.map(OwnOption::statement).collect());
     }
     for (node_id, site) in job.sites.iter().enumerate() {
         let mut lines = vec![
@@ -209,54 +203,4 @@ fn section_text(head: &str, lines: Vec<String>) -> String {
         "    {head} {{\n        {};\n    }}\n",
         lines.join(";\n        ")
     )
-}
-
-/// The options that `check`, the cluster or a resync would miss. What `common`
-/// provides is left out, so that the operator can still change it in one place.
-fn options(host: &HostDisks) -> Vec<ConfOption> {
-    let common = |name: &str| host.conf.common.get(name).map(String::as_str);
-    let fencing_section = match host.version {
-        Some(DrbdVersion::V9) => "net",
-        _ => "disk",
-    };
-    let mut options = Vec::new();
-    let mut set = |section, name, value: &str| options.push((section, name, value.to_string()));
-    set("net", "protocol", "C");
-    if common("wfc-timeout").is_none() {
-        set("startup", "wfc-timeout", "60");
-    }
-    if common("verify-alg").is_none() {
-        set("net", "verify-alg", "crc32c");
-    }
-    for option in undecided_options(host.version, |name| common(name).is_some()) {
-        set(option.section, option.name, option.ours);
-    }
-    if common("allow-two-primaries").is_some() {
-        set("net", "allow-two-primaries", "no");
-    }
-    // With any other value, DRBD would discard the data of one side by itself.
-    for policy in [
-        "after-sb-0pri",
-        "after-sb-1pri",
-        "after-sb-2pri",
-        "rr-conflict",
-    ] {
-        if common(policy).is_some() {
-            set("net", policy, "disconnect");
-        }
-    }
-    if let Some(program) = &host.handler_program {
-        set(fencing_section, "fencing", &Fencing::Stonith.to_string());
-        for handler in ["fence-peer", "after-resync-target"] {
-            set("handlers", handler, &format!("\"{program} {handler}\""));
-        }
-    } else if !common("fencing").is_some_and(|it| Fencing::from(it).prevents_lone_promotion()) {
-        set(
-            fencing_section,
-            "fencing",
-            &Fencing::ResourceOnly.to_string(),
-        );
-    }
-    options.retain(|(_, name, value)| common(name) != Some(value.trim_matches('"')));
-    options
 }

@@ -1,7 +1,7 @@
 //! Finds the statements in a file of drbd.conf, with their places, so that single words can be
 //! replaced. What the file means is left to `drbdadm`. `drbdsetup show` has the same syntax.
 
-use crate::core::report::names::{HostName, ResourceName};
+use crate::core::report::names::{HostName, ResourceName, unique};
 use std::ops::Range;
 
 /// drbd.conf itself needs five levels.
@@ -157,8 +157,8 @@ pub(crate) fn with_replacements(
     result + &text[copied..]
 }
 
-/// The text in which a section of `outer` has this option. It replaces the option where that is in
-/// the section, and adds the section if need be.
+/// The text in which a section of `outer` has this option, and any other place within `outer` that
+/// has the option has this value too. The section is added if need be.
 pub(crate) fn with_option(
     text: &str,
     outer: &Statement<'_>,
@@ -167,28 +167,97 @@ pub(crate) fn with_option(
     value: &str,
 ) -> String {
     let option = format!("{name} {value};");
-    let replacement = match outer.inner_named(section).next() {
+    let present = outer.all_named(name).into_iter();
+    let mut edits = Vec::from_iter(present.map(|it| (it.place.clone(), option.clone())));
+    // `disk /dev/vg0/web;` begins like the section, and drbdadm refuses a second section.
+    match outer.inner_named(section).find(|it| it.words.len() == 1) {
+        Some(found) if found.inner_named(name).next().is_some() => {}
+        Some(found) => edits.push(insertion(text, found, &[(0, &option)])),
         None => {
-            let end = outer.place.end - 1;
-            (
-                end..end,
-                format!("    {section} {{\n        {option}\n    }}\n"),
-            )
+            let head = format!("{section} {{");
+            edits.push(insertion(
+                text,
+                outer,
+                &[(0, &head), (1, &option), (0, "}")],
+            ));
         }
-        Some(section) => match section.inner_named(name).next() {
-            Some(old) => (old.place.clone(), option),
-            None => {
-                let end = section.place.end - 1;
-                // The closing brace keeps its indentation.
-                let indent = &text[text[..end].trim_end_matches([' ', '\t']).len()..end];
-                (end..end, format!("{indent}{option}\n{indent}"))
-            }
-        },
-    };
-    with_replacements(text, vec![replacement])
+    }
+    with_replacements(text, edits)
 }
 
-/// How `disk add` begins a resource. `setup` tells by it which resources are ours to edit.
+/// The edit that adds lines, each with its depth, at the end of a section and in its manner.
+fn insertion(
+    text: &str,
+    section: &Statement<'_>,
+    lines: &[(usize, &str)],
+) -> (Range<usize>, String) {
+    let brace = section.place.end - 1;
+    let brace_indent = indent_at(text, brace);
+    let Some(outer_indent) = brace_indent.or(indent_at(text, section.place.start)) else {
+        let words = lines.iter().map(|(_, line)| format!("{line} "));
+        return (brace..brace, words.collect());
+    };
+    let first = section.inner.first();
+    let inner_indent = first.and_then(|it| indent_at(text, it.place.start));
+    let step = match inner_indent.and_then(|it| it.strip_prefix(outer_indent)) {
+        Some(step) => step,
+        None if outer_indent.is_empty() => "    ",
+        None => outer_indent,
+    };
+    let line_end = if text.contains("\r\n") { "\r\n" } else { "\n" };
+    // A section of one line is opened, so that the line does not grow without end.
+    let mut added = String::from(if brace_indent.is_some() { "" } else { line_end });
+    for (depth, line) in lines {
+        added += &format!("{outer_indent}{}{line}{line_end}", step.repeat(depth + 1));
+    }
+    let blanks = text[..brace].trim_end_matches([' ', '\t']).len()..brace;
+    (blanks, added + outer_indent)
+}
+
+/// The blanks before a position, if nothing else is before it in its line.
+fn indent_at(text: &str, position: usize) -> Option<&str> {
+    let before = text[..position].trim_end_matches([' ', '\t']);
+    let indent = &text[before.len()..position];
+    before.ends_with('\n').then_some(indent)
+}
+
+/// The text without this option anywhere within `outer`.
+pub(crate) fn without_option(text: &str, outer: &Statement<'_>, name: &str) -> String {
+    let mut removals = Vec::new();
+    for option in outer.all_named(name) {
+        let mut place = option.place.clone();
+        let rest = &text[place.end..];
+        let line_end = ["\n", "\r\n"].into_iter().find(|it| rest.starts_with(it));
+        if let (Some(indent), Some(line_end)) = (indent_at(text, place.start), line_end) {
+            place = place.start - indent.len()..place.end + line_end.len();
+        }
+        removals.push((place, String::new()));
+    }
+    with_replacements(text, removals)
+}
+
+/// The text in which `common` and each resource have this option in that section, if they have it
+/// in another. `None` also if one of them gives it several values.
+pub(crate) fn with_option_moved(text: &str, name: &str, section: &str) -> Option<String> {
+    let mut text = text.to_string();
+    for position in 0..statements(&text)?.len() {
+        let outer = statements(&text)?.swap_remove(position);
+        let options = outer.all_named(name);
+        let sections = outer.all_named(section).into_iter();
+        if sections.flat_map(|it| it.inner_named(name)).count() == options.len() {
+            continue;
+        }
+        let [value] = unique(options.iter().map(|it| it.word(1)))[..] else {
+            return None;
+        };
+        let without = without_option(&text, &outer, name);
+        let outer = statements(&without)?.swap_remove(position);
+        text = with_option(&without, &outer, section, name, value);
+    }
+    Some(text)
+}
+
+/// How `disk add` begins a resource. `setup` tells by it that one without a guest is meant for one.
 pub(crate) fn head_of_our_resource(resource: &ResourceName, device: &str) -> String {
     format!("resource \"{resource}\" {{\n    device {device};\n    meta-disk internal;\n")
 }
@@ -239,10 +308,33 @@ mod tests {
                 "common { net { protocol A; } }",
                 "common { net { protocol C; } }",
             ),
+            (
+                "common {\n  net { a; }\n}",
+                "common {\n  net { a;\n    protocol C;\n  }\n}",
+            ),
+            (
+                "common { disk { } }",
+                "common { disk { } net { protocol C; } }",
+            ),
+            (
+                "common {\r\n  disk { }\r\n}",
+                "common {\r\n  disk { }\r\n  net {\r\n    protocol C;\r\n  }\r\n}",
+            ),
         ] {
             let common = &statements(before).unwrap()[0];
             assert_eq!(with_option(before, common, "net", "protocol", "C"), after);
         }
+    }
+
+    #[test]
+    fn an_option_moves_into_a_section_and_not_into_the_disk_of_that_name() {
+        let moved = |text| with_option_moved(text, "fencing", "disk");
+        let before = "resource a { disk /dev/a; net {\n fencing x;\n} } resource b { }";
+        let after = "resource a { disk /dev/a; net {\n} disk { fencing x; } } resource b { }";
+        assert_eq!(moved(before).unwrap(), after);
+        assert_eq!(moved(after).unwrap(), after);
+        let uneven = "resource a { net { fencing x; } connection { net { fencing y; } } }";
+        assert_eq!(moved(uneven), None);
     }
 
     #[test]

@@ -6,12 +6,15 @@
 //!
 //! The enums for DRBD's own words, such as [`Role`] and [`Disk`], are in `states`.
 
+pub(crate) mod completion;
 pub(crate) mod conf_text;
 pub mod generation;
 pub(crate) mod layout;
 pub mod links;
 pub mod outdating;
+pub(crate) mod own_options;
 pub(crate) mod policies;
+pub(crate) mod rate_options;
 mod replica;
 mod resource_config;
 mod states;

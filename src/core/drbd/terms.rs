@@ -13,6 +13,8 @@ pub(crate) const HMAC_OPTION: &str = "cram-hmac-alg";
 pub(crate) const SECRET_OPTION: &str = "shared-secret";
 pub(crate) const HMAC_ALGORITHM: &str = "sha256";
 
+pub(crate) const VERIFY_OPTION: &str = "verify-alg";
+
 /// The net options in which the two ends must agree, apart from the protocol and the secret.
 /// `allow-two-primaries` and the `after-sb` options have checks of their own.
 pub(crate) const ALGORITHMS: [&str; 4] = [

@@ -37,8 +37,10 @@ mod elements;
 mod host_section;
 pub(crate) mod layout;
 mod local_resource;
+pub(crate) mod options;
 mod terms;
 
+use crate::core::drbd::own_options::is_our_handler;
 use crate::core::drbd::terms::ConnectionTerms;
 use crate::core::drbd::{ResourceConfig, UnusableResource};
 use crate::core::inventory::AfterSplitBrain;
@@ -156,7 +158,7 @@ fn add_resource<'a, 'i>(
     }
     match local.option(&[], "handlers", "fence-peer") {
         None => found.without_handler.push(name.clone()),
-        Some(command) if command.trim_end().ends_with("xen-drbd fence-peer") => {
+        Some(command) if is_our_handler("fence-peer", command) => {
             found.with_our_handler.push(name.clone());
         }
         Some(_) => {}

@@ -25,7 +25,7 @@ pub(crate) const DISABLE_SENDPAGE_PARAMETER: &str = "/sys/module/drbd/parameters
 const USERMODE_HELPER_PARAMETER: &str = "/sys/module/drbd/parameters/usermode_helper";
 
 /// The module's `usermode_helper`, unless it is ours and exists.
-fn foreign_helper(system: &dyn System) -> Option<String> {
+pub(crate) fn foreign_helper(system: &dyn System) -> Option<String> {
     let text = system.read_text(USERMODE_HELPER_PARAMETER).ok()?;
     // The kernel adds one line end. A second one is part of the path.
     let path = Path::new(text.strip_suffix('\n').unwrap_or(&text));

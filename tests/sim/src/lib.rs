@@ -129,21 +129,23 @@ pub struct Ran {
 pub(crate) struct Killed(pub Pid);
 
 /// Splits off leading `NAME=value` words, which are the command's environment as in a shell.
-/// Resource agents and DRBD's handlers need it.
+/// Resource agents, init scripts and DRBD's handlers need it.
 fn split_environment(argv: &[String]) -> (Environment, &[String]) {
     let of = |word: &str, prefix: &str| word.starts_with(prefix) && word.contains('=');
-    let is_variable = |word: &&String| of(word, "OCF_") || of(word, "DRBD_");
+    let is_variable =
+        |word: &&String| of(word, "OCF_") || of(word, "DRBD_") || of(word, "RUNLEVEL");
     let count = argv.iter().take_while(is_variable).count();
     let (variables, words) = argv.split_at(count);
     let pair = |word: &String| {
         word.split_once('=')
             .map(|(n, v)| (n.to_string(), v.to_string()))
     };
-    let (ocf, drbd) = variables
+    let (ocf, mut drbd): (_, std::collections::BTreeMap<_, _>) = variables
         .iter()
         .filter_map(pair)
         .partition(|(name, _)| name.starts_with("OCF_"));
     let environment = Environment {
+        runlevel: drbd.remove("RUNLEVEL"),
         ocf,
         drbd,
         ..Environment::default()
@@ -449,7 +451,7 @@ impl Lab {
         {
             return;
         }
-        let has_handlers = self.with(|f| f.has_handlers && !f.is_in_folder());
+        let has_handlers = self.with(|f| f.has_any_handler() && !f.is_in_folder());
         if self.depth.get() > 0 || !self.has_daemons() && !has_handlers {
             return self.only_pass(time);
         }

@@ -13,6 +13,7 @@ mod trial;
 mod watchdog;
 
 use super::all_hosts::{FleetSetup, added_hosts};
+use super::resources;
 use super::retired::Retirement;
 use super::steps::StepReport;
 use crate::cli::xen_migrate::SetupArgs;
@@ -22,6 +23,9 @@ use crate::core::cluster::qdevice::Qdevice;
 use crate::core::cluster::status::{ClusterNode, ClusterStatus, NodeState};
 use crate::core::cluster::watchdog::XEN_DRIVER;
 use crate::core::config::settings::SettingsFile;
+use crate::core::drbd::DrbdVersion;
+use crate::core::drbd::completion::{Completion, Goal};
+use crate::core::drbd::own_options;
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::{CommandResult, Exit, Failure, failed};
@@ -86,7 +90,9 @@ pub(super) fn set_up(
         added_hosts(args)
     );
     if !args.install {
-        print_drbd_conf(context, &facts, setup.program_here());
+        let completion = resources::plan(setup, Goal::Cluster);
+        resources::print_plan(setup, &completion);
+        print_drbd_conf(setup, &facts, &completion);
         context.out(msg!(
             "No changes made. To install it: {}",
             Message::command(command)
@@ -101,8 +107,11 @@ pub(super) fn set_up(
     install(setup, args, &facts, &config, signer.as_ref())
         .map_err(|failure| failure.with_cause(incomplete.clone()))?;
     retirement.drop_keys(setup);
+    // Not earlier, because a guest with the handlers waits for the cluster when it loses its standby.
+    let completion = resources::plan(setup, Goal::Cluster);
+    resources::install(setup, &completion);
     if setup.has_problems {
-        return Err(failed(msg!("The set-up is not complete.")));
+        return Err(failed(incomplete.to_message()));
     }
     let fleet = trial::run(context).map_err(|failure| failure.with_cause(incomplete))?;
     context.out(msg!(
@@ -113,23 +122,30 @@ pub(super) fn set_up(
         let see = OwnCommand::StatusOfFleet.as_see();
         context.out(msg!("It is not ready yet. {}", see));
     }
-    print_drbd_conf(context, &facts, setup.program_here());
+    print_drbd_conf(setup, &facts, &completion);
     Ok(Exit::Done)
 }
 
 pub(super) fn remove(setup: &mut FleetSetup<'_>, args: &SetupArgs) -> CommandResult {
     let context = setup.context;
-    let facts = inspect(setup)?;
+    let mut facts = inspect(setup)?;
     let members = facts.hosts_where(|facts| facts.our_config().is_some());
     if members.is_empty() {
         context.out(msg!("No host has a cluster that xen-migrate has made."));
         return Ok(Exit::Done);
+    }
+    setup.keep_only(&members);
+    let completion = resources::plan(setup, Goal::NoCluster);
+    for (host, member) in &mut facts.0 {
+        let waiting = &mut member.waiting_for_cluster;
+        waiting.retain(|it| !completion.frees_from_cluster(host, it));
     }
     let obstacles = facts.obstacles_to_removal();
     if !obstacles.is_empty() {
         return Err(refusal(obstacles));
     }
     if !args.install {
+        resources::print_plan(setup, &completion);
         context.out(msg!(
             "Would stop and remove the cluster on: {}",
             join(members, ", ")
@@ -137,7 +153,11 @@ pub(super) fn remove(setup: &mut FleetSetup<'_>, args: &SetupArgs) -> CommandRes
         context.out(msg!("No changes made. To remove it, add: {}", "--install"));
         return Ok(Exit::Done);
     }
-    setup.keep_only(&members);
+    resources::install(setup, &completion);
+    if setup.has_problems {
+        let text = msg!("The cluster stays, because domUs may still wait for it.");
+        return Err(failed(text));
+    }
     on_all_hosts(setup, ClusterStep::StopPacemaker)?;
     on_all_hosts(setup, ClusterStep::Remove)?;
     context.out(msg!(
@@ -240,35 +260,39 @@ fn print_watchdogs(context: Context<'_>, facts: &ClusterFacts, config: &ClusterC
     }
 }
 
-/// Prints what the operator has to add to drbd.conf, if anything.
-fn print_drbd_conf(context: Context<'_>, facts: &ClusterFacts, program: &str) {
-    let resources = unique(facts.0.iter().flat_map(|(_, facts)| &facts.unprotected));
+/// Prints what the resources lack that `setup` leaves to the operator, if there are any.
+fn print_drbd_conf(setup: &FleetSetup<'_>, facts: &ClusterFacts, completion: &Completion) {
+    let context = setup.context;
+    let mut resources = Vec::new();
+    for (host, member) in &facts.0 {
+        let unprotected = member.unprotected.iter();
+        resources.extend(unprotected.filter(|it| !completion.protects(host, it)));
+    }
     if resources.is_empty() {
-        context.out(msg!("drbd.conf needs no change."));
+        if completion.resources.is_empty() {
+            context.out(msg!("drbd.conf needs no change."));
+        }
         return;
     }
-    let executable = format!("{}xen-drbd", program.trim_end_matches("xen-migrate"));
     context.out(msg!(
         "\nWhen the cluster runs, put this into drbd.conf on every host, and run there: {}\nUntil then, nothing fails over by itself on: {}",
         Message::command("drbdadm adjust all"),
-        join(resources, ", ")
+        join(unique(resources), ", ")
     ));
-    let fencing = if facts.hosts_where(|facts| facts.has_drbd9).is_empty() {
-        "net { protocol C; }\ndisk { fencing resource-and-stonith; }"
+    let has_drbd9 = !facts.hosts_where(|facts| facts.has_drbd9).is_empty();
+    let version = has_drbd9.then_some(DrbdVersion::V9);
+    let program = setup.program_here().trim_end_matches("xen-migrate");
+    let [fencing, handlers @ ..] = own_options::for_cluster(version, &format!("{program}xen-drbd"));
+    let fencing = fencing.statement();
+    let mut text = if has_drbd9 {
+        format!("net {{ protocol C; {fencing}; }}\nhandlers {{\n")
     } else {
-        "net { protocol C; fencing resource-and-stonith; }"
+        format!("net {{ protocol C; }}\ndisk {{ {fencing}; }}\nhandlers {{\n")
     };
-    print_indented(
-        context,
-        &format!(
-            "\
-{fencing}
-handlers {{
-    fence-peer \"{executable} fence-peer\";
-    after-resync-target \"{executable} after-resync-target\";
-}}"
-        ),
-    );
+    for handler in handlers {
+        text += &format!("    {};\n", handler.statement());
+    }
+    print_indented(context, &(text + "}"));
 }
 
 fn print_indented(context: Context<'_>, text: &str) {

@@ -27,9 +27,20 @@ impl HandlerCall {
 }
 
 impl Fleet {
+    fn has_handler(&self, host: &str, resource: &str) -> bool {
+        let file = self.resource(resource).and_then(|it| it.file_of(host));
+        self.has_handlers || file.is_some_and(|it| it.has_our_handler())
+    }
+
+    pub(crate) fn has_any_handler(&self) -> bool {
+        let replicas = self.resources.iter().flat_map(|it| it.on.values());
+        let mut files = replicas.filter_map(|it| it.file.as_ref());
+        self.has_handlers || files.any(|it| it.has_our_handler())
+    }
+
     pub(crate) fn call_handler(&mut self, event: &str, host: &str, resource: &str, peer: &str) {
         // The kernel runs it through `drbdadm`, which needs the files.
-        if self.has_handlers && self.has_readable_files(host) {
+        if self.has_handler(host, resource) && self.has_readable_files(host) {
             self.handler_calls.push(HandlerCall {
                 event: event.to_string(),
                 host: host.to_string(),
@@ -79,7 +90,7 @@ impl Fleet {
     /// The handler calls that DRBD makes before it promotes a resource.
     pub fn fenced_before_promotion(&self, host: &str, resource: &str) -> Vec<HandlerCall> {
         let refusal = self.refusal(host, resource, false);
-        if !self.has_handlers || refusal != Some(Refusal::PeerNotOutdated) {
+        if !self.has_handler(host, resource) || refusal != Some(Refusal::PeerNotOutdated) {
             return vec![];
         }
         let peers = self

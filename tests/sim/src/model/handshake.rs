@@ -5,10 +5,15 @@ use crate::model::comparison::{Agreement, End, Ends, agreement_of_8, agreement_o
 use crate::model::disks::FencingFlag;
 use crate::model::drbd::replace;
 use crate::model::races::Race;
+use crate::model::resource_files::TERMS;
 use xen_drbd::core::drbd::{Connection, Disk, Replication, Role};
 
 /// Why their roles and options do not go together.
 fn conflict(ends: &Ends<'_>) -> Option<&'static str> {
+    let differs = |name| ends[0].replica.options.term(name) != ends[1].replica.options.term(name);
+    if ends[0].replica.file.is_some() && TERMS.into_iter().any(differs) {
+        return Some("different verify-alg or shared-secret");
+    }
     let allows_two = |end: &End<'_>| end.replica.options.net(end.peer).two_primaries;
     if only(ends, allows_two).is_some() {
         return Some("incompatible allow-two-primaries settings");

@@ -89,7 +89,7 @@ pub struct Fleet {
     /// The keys of violations that were reported, so that each is reported once.
     #[serde(alias = "told")]
     pub reported: BTreeSet<String>,
-    /// Whether drbd.conf has the handlers of docs/pacemaker.md.
+    /// Whether all resources have the handlers of docs/pacemaker.md, whatever their files say.
     #[serde(default)]
     pub has_handlers: bool,
     /// Whether the resources are in files, and on logical volumes.

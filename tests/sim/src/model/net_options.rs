@@ -1,5 +1,6 @@
 //! The options that DRBD 9 has for each connection, and DRBD 8 for its only one.
 
+use crate::model::resource_files::TERMS;
 use crate::model::{Conf, Fleet};
 use serde::{Deserialize, Serialize};
 use xen_drbd::core::drbd::{Connection, Fencing, Protocol, Role};
@@ -44,6 +45,31 @@ impl Conf {
         self.two_primaries = common.two_primaries;
         self.fencing = common.fencing;
         self.protocol = Some(common.protocol).filter(|protocol| *protocol != Protocol::C);
+    }
+
+    /// One of the [`TERMS`].
+    pub fn term(&self, name: &str) -> Option<&str> {
+        let value = self.other_net_options.get(name).map(String::as_str);
+        value.or((name == "verify-alg" && self.verifies).then_some("crc32c"))
+    }
+
+    /// The empty word is DRBD's default.
+    pub fn set_term(&mut self, name: &str, value: &str) {
+        match value {
+            // `verifies` stands for this algorithm.
+            "crc32c" if name == "verify-alg" => self.other_net_options.remove(name),
+            "" => self.other_net_options.remove(name),
+            _ => self.other_net_options.insert(name.into(), value.into()),
+        };
+        if name == "verify-alg" {
+            self.verifies = !value.is_empty();
+        }
+    }
+
+    pub fn take_terms_of(&mut self, file: &Conf) {
+        for name in TERMS {
+            self.set_term(name, file.term(name).unwrap_or_default());
+        }
     }
 
     pub fn allows_two_anywhere(&self) -> bool {
@@ -119,6 +145,23 @@ impl Fleet {
             self.log(format!("{host}: {resource} allow-two-primaries={word}"));
         }
         Ok(())
+    }
+
+    /// Changes one of the [`TERMS`] at run time. A connected peer takes a new `verify-alg` too, but
+    /// keeps it when it is removed here (`receive_SyncParam`, and story 108).
+    pub fn set_term(&mut self, host: &str, resource: &str, name: &str, value: &str) {
+        let mut hosts = vec![host.to_string()];
+        if let Some(replica) = self.replica(host, resource)
+            && name == "verify-alg"
+            && !value.is_empty()
+        {
+            hosts.extend(replica.connected().map(|(peer, _)| peer.to_string()));
+        }
+        for host in hosts {
+            if let Some(replica) = self.replica_mut(&host, resource) {
+                replica.options.set_term(name, value);
+            }
+        }
     }
 
     /// Changes `fencing` of one connection at run time, on this host only.

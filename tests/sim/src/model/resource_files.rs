@@ -2,7 +2,8 @@
 //! all hosts of a resource have the same drbd.conf, which is only in the model.
 //!
 //! The files decide on the hosts, their addresses and their disks. Of the options, `fencing`,
-//! `quorum`, `verify-alg`, the secret and those of the resync's rate are read, when the file changes.
+//! `quorum`, the [`TERMS`] and those of the resync's rate are read, when the files change them.
+//! `/etc/drbd.conf` may have resources too, and `common`, or else include `global_common.conf`.
 
 use crate::model::lvm::{EXTENT_BYTES, Group, LogicalVolume};
 use crate::model::{Conf, Files, Fleet, PeerLink, Replica, Resource, VolumeConf};
@@ -12,6 +13,11 @@ use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use xen_drbd::core::drbd::{Connection, DrbdVersion, Fencing};
 
 const FOLDER: &str = "/etc/drbd.d";
+const DRBD_CONF: &str = "/etc/drbd.conf";
+const COMMON_FILE: &str = "/etc/drbd.d/global_common.conf";
+
+/// The net options in which the two ends of a connection must agree.
+pub const TERMS: [&str; 3] = ["verify-alg", "cram-hmac-alg", "shared-secret"];
 const DISK_BYTES: u64 = 10 << 30;
 
 /// A resource as one host's file has it.
@@ -21,7 +27,8 @@ pub struct ResourceFile {
     pub hosts: BTreeMap<String, FileSection>,
     /// What the hosts inherit.
     inherited: FileSection,
-    options: BTreeMap<String, String>,
+    /// With those of `common`.
+    pub options: BTreeMap<String, String>,
     /// Whether a disk or device is named within a section `volume`, or outside of one.
     #[serde(default)]
     in_volume_section: BTreeSet<bool>,
@@ -41,6 +48,11 @@ pub struct FileSection {
 }
 
 impl ResourceFile {
+    pub fn has_our_handler(&self) -> bool {
+        let command = self.options.get("fence-peer");
+        command.is_some_and(|it| it.ends_with("xen-drbd fence-peer"))
+    }
+
     /// What the real `drbdadm` refuses.
     fn fault(&self) -> Option<String> {
         if self.in_volume_section.len() > 1 {
@@ -160,6 +172,30 @@ impl Fleet {
         }
     }
 
+    /// Writes `fencing dont-care` into each file that has no fencing, as an admin who wants none.
+    pub fn refuse_fencing(&mut self) {
+        for host in self.hosts.values_mut() {
+            let section = fencing_section(host.drbd);
+            for name in host.files.list(FOLDER).unwrap_or_default() {
+                let path = format!("{FOLDER}/{name}");
+                let text = host.files.text(&path).unwrap_or_default();
+                if !name.ends_with(".res") || text.contains("fencing") {
+                    continue;
+                }
+                let head = format!("    {section} {{ ");
+                let text = match text.contains(&head) {
+                    true => text.replacen(&head, &format!("{head}fencing dont-care; "), 1),
+                    false => text.replacen(
+                        "    on ",
+                        &format!("{head}fencing dont-care; }}\n    on "),
+                        1,
+                    ),
+                };
+                let _ = host.files.write(&path, text.as_bytes(), 0o644);
+            }
+        }
+    }
+
     fn resource_text(&self, resource: &Resource, host: &str) -> String {
         let (conf, is_v9) = (
             &resource.on[host].configured,
@@ -179,13 +215,19 @@ impl Fleet {
                 false => format!("    volume {number} {{ {settings} }}\n"),
             };
         }
-        text += &format!(
-            "    {} {{ fencing {}; }}\n",
-            if is_v9 { "net" } else { "disk" },
-            conf.fencing
-        );
+        let mut net = String::new();
+        if conf.fencing != Fencing::DontCare {
+            let fencing = format!("fencing {}; ", conf.fencing);
+            match is_v9 {
+                true => net += &fencing,
+                false => text += &format!("    disk {{ {fencing}}}\n"),
+            }
+        }
         for (option, value) in &conf.other_net_options {
-            text += &format!("    net {{ {option} \"{value}\"; }}\n");
+            net += &format!("{option} \"{value}\"; ");
+        }
+        if !net.is_empty() {
+            text += &format!("    net {{ {net}}}\n");
         }
         if conf.quorum {
             text += "    options { quorum majority; }\n";
@@ -223,6 +265,7 @@ impl Fleet {
         for name in files.list(FOLDER).unwrap_or_default() {
             files.remove(&format!("{FOLDER}/{name}"));
         }
+        files.remove(DRBD_CONF);
         let path = format!("{FOLDER}/STDIN.res");
         let _ = files.write(&path, text, 0o600);
         let read = fleet.read_resource_files(host);
@@ -256,13 +299,43 @@ impl Fleet {
     }
 
     fn parse_resource_files(&self, host: &str) -> Result<BTreeMap<String, ResourceFile>, String> {
-        let files = &self.host(host).files;
-        let mut found = BTreeMap::new();
-        for name in files.list(FOLDER).unwrap_or_default() {
-            let path = format!("{FOLDER}/{name}");
-            if let Some(text) = files.text(&path).filter(|_| name.ends_with(".res")) {
-                found.extend(parse(&path, &text).ok_or(format!("{path}: Parse error\n"))?);
+        let Parsed {
+            mut resources,
+            common,
+            ..
+        } = self.parse_drbd_conf(host)?;
+        for file in resources.values_mut() {
+            for (option, value) in &common {
+                file.options.entry(option.clone()).or_insert(value.clone());
             }
+        }
+        Ok(resources)
+    }
+
+    /// The options of `common`.
+    pub fn common_options(&self, host: &str) -> BTreeMap<String, String> {
+        self.parse_drbd_conf(host).unwrap_or_default().common
+    }
+
+    fn parse_drbd_conf(&self, host: &str) -> Result<Parsed, String> {
+        let host = self.host(host);
+        let mut paths = vec![DRBD_CONF.to_string()];
+        let main = host.files.text(DRBD_CONF).unwrap_or_default();
+        if main.contains("global_common.conf") {
+            paths.push(COMMON_FILE.to_string());
+        }
+        let names = host.files.list(FOLDER).unwrap_or_default().into_iter();
+        let names = names.filter(|name| name.ends_with(".res"));
+        paths.extend(names.map(|name| format!("{FOLDER}/{name}")));
+        let mut found = Parsed::default();
+        for path in paths {
+            let text = host.files.text(&path).unwrap_or_default();
+            let parsed = parse(&path, &text).ok_or(format!("{path}: Parse error\n"))?;
+            if let Some(fault) = parsed.fault(&path, host.drbd) {
+                return Err(fault);
+            }
+            found.resources.extend(parsed.resources);
+            found.common.extend(parsed.common);
         }
         Ok(found)
     }
@@ -315,32 +388,29 @@ impl Fleet {
         if let Some((_, section)) = file.hosts.iter().find(|(name, _)| *name == host) {
             replica.node_id = section.node_id;
         }
-        if replica
-            .file
-            .as_ref()
-            .is_none_or(|old| old.options != file.options)
-        {
-            let conf = &mut replica.configured;
-            conf.fencing = file
-                .options
-                .get("fencing")
-                .map_or(Fencing::DontCare, |it| it.as_str().into());
+        // What a scenario has set in the model alone stays, until the file says something else.
+        let old = replica.file.take();
+        let has_changed = |name: &str| {
+            let old = old.as_ref();
+            old.is_none_or(|old| old.options.get(name) != file.options.get(name))
+        };
+        let conf = &mut replica.configured;
+        if has_changed("fencing") {
+            let fencing = file.options.get("fencing");
+            conf.fencing = fencing.map_or(Fencing::DontCare, |it| it.as_str().into());
+        }
+        if has_changed("quorum") {
             conf.quorum = file.options.get("quorum").is_some_and(|it| it != "off");
-            conf.rates = file.options.clone();
-            conf.rates
-                .retain(|name, _| name.starts_with("c-") || name == "max-buffers");
-            for name in ["cram-hmac-alg", "shared-secret"] {
-                match file.options.get(name) {
-                    Some(value) => conf
-                        .other_net_options
-                        .insert(name.to_string(), value.trim_matches('"').to_string()),
-                    None => conf.other_net_options.remove(name),
-                };
+        }
+        conf.rates = file.options.clone();
+        conf.rates
+            .retain(|name, _| name.starts_with("c-") || name == "max-buffers");
+        for name in TERMS.into_iter().filter(|name| has_changed(name)) {
+            if name != "verify-alg" || old.is_some() || file.options.contains_key(name) {
+                conf.set_term(name, file.options.get(name).map_or("", String::as_str));
             }
-            conf.verifies |= file.options.contains_key("verify-alg");
         }
         replica.file = Some(file.clone());
-        self.has_handlers |= file.options.contains_key("fence-peer");
     }
 
     /// Ends the connections that the file no longer has. What the metadata knows of such a peer
@@ -388,13 +458,41 @@ fn new_resource(host: &str, name: &str, file: &ResourceFile) -> Resource {
     }
 }
 
+fn fencing_section(version: DrbdVersion) -> &'static str {
+    match version {
+        DrbdVersion::V9 => "net",
+        _ => "disk",
+    }
+}
+
+#[derive(Default)]
+struct Parsed {
+    resources: BTreeMap<String, ResourceFile>,
+    common: BTreeMap<String, String>,
+    sections_with_fencing: BTreeSet<String>,
+}
+
+impl Parsed {
+    /// As drbd-utils 9.22 say it, with a shorter list of what they expect.
+    fn fault(&self, path: &str, version: DrbdVersion) -> Option<String> {
+        let mut sections = self.sections_with_fencing.iter();
+        sections.find(|it| *it != fencing_section(version))?;
+        let file = path.replace("/etc/drbd.d/", "drbd.d/");
+        Some(format!(
+            "{file}:1: Parse error: 'an option keyword' expected,\n\tbut got 'fencing'\n"
+        ))
+    }
+}
+
 /// It does not share the program's reader, and knows no signs within quotes.
-fn parse(path: &str, text: &str) -> Option<BTreeMap<String, ResourceFile>> {
+fn parse(path: &str, text: &str) -> Option<Parsed> {
     let lines = text
         .lines()
         .map(|line| line.split('#').next().unwrap_or_default());
     let text = Vec::from_iter(lines).join(" ").replace('"', "");
-    let mut resources: BTreeMap<String, ResourceFile> = BTreeMap::new();
+    let mut parsed = Parsed::default();
+    let resources = &mut parsed.resources;
+    let mut sections_seen = BTreeSet::new();
     let mut open: Vec<Vec<&str>> = Vec::new();
     for piece in text.split_inclusive(['{', '}', ';']) {
         let words = Vec::from_iter(piece.trim_end_matches(['{', '}', ';']).split_whitespace());
@@ -404,8 +502,20 @@ fn parse(path: &str, text: &str) -> Option<BTreeMap<String, ResourceFile>> {
                 .get(1)
                 .copied()
         };
+        if words.first() == Some(&"fencing") {
+            let section = open.last()?.first()?;
+            parsed.sections_with_fencing.insert(section.to_string());
+        }
         match (piece.chars().last()?, within("resource")) {
-            ('{', _) => open.push(words),
+            ('{', _) => {
+                let is_for_options = open.len() == 1
+                    && matches!(words[..], ["net" | "disk" | "startup" | "handlers"]);
+                open.push(words);
+                // drbdadm: "conflicting use of disk section".
+                if is_for_options && !sections_seen.insert(open.clone()) {
+                    return None;
+                }
+            }
             (';', Some(name)) => {
                 let file = resources.entry(name.to_string()).or_default();
                 file.path = path.to_string();
@@ -426,6 +536,10 @@ fn parse(path: &str, text: &str) -> Option<BTreeMap<String, ResourceFile>> {
                     &words,
                 )?;
             }
+            (';', None) if open.first().is_some_and(|it| *it == ["common"]) => {
+                let (option, value) = words.split_first()?;
+                parsed.common.insert(option.to_string(), value.join(" "));
+            }
             (';', None) => {}
             _ if !words.is_empty() => return None,
             ('}', _) => drop(open.pop()?),
@@ -435,7 +549,7 @@ fn parse(path: &str, text: &str) -> Option<BTreeMap<String, ResourceFile>> {
     let has_device = |file: &ResourceFile| {
         !file.inherited.minors.is_empty() || file.hosts.values().all(|it| !it.minors.is_empty())
     };
-    (open.is_empty() && resources.values().all(has_device)).then_some(resources)
+    (open.is_empty() && resources.values().all(has_device)).then_some(parsed)
 }
 
 fn read_setting(

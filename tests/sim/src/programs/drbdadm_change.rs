@@ -536,6 +536,7 @@ fn connect(f: &mut Fleet, host: &str, arguments: &Arguments<'_>, target: &Target
         // force.
         if !v9 && let Some(mine) = f.replica_mut(host, name) {
             mine.options.two_primaries = mine.configured.two_primaries;
+            mine.options.take_terms_of(&mine.configured);
         }
         f.connect(host, name, &peer, discard);
     }
@@ -603,6 +604,9 @@ fn adjust(f: &mut Fleet, host: &str, arguments: &Arguments<'_>, name: &str) -> P
         f.attach_backing_disk(host, name);
     }
     drbd_size::lift_limit(f, host, name);
+    if let Some(replica) = f.replica_mut(host, name) {
+        replica.options.take_terms_of(&configured);
+    }
     f.learn_peers(host, name);
     let mut refused = None;
     for peer in f.other_hosts(host, name) {

@@ -1,5 +1,6 @@
 //! `drbdadm dump` and `dump-xml`, in the layout of drbd-utils 9.22.
 
+use crate::model::resource_files::ResourceFile;
 use crate::model::{Conf, Fleet, Resource};
 use crate::programs::drbdadm::Arguments;
 use crate::programs::{Ctx, Printed};
@@ -25,8 +26,8 @@ fn options(conf: &Conf, generation: DrbdVersion) -> Vec<(&'static str, &'static 
     } else if conf.two_primaries {
         found.push(("net", "allow-two-primaries", "yes".to_string()));
     }
-    if conf.verifies {
-        found.push(("net", "verify-alg", "crc32c".to_string()));
+    if let Some(algorithm) = conf.term("verify-alg") {
+        found.push(("net", "verify-alg", algorithm.to_string()));
     }
     for (option, policy) in ["after-sb-0pri", "after-sb-1pri", "after-sb-2pri"]
         .into_iter()
@@ -95,12 +96,16 @@ type Sections = Vec<(&'static str, Vec<(&'static str, String)>)>;
 fn sections(conf: &Conf, generation: DrbdVersion) -> Sections {
     let mut sections: Sections = Vec::new();
     for (section, name, value) in options(conf, generation) {
-        match sections.iter_mut().find(|(s, _)| *s == section) {
-            Some((_, list)) => list.push((name, value)),
-            None => sections.push((section, vec![(name, value)])),
-        }
+        add_option(&mut sections, section, name, value);
     }
     sections
+}
+
+fn add_option(sections: &mut Sections, section: &'static str, name: &'static str, value: String) {
+    match sections.iter_mut().find(|(s, _)| *s == section) {
+        Some((_, list)) => list.push((name, value)),
+        None => sections.push((section, vec![(name, value)])),
+    }
 }
 
 pub fn dump(ctx: &Ctx<'_>, arguments: &Arguments<'_>, all: bool) -> Printed {
@@ -194,8 +199,10 @@ pub fn dump_xml(ctx: &Ctx<'_>, arguments: &Arguments<'_>, all: bool) -> Printed 
             } else {
                 ""
             };
-            let policies = common_policies(f, ctx.host);
-out += &format!("<config file=\"/etc/drbd.conf\">\n    <common{protocol}>\n{policies}    </common>\n");
+            let common = common_sections(f, ctx.host, arguments.generation);
+            out += &format!(
+                "<config file=\"/etc/drbd.conf\">\n    <common{protocol}>\n{common}    </common>\n"
+            );
         }
         for resource in arguments
             .targets
@@ -219,22 +226,53 @@ out += &format!("<config file=\"/etc/drbd.conf\">\n    <common{protocol}>\n{poli
     })
 }
 
-/// The `after-sb` options in global_common.conf. They are only shown, and have no effect.
-fn common_policies(f: &Fleet, host: &str) -> String {
-    let text = f
-        .host(host)
-        .files
-        .text("/etc/drbd.d/global_common.conf")
-        .unwrap_or_default();
-    let words = Vec::from_iter(text.split([' ', '\n', ';']));
-    let mut options = String::new();
-    for pair in words.windows(2).filter(|it| it[0].starts_with("after-sb-")) {
-        options += &format!("<option name=\"{}\" value=\"{}\"/>", pair[0], pair[1]);
+fn common_sections(f: &Fleet, host: &str, generation: DrbdVersion) -> String {
+    let mut out = String::new();
+    for (option, value) in f.common_options(host) {
+        let section = section_of(&option, generation);
+        out += &format!(
+            "        <section name=\"{section}\"><option name=\"{option}\" value=\"{value}\"/></section>\n"
+        );
     }
-    if options.is_empty() {
-        return options;
+    out
+}
+
+fn section_of(option: &str, generation: DrbdVersion) -> &'static str {
+    match option {
+        "wfc-timeout" => "startup",
+        "fence-peer" | "after-resync-target" => "handlers",
+        "quorum" => "options",
+        "fencing" if generation != DrbdVersion::V9 => "disk",
+        _ if option.starts_with("c-") => "disk",
+        _ => "net",
     }
-    format!("        <section name=\"net\">{options}</section>\n")
+}
+
+/// Adds the options of the file that have no place in [`Conf`], or only as its default.
+fn add_options_of_file(sections: &mut Sections, file: &ResourceFile, generation: DrbdVersion) {
+    for option in [
+        "wfc-timeout",
+        "c-min-rate",
+        "c-fill-target",
+        "c-delay-target",
+        "c-max-rate",
+        "max-buffers",
+        "fencing",
+        "fence-peer",
+        "after-resync-target",
+    ] {
+        let mut shown = sections.iter().flat_map(|(_, list)| list);
+        if let Some(value) = file.options.get(option)
+            && !shown.any(|(name, _)| *name == option)
+        {
+            add_option(
+                sections,
+                section_of(option, generation),
+                option,
+                value.clone(),
+            );
+        }
+    }
 }
 
 /// `drbdadm -c - dump-xml`.
@@ -261,7 +299,10 @@ fn xml_one(f: &Fleet, host: &str, generation: DrbdVersion, resource: &Resource) 
         .get(host)
         .map(|r| r.configured.clone())
         .unwrap_or_default();
-    let sections = sections(&conf, generation);
+    let mut sections = sections(&conf, generation);
+    if let Some(file) = resource.file_of(host) {
+        add_options_of_file(&mut sections, file, generation);
+    }
     let path = resource
         .file_of(host)
         .map_or(format!("/etc/drbd.d/{name}.res"), |it| it.path.clone());
@@ -290,9 +331,10 @@ fn xml_one(f: &Fleet, host: &str, generation: DrbdVersion, resource: &Resource) 
             }
         }
     }
-    if f.has_handlers {
-        let handler = ("fence-peer", "/usr/bin/xen-drbd fence-peer".to_string());
-        out += &xml_sections(&vec![("handlers", vec![handler])], "    ", |_| true);
+    if f.has_handlers && sections.iter().all(|(name, _)| *name != "handlers") {
+        let handlers = ["fence-peer", "after-resync-target"];
+        let handlers = handlers.map(|name| (name, format!("/usr/bin/xen-drbd {name}")));
+        out += &xml_sections(&vec![("handlers", handlers.to_vec())], "    ", |_| true);
     }
     out + &xml_sections(&sections, "    ", |_| true) + "</resource>\n"
 }

@@ -1,5 +1,6 @@
 //! `drbdsetup`.
 
+use crate::model::resource_files::TERMS;
 use crate::model::{Fleet, Replica, Resource};
 use crate::programs::drbd_size;
 use crate::programs::drbdadm::{Target, generations};
@@ -71,14 +72,18 @@ pub fn run(ctx: &Ctx<'_>, args: &[&str]) -> Printed {
             Err(refusal) => Printed::fail(11, format!("State change failed: {}\n", refusal.text())),
         },
         "disk-options" if generation == DrbdVersion::V84 => {
-            set_rates(ctx, generation, operands, &options)
+            set_options(ctx, generation, operands, &options)
         }
         "peer-device-options" if generation == DrbdVersion::V9 => {
-            set_rates(ctx, generation, operands, &options)
+            set_options(ctx, generation, operands, &options)
         }
         "outdate" => ctx.lab.with(|f| outdate_minor(f, ctx.host, operands)),
-        "net-options" if matches!(options[..], [only] if only.starts_with("--max-buffers=")) => {
-            set_buffers(ctx, generation, operands, &options)
+        "net-options"
+            if !options
+                .iter()
+                .any(|it| it.starts_with("--allow-two-primaries")) =>
+        {
+            set_net_options(ctx, generation, operands, &options)
         }
         "net-options" if generation == DrbdVersion::V9 => net_options(ctx, operands, &options),
         _ => Printed {
@@ -91,7 +96,7 @@ pub fn run(ctx: &Ctx<'_>, args: &[&str]) -> Printed {
 }
 
 /// `net-options` takes a peer's node id on DRBD 9, and the addresses of both ends on 8.4.
-fn set_buffers(
+fn set_net_options(
     ctx: &Ctx<'_>,
     generation: DrbdVersion,
     operands: &[&str],
@@ -116,13 +121,19 @@ fn set_buffers(
         None
     });
     match operand {
-        Some(operand) => set_rates(ctx, generation, &[&operand], options),
+        Some(operand) if generation == DrbdVersion::V9 => {
+            let (fencing, others): (Vec<&str>, Vec<&str>) =
+                options.iter().partition(|it| it.starts_with("--fencing="));
+            net_options(ctx, operands, &fencing);
+            set_options(ctx, generation, &[&operand], &others)
+        }
+        Some(operand) => set_options(ctx, generation, &[&operand], options),
         None => Printed::fail(10, "Failure: (162) Invalid configuration request\n"),
     }
 }
 
-/// The options of the resync's rate. The model has them once for the whole resource.
-fn set_rates(
+/// The terms, DRBD 8's fencing, and the options of the resync's rate. The model has them once for the whole resource.
+fn set_options(
     ctx: &Ctx<'_>,
     generation: DrbdVersion,
     operands: &[&str],
@@ -131,12 +142,19 @@ fn set_rates(
     ctx.lab.with(|f| {
         let resource = find(f, ctx.host, generation, operands.first().unwrap_or(&""));
         let name = resource.map_or(String::new(), |it| it.name.clone());
-        let Some(replica) = f.replica_mut(ctx.host, &name).filter(|it| it.up) else {
+        if !f.replica(ctx.host, &name).is_some_and(|it| it.up) {
             return Printed::fail(10, "Failure: (127) Device minor not allocated\n");
-        };
-        let rates = &mut replica.options.rates;
+        }
         for option in options {
+            let replica = f.replica_mut(ctx.host, &name).expect("it is up");
+            let rates = &mut replica.options.rates;
             match option.trim_start_matches('-').split_once('=') {
+                Some(("fencing", value)) if generation == DrbdVersion::V84 => {
+                    f.set_fencing(ctx.host, &name, value.into())
+                }
+                Some((term, value)) if TERMS.contains(&term) => {
+                    f.set_term(ctx.host, &name, term, value)
+                }
                 // These are the defaults, which `show` leaves out.
                 Some(
                     (name @ "c-min-rate", "250")
@@ -160,11 +178,17 @@ fn rate_lines(replica: &Replica) -> String {
     String::from_iter(rates.map(|(name, value)| format!("                {name:16}\t{value};\n")))
 }
 
-fn buffers_line(replica: &Replica, indent: usize) -> String {
-    let buffers = replica.options.rates.get("max-buffers");
-    buffers.map_or(String::new(), |it| {
-        format!("{:indent$}max-buffers     \t{it};\n", "")
-    })
+fn net_lines(replica: &Replica, indent: usize) -> String {
+    let mut lines = String::new();
+    if let Some(buffers) = replica.options.rates.get("max-buffers") {
+        lines += &format!("{:indent$}max-buffers     \t{buffers};\n", "");
+    }
+    for name in TERMS {
+        if let Some(value) = replica.options.term(name) {
+            lines += &format!("{:indent$}{name:16}\t\"{value}\";\n", "");
+        }
+    }
+    lines
 }
 
 /// Runs a command that takes a minor with every version of DRBD.
@@ -598,7 +622,7 @@ fn show9(f: &Fleet, host: &str, resource: &Resource) -> String {
             out += "        _is_standalone;\n";
         }
         out += "        net {\n";
-        out += &buffers_line(replica, 12);
+        out += &net_lines(replica, 12);
         let net = replica.options.net(peer);
         if net.protocol != Protocol::C {
             out += &format!("            protocol        \t{};\n", net.protocol);
@@ -611,9 +635,10 @@ fn show9(f: &Fleet, host: &str, resource: &Resource) -> String {
         }
         out += &format!("            _name           \t\"{peer}\";\n        }}\n");
         let rates = rate_lines(replica);
-        if !rates.is_empty() {
+        for volume in resource.volumes.iter().filter(|_| !rates.is_empty()) {
             out += &format!(
-                "        volume 0 {{\n            disk {{\n{rates}            }}\n        }}\n"
+                "        volume {} {{\n            disk {{\n{rates}            }}\n        }}\n",
+                volume.number
             );
         }
         out += "    }\n";
@@ -632,7 +657,7 @@ fn show84(f: &Fleet, host: &str, resource: &Resource) -> String {
         .find(|(_, l)| l.state != Connection::StandAlone);
     if let Some((peer, _)) = connected {
         out += "    net {\n";
-        out += &buffers_line(replica, 8);
+        out += &net_lines(replica, 8);
         if replica.options.two_primaries {
             out += "        allow-two-primaries\tyes;\n";
         }

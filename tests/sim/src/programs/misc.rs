@@ -73,6 +73,15 @@ pub fn run(ctx: &Ctx<'_>, name: &str, args: &[&str]) -> Option<Printed> {
             ctx.lab.put(ctx.host, SCRIPT_PATH, OUR_SCRIPT);
             printed
         }
+        ("env", [_, _, "add-drbd-helper"]) => {
+            use crate::model::helper::{OUR_HELPER, PARAMETER};
+            let option = format!("options drbd usermode_helper={OUR_HELPER}\n");
+            let put = |path, text: &str| ctx.lab.put(ctx.host, path, text);
+            put("/etc/modprobe.d/00-xen-drbd.conf", &option);
+            put(OUR_HELPER, "");
+            put(PARAMETER, &format!("{OUR_HELPER}\n"));
+            Printed::ok("")
+        }
         ("modprobe", ["drbd"]) => Printed::ok(""),
         ("systemctl", ["enable", "drbd"]) => {
             ctx.lab.put(

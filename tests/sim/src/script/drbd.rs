@@ -30,6 +30,7 @@ pub(super) fn apply(lab: &Lab, words: &[&str]) -> Result<bool, String> {
                 host.root_ssh = true;
             }
         }),
+        ["unfenced"] => lab.with(Fleet::refuse_fencing),
         ["group", host, name, gib] => {
             let gib: u64 = gib.parse().map_err(|_| "GiB are expected")?;
             lab.with(|fleet| {

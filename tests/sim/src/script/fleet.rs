@@ -89,7 +89,8 @@ pub(super) fn apply(lab: &Lab, words: &[&str], line: &str) -> Result<(), String>
                 .split_once(": ")
                 .ok_or("a text is expected after `PATH: `")?
                 .1;
-            lab.put(host, path.trim_end_matches(':'), &text.replace("\\n", "\n"));
+            let text = text.replace("\\r\\n", "\r\n").replace("\\n", "\n");
+            lab.put(host, path.trim_end_matches(':'), &text);
         }
         ["for-good", resource] => lab.configure(resource, |c| c.two_primaries = true),
         ["quorum", resource] => lab.configure(resource, |c| c.quorum = true),
