@@ -29,13 +29,10 @@ root_ssh_from() { # host
 	everywhere "echo '${out##*$'\n'}' >>/root/.ssh/authorized_keys"
 }
 
-# The lines that setup has just printed go into every resource. An emulated Dom0 may miss DRBD's usual half second for a ping.
-takes_the_printed_handlers() {
-	local host lines
-	lines=$(sed -n '/^  disk { fencing/,/^  }/p' <<<"$out")
-	[ -n "$lines" ] || fail "setup has printed nothing for drbd.conf"
-	for host in $REAL_HOSTS; do dom0 "$host" 'cat >/etc/drbd.d/global_common.conf' <<<"global { usage-count no; } common { $lines net { ping-timeout 30; } }"; done
-	everywhere 'sed -i "s/fencing resource-only;//" /etc/drbd.d/*.res && drbdadm adjust all && sync'
+# Setup has just given them to every resource. An emulated Dom0 may miss DRBD's usual half second for a ping.
+has_the_handlers() {
+	[[ $out != *'put this into drbd.conf'* ]] || fail "setup has left drbd.conf to the operator"
+	everywhere 'echo "global { usage-count no; } common { net { ping-timeout 30; } }" >/etc/drbd.d/global_common.conf && drbdadm adjust all && sync'
 }
 
 # The cluster has also heard from each Dom0 that its handlers are in force.

@@ -17,7 +17,7 @@ say "--- a disk without a secret gets one"
 together 'a b' 0 'sed -i "/cram-hmac-alg/d; /shared-secret/d" /etc/drbd.d/web.res && drbdadm adjust web'
 on a 'xen-migrate setup ALL --install'
 out=$(tr -s ' \n' ' ' <<<"$out")
-gives 0 'dom0-b: done: give DRBD web a shared-secret'
+gives 0 'dom0-b: done: give DRBD web the options cram-hmac-alg, shared-secret'
 on a 'dmesg -C && drbdsetup show web | grep -q cram-hmac-alg && drbdadm cstate web'
 gives 0 Connected
 # One end connects with the options in its kernel, and the other with those in its file.
@@ -67,7 +67,7 @@ on a 'xen-migrate check --sync-only; ! grep -E "\"due\": ?0" /var/lib/xen-migrat
 gives 0
 writes_on a
 
-say "--- a stock global_common.conf gets fencing, also in the kernel"
+say "--- beside a stock global_common.conf the disks get fencing, also in the kernel"
 together 'a b' 0 'printf "global { usage-count no; }\ncommon {\n\tnet {\n\t}\n}\n" >/etc/drbd.d/global_common.conf &&
 	sed -i "s/max-buffers/ping-timeout 30; &/" /etc/drbd.d/*.res && drbdadm adjust all && ! drbdsetup show web | grep fencing'
 on a 'xen-migrate setup ALL --install'

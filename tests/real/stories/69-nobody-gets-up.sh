@@ -14,7 +14,7 @@ gives 0
 say "--- the cluster is set up beside the running domU"
 on b 'xen-migrate setup ALL --cluster --install'
 gives 0 'The cluster is running'
-takes_the_printed_handlers
+has_the_handlers
 cluster_is_ready b
 database_answers
 database_client_insists

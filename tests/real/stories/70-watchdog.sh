@@ -8,7 +8,7 @@ mirrored_domu web a b
 mirrored_domu mail a c
 on b 'xen-migrate setup ALL --cluster --watchdog --install'
 gives 0 'The cluster is running'
-takes_the_printed_handlers
+has_the_handlers
 cluster_is_ready b
 
 say "--- nobody types anything"

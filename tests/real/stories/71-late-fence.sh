@@ -27,7 +27,7 @@ writes_on a
 say "--- the cluster is set up beside the running domU"
 on b 'xen-migrate setup ALL --cluster --install'
 gives 0
-takes_the_printed_handlers
+has_the_handlers
 cluster_is_ready b
 look
 

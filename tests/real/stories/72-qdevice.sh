@@ -12,7 +12,7 @@ boots_by_itself a b
 mirrored_domu web a b
 on b 'xen-migrate setup ALL --cluster --qdevice dom0-c --install'
 gives 0 'The cluster is running' "Xen's watchdog is used on" 'consensus: 2000' stonith-watchdog-timeout=34
-in_the_pair takes_the_printed_handlers
+in_the_pair has_the_handlers
 pair_is_whole
 
 if [ "${REAL_ONLY_DEATHS:-}" = yes ]; then

@@ -16,7 +16,7 @@ gives 0
 small_config web 'drbd:web,xvda,w", "drbd:data,xvdb,w' | dom0 a 'cat >/etc/xen/drbd-auto/web.cfg'
 on b 'xen-migrate setup ALL --cluster --watchdog --install'
 gives 0 'The cluster is running'
-takes_the_printed_handlers
+has_the_handlers
 on a 'xen-migrate start web && xen-migrate init --write'
 gives 0
 everywhere sync

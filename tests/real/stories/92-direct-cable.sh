@@ -44,11 +44,10 @@ gives 0
 small_config web drbd:web,xvda,w | dom0 a 'cat >/etc/xen/drbd-auto/web.cfg'
 on a 'xen-migrate start web && xen-migrate init --write && xen-migrate setup ALL --cluster --install'
 gives 0 'The cluster is running' 'ConfigureWithoutCarrier=yes'
-lines=$(sed -n '/^  disk { fencing/,/^  }/p' <<<"$out")
 for host in a b; do
-	dom0 $host 'cat >/etc/drbd.d/global_common.conf' <<<"global { usage-count no; } common { $lines net { ping-timeout 100; } startup { wfc-timeout 10; } }"
+	dom0 $host 'cat >/etc/drbd.d/global_common.conf' <<<"global { usage-count no; } common { net { ping-timeout 100; } startup { wfc-timeout 10; } }"
 done
-everywhere 'sed -i "s/fencing resource-only;//" /etc/drbd.d/*.res && drbdadm adjust all && rm '"$IDLE_TIMER"' && systemctl daemon-reload && sync'
+everywhere 'drbdadm adjust all && rm '"$IDLE_TIMER"' && systemctl daemon-reload && sync'
 cluster_is_ready a
 writes_on a
 

@@ -47,9 +47,9 @@ gives 0
 block_of $page pygrub | sed 's/= 512/= 192/' | dom0 a 'cat >/etc/xen/drbd-auto/web.cfg'
 types_block a $page 'setup ALL'
 out=$(tr -s ' \n' ' ' <<<"$out")
-gives 0 'done: replace /etc/xen/scripts/block-drbd' 'done: start DRBD at boot' 'done: set disable_sendpage=1' 'fencing resource-only'
+gives 0 'done: replace /etc/xen/scripts/block-drbd' 'done: start DRBD at boot' 'done: set disable_sendpage=1'
 # An emulated Dom0 may miss DRBD's usual half second for a ping.
-everywhere 'sed -i "s/protocol C;/& ping-timeout 100;/" /etc/drbd.d/global_common.conf && grep -qx Y /sys/module/drbd/parameters/disable_sendpage'
+everywhere 'sed -i "s/net {/& ping-timeout 100;/" /etc/drbd.d/global_common.conf && grep -qx Y /sys/module/drbd/parameters/disable_sendpage'
 for words in 'disk add' 'init --write' 'check --sync' 'migrate web'; do types_block a $page "$words"; done
 gives 0 'web is now running on dom0-b' 'web is now running on dom0-a'
 
@@ -58,7 +58,7 @@ rm -f "$RUN"/?.switched-off "$RUN"/?.unplugged
 bmcs_up
 on a 'xen-migrate setup ALL --cluster --install'
 gives 0 'The cluster is running'
-takes_the_printed_handlers
+has_the_handlers
 on a 'xen-migrate stop web && sed -i /^web/d /etc/xen/migrate-tab.txt && rm /etc/xen/drbd-auto/web.cfg &&
 	xen-migrate forget web && xen-migrate disk remove web --yes'
 gives 0
