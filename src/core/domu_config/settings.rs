@@ -51,9 +51,7 @@ impl Settings {
         let value = if NON_SECRET_KEYS.contains(&first_word) && is_made_of(value, "/._-+:, ") {
             value.to_string()
         } else {
-            // Two bytes tell values apart, and are too few to find a password by trying.
-            let digest = Sha256::digest(value);
-            format!("{CHECKSUM_PREFIX}{:02x}{:02x}", digest[0], digest[1])
+            checksum(value)
         };
         self.0.insert(key.to_string(), value);
     }
@@ -135,10 +133,18 @@ impl Settings {
     fn describe_value(&self, key: &str) -> Message {
         match self.0.get(key) {
             None => msg!("not set"),
+            // Peers compare this switch by its checksum. "set" would read as if it were on.
+            Some(value) if key == "vnc" && *value == checksum("False") => Message::plain("0"),
             Some(value) if value.starts_with(CHECKSUM_PREFIX) => msg!("set"),
             Some(value) => Message::plain(value),
         }
     }
+}
+
+/// Two bytes tell values apart, and are too few to find a password by trying.
+fn checksum(value: &str) -> String {
+    let digest = Sha256::digest(value);
+    format!("{CHECKSUM_PREFIX}{:02x}{:02x}", digest[0], digest[1])
 }
 
 /// Lists the differences: `memory: 1024 on dom0-alpha, 512 on dom0-beta; vncpasswd differs`.

@@ -17,7 +17,9 @@ pub(crate) struct RateOption {
 /// under way. `tests/real/README.md` has the measurements. The two ceilings fit 10 Gbit/s.
 ///
 /// `max-buffers` counts pages, and reserves none. DRBD asks for what has arrived in the last 100 ms,
-/// so all disks together hold about that much of the link, and each its fill target.
+/// so all disks together hold about that much of the link, and each its fill target. By DRBD's
+/// source, 100 disks that resync at once at that rate take about 220 MiB of Dom0's memory, and the
+/// ceiling for one disk is 234 MiB on DRBD 8.4 and 31 MiB on DRBD 9. None of that was measured.
 fn rate_options(version: Option<DrbdVersion>) -> [RateOption; 4] {
     [
         RateOption {

@@ -4,6 +4,14 @@
 //! shows only a [`Standstill`], which every resync passes through at its beginning and its end. The
 //! resync is *stuck* if the same standstill lasts. One that both ends are copying or have paused is
 //! never stuck, however slow it is. A disk that lags behind without any resync counts too.
+//!
+//! A link is left alone if a running domU needs it for its only good disk or its quorum, if two
+//! hosts are Primary, or if both disks are old and their order is unclear.
+//!
+//! A connected disk that is Outdated or only Consistent gets none of the Primary's writes, and DRBD
+//! can forget that at a reconnect. So the Primary resyncs it when a domU starts, and before its
+//! demotion. In between, the good end restarts the resync, or the other end resyncs its whole disk,
+//! which its timer does.
 
 use super::resync::{Position, is_in_resync};
 use super::{DiskOnHost, Domu, DomuOnHost, DomuProblem, Problem};
