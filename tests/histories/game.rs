@@ -282,6 +282,7 @@ impl<'a> Game<'a> {
         match finding.kind {
             // This does no harm by itself, and must be gone at the end.
             Kind::TwoPrimaries => true,
+            Kind::ForeignData => false,
             Kind::StaleData if is_about(domu.former_resource()) => false,
             // It lacks what was written while the domU did not have it.
             Kind::StaleData if is_about(domu.added_resource()) => true,

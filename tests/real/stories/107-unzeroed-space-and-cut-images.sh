@@ -30,11 +30,11 @@ on a 'xen-migrate disk move web --from dom0-b --to dom0-c --address dom0-c=192.0
 gives 0
 on a 'xen-migrate disk grow web --size 300M --yes'
 gives 0 'now has'
-on a '! dd if=$(drbdadm sh-dev web) bs=1M skip=4 iflag=direct status=none | grep -aq xxxxxxxxxxxxxxx'
+on a 'dd if=$(drbdadm sh-dev web) bs=1M skip=4 iflag=direct status=none | cmp -n 296M - /dev/zero'
 gives 0
 # The volume lies where the old data was.
-on a '! dd if=/dev/vdb bs=1M skip=270 count=20 iflag=direct status=none | grep -aq xxxxxxxxxxxxxxx && lvs -o lv_name,lv_tags,seg_pe_ranges'
-gives 0
+on a 'lvs -o lv_name,lv_tags,seg_pe_ranges'
+gives 0 /dev/vdb:0-301
 ! grep -q 'web-new\|zeros' <<<"$out" || fail "the grow has left something in LVM"
 writes_on a
 
