@@ -156,7 +156,7 @@ impl ImageFile<'_> {
         };
         let way_on = match other.way_on {
             WayOn::Convert(driver) => msg!(
-                "Convert it, but not as root:\n  {}",
+                "To convert it, log in as a user other than root.\nThen: {}",
                 Message::command(format!(
                     "qemu-img convert -f {driver} -O qcow2 {quoted_path} disk.qcow2"
                 ))

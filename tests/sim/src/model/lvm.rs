@@ -210,7 +210,7 @@ impl Fleet {
                 .expect("a resource")
                 .disks_on(member);
             sizes.extend(self.logical_volume(member, &disks[0]).map(|it| {
-                let slots = it.slots.unwrap_or(members.len() - 1);
+                let slots = it.slots.unwrap_or((members.len() - 1).max(1));
                 it.bytes.saturating_sub(metadata_bytes(it.bytes, slots))
             }));
         }
