@@ -27,6 +27,14 @@ const MAX_HOSTS: usize = 100;
 /// A guest has five minutes to shut down, and Xen can take longer yet to free its memory.
 const VERB_TIME_LIMIT: Duration = Duration::from_mins(30);
 
+/// What the operator sees of a verb that has succeeded. A failure is always shown.
+#[derive(Clone, Copy)]
+pub(super) enum Shown {
+    All,
+    Warnings,
+    Nothing,
+}
+
 pub(crate) struct DiskHosts<'a> {
     pub context: Context<'a>,
     pub survey: Survey,
@@ -163,13 +171,13 @@ impl<'a> DiskHosts<'a> {
         Ok(())
     }
 
-    /// Types `start` or `stop` on a host. With `is_quiet`, only a failure is printed.
+    /// Types `start` or `stop` on a host.
     pub(super) fn run_verb(
         &self,
         host: &HostName,
         verb: &str,
         domu: &DomuName,
-        is_quiet: bool,
+        shown: Shown,
     ) -> CommandResult {
         let context = self.context;
         self.survey.host(host).map_err(|why| failed(why.what))?;
@@ -194,11 +202,15 @@ impl<'a> DiskHosts<'a> {
             .system
             .run(&call.with_time_limit(VERB_TIME_LIMIT))
             .map_err(failed)?;
-        if !is_quiet || !output.is_success() {
-            for (to, text) in [(To::Err, &output.stderr), (To::Out, &output.stdout)] {
-                for line in text.lines() {
-                    context.console.say(to, &printable(line));
-                }
+        let both = [(To::Err, &output.stderr), (To::Out, &output.stdout)];
+        let printed = match shown {
+            Shown::Nothing if output.is_success() => &[],
+            Shown::Warnings if output.is_success() => &both[..1],
+            _ => &both[..],
+        };
+        for &(to, text) in printed {
+            for line in text.lines() {
+                context.console.say(to, &printable(line));
             }
         }
         match output.code() {

@@ -2,7 +2,7 @@
 
 use super::steps::query;
 use super::{lvm, qemu_image};
-use crate::core::disk::image_file::{BLOCK_BYTES, ImageFile};
+use crate::core::disk::image_file::{HEAD_BYTES, ImageFile, TAIL_BYTES};
 use crate::core::disk::job::{DiskImage, ImageFormat};
 use crate::core::report::message::Message;
 use crate::core::report::size::Size;
@@ -13,6 +13,7 @@ use crate::host::observe::block_layers::{is_claimed, sector_size, sectors_of, wr
 use crate::host::store::growing_disks::BOOT_ID;
 use crate::msg;
 use crate::system::{System, quoted};
+use std::ops::Range;
 use std::path::Path;
 
 /// `given` is the format that the operator has named. The error says why it cannot be copied.
@@ -93,17 +94,17 @@ fn examine_file(
     if given == Some(ImageFormat::Raw) {
         return Ok(image);
     }
-    let length = size.0.min(BLOCK_BYTES);
-    let block_at = |offset| {
-        let block = system.read_part(Path::new(path), offset, length as usize);
-        block.map_err(file_error(path))
+    let read = |bytes: Range<u64>| {
+        let length = (bytes.end - bytes.start) as usize;
+        let part = system.read_part(Path::new(path), bytes.start, length);
+        part.map_err(file_error(path))
     };
     let file = ImageFile {
         path,
         quoted_path: &quoted(path),
         size,
-        head: &block_at(0)?,
-        tail: &block_at(size.0 - length)?,
+        head: &read(0..size.0.min(HEAD_BYTES))?,
+        tail: &read(size.0.saturating_sub(TAIL_BYTES)..size.0)?,
     };
     image.format = file.format(given)?;
     if !image.format.is_raw() {

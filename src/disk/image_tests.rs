@@ -95,6 +95,22 @@ fn a_whole_image_is_copied_and_a_cut_one_is_refused() {
     }
 }
 
+/// Zeros in place of a few bytes often unpack without an error, and `qemu-img check` lets a file end
+/// with any whole cluster.
+#[test]
+#[ignore = "needs qemu-img"]
+fn a_compressed_image_needs_its_last_bytes() {
+    let images = Images::new();
+    let whole = images.make("-O qcow2 -c");
+    let at_cluster = whole.len() / 65_536 * 65_536;
+    let near_the_end = (1..12).map(|it| whole.len() - it * 64);
+    for length in near_the_end.chain([at_cluster]) {
+        if let Ok(image) = images.examine(&whole[..length]) {
+            assert!(images.is_copied_right(&image), "{length}");
+        }
+    }
+}
+
 /// Its file ends in the middle of a sector.
 #[test]
 #[ignore = "needs qemu-img"]
@@ -120,7 +136,7 @@ fn a_confined_program_is_not_root_and_has_limits() {
     let mut call = Call::new("sh", ["-c", script]);
     call.confinement = Some(Confinement {
         source: "/disk".to_string(),
-        target: None,
+        second: None,
     });
     let output = images.system.run(&call).unwrap();
     assert_eq!(output.stdout, "65533\n65533\n1048576\n120\n1\n");

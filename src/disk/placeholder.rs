@@ -8,7 +8,9 @@ use crate::core::disk::job::DiskJob;
 use crate::core::report::message::Message;
 use crate::core::report::size::Size;
 use crate::core::storage::extent_runs::{ExtentRun, own_disks_with_room};
-use crate::core::storage::lvm::{LvmVolume, PLACEHOLDER_TAG, VolumeName, tag_of_job, tag_of_zeros};
+use crate::core::storage::lvm::{
+    LvmVolume, PLACEHOLDER_TAG, VolumeName, tag_of_extension, tag_of_job, tag_of_zeros,
+};
 use crate::host::observe::lvm_reports::filter_option_with;
 use crate::system::System;
 
@@ -27,13 +29,18 @@ pub(super) fn create(
     let groups = lvm::groups(system, &[])?;
     let group = groups.iter().find(|it| it.name == volume.group);
     let extent = group.ok_or_else(|| lvm::missing(volume))?.extent;
-    let more = size.0.saturating_sub(find(&volumes, volume)?.size.0);
+    let present = find(&volumes, volume)?.size;
+    let more = size.0.saturating_sub(present.0);
     let legs = lvm::legs(system, volume)?;
     let extents = legs.extents_for(more.div_ceil(extent.0));
 
     let (tag, name) = (tag_of_job(job.id), volume.temporary(job.id).name);
     let (bytes, stripes) = (format!("{}b", extents * extent.0), legs.all.to_string());
-    let mut words = vec!["--yes", "--addtag", &tag, "--addtag", PLACEHOLDER_TAG];
+    let extension = tag_of_extension(present, size);
+    let mut words = vec!["--yes"];
+    for tag in [&tag, PLACEHOLDER_TAG, &extension] {
+        words.extend(["--addtag", tag]);
+    }
     // With one stripe for each leg, the extents lie on as many disks as the volume needs.
     words.extend([
         "--stripes",

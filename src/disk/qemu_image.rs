@@ -7,7 +7,7 @@ use crate::core::disk::job::{DiskImage, ImageFormat};
 use crate::core::report::message::Message;
 use crate::core::report::size::{MIB, Size};
 use crate::msg;
-use crate::system::{Call, CallError, Confinement, Output, System};
+use crate::system::{Call, CallError, Confinement, Output, SecondFile, System};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::ops::Range;
@@ -20,6 +20,9 @@ const CHECK_TIME_LIMIT: Duration = Duration::from_secs(90);
 /// wastes clusters, and one in a format without a check.
 const WHOLE: [i32; 3] = [0, 3, 63];
 
+/// The exit code of `qemu-img compare` for two images that it could read.
+const DIFFERENT: i32 = 1;
+
 /// The largest cluster that qcow2 compresses.
 const LARGEST_CLUSTER: u64 = 2 * MIB;
 
@@ -27,7 +30,6 @@ const LARGEST_CLUSTER: u64 = 2 * MIB;
 #[serde(rename_all = "kebab-case")]
 struct ImageInfo {
     virtual_size: u64,
-    cluster_size: Option<u64>,
     backing_filename: Option<String>,
     #[serde(default)]
     encrypted: bool,
@@ -63,7 +65,7 @@ pub(super) fn check_is_whole(
     image: &DiskImage,
     file_size: Size,
 ) -> Result<(), Message> {
-    let check = call(image, &["check", &as_argument(source(image))]);
+    let check = call(image, &["check", &as_argument(source(image, 0))]);
     let mut output = system.run(&check)?;
     if !output.code().is_some_and(|code| WHOLE.contains(&code)) {
         // It has a line for each missing cluster.
@@ -71,10 +73,6 @@ pub(super) fn check_is_whole(
         return stdout_of(image, &check, output).map(drop);
     }
     // That check lets the last cluster be incomplete, as it often is in a sound image.
-    let cluster = info(system, image)?.cluster_size.unwrap_or(0);
-    if file_size.0.is_multiple_of(cluster) {
-        return Ok(());
-    }
     let mut end_of_compressed = None;
     for run in map(system, image, 0..image.size.0)? {
         match run.offset {
@@ -86,13 +84,28 @@ pub(super) fn check_is_whole(
         }
     }
     // Compressed clusters are written in order, so the file ends with the last of them.
-    if let Some(end) = end_of_compressed {
-        let last = end.saturating_sub(LARGEST_CLUSTER)..end;
-        let nowhere = json!({ "driver": "null-co", "size": LARGEST_CLUSTER });
-        let trial = conversion(image, last, nowhere, false);
-        stdout_of(image, &trial, system.run(&trial)?)?;
+    match end_of_compressed {
+        Some(end) => check_unpacks(system, image, end.saturating_sub(LARGEST_CLUSTER)..end),
+        None => Ok(()),
     }
-    Ok(())
+}
+
+/// qcow2 has no checksum, so zeros in place of a cluster's end may unpack without an error. Only
+/// whole clusters give the same bytes whatever follows the file. A VMDK has checksums, and is read
+/// from its end.
+fn check_unpacks(system: &dyn System, image: &DiskImage, bytes: Range<u64>) -> Result<(), Message> {
+    let [plain, padded] = [0, 1].map(|descriptor| as_argument(part_of(image, &bytes, descriptor)));
+    let words = ["compare", "-q", "-f", "raw", "-F", "raw", &plain, &padded];
+    let padding = match image.format {
+        ImageFormat::Qcow2 => 2 * LARGEST_CLUSTER,
+        _ => 0,
+    };
+    let compare = call_with(image, &words, Some(SecondFile::PaddedSource(padding)));
+    let output = system.run(&compare)?;
+    if output.code() == Some(DIFFERENT) {
+        return Err(damaged(image, msg!("data lies behind the end of the file")));
+    }
+    stdout_of(image, &compare, output).map(drop)
 }
 
 /// Copies these bytes of the guest's disk to the same place of a device, and flushes them.
@@ -103,19 +116,22 @@ pub(super) fn copy(
     device: &str,
     is_zeroed: bool,
 ) -> Result<(), Message> {
-    let mut call =
-        conversion(image, bytes.clone(), socket(1), is_zeroed).with_time_limit(TIME_LIMIT);
-    call.confinement = Some(Confinement {
-        source: image.path.clone(),
-        target: Some((device.to_string(), bytes)),
-    });
+    let mut words = vec!["convert", "-n", "-f", "raw", "-O", "raw"];
+    if is_zeroed {
+        words.push("--target-is-zero");
+    }
+    let target = json!({ "driver": "raw", "file": socket(1) });
+    let files = [part_of(image, &bytes, 0), target].map(as_argument);
+    words.extend(files.iter().map(String::as_str));
+    let target = SecondFile::Target(device.to_string(), bytes);
+    let call = call_with(image, &words, Some(target)).with_time_limit(TIME_LIMIT);
     output_of(&call, system.run(&call)?).map(drop)
 }
 
 fn info(system: &dyn System, image: &DiskImage) -> Result<ImageInfo, Message> {
     let call = call(
         image,
-        &["info", "--output=json", &as_argument(source(image))],
+        &["info", "--output=json", &as_argument(source(image, 0))],
     );
     match system.run(&call) {
         Err(CallError::NotFound(program)) if program == call.program => Err(msg!(
@@ -132,7 +148,7 @@ fn map(
     image: &DiskImage,
     bytes: Range<u64>,
 ) -> Result<Vec<MappedRun>, Message> {
-    let part = as_argument(part_of(image, &bytes));
+    let part = as_argument(part_of(image, &bytes, 0));
     let call = call(image, &["map", "--output=json", "-f", "raw", &part]);
     let middle = bytes
         .start
@@ -152,30 +168,23 @@ fn map(
     Ok(runs)
 }
 
-fn conversion(image: &DiskImage, bytes: Range<u64>, target: Value, is_zeroed: bool) -> Call {
-    let mut words = vec!["convert", "-n", "-f", "raw", "-O", "raw"];
-    if is_zeroed {
-        words.push("--target-is-zero");
-    }
-    let target = json!({ "driver": "raw", "file": target });
-    let files = [part_of(image, &bytes), target].map(as_argument);
-    words.extend(files.iter().map(String::as_str));
-    call(image, &words)
+fn call(image: &DiskImage, words: &[&str]) -> Call {
+    call_with(image, words, None)
 }
 
-fn call(image: &DiskImage, words: &[&str]) -> Call {
+fn call_with(image: &DiskImage, words: &[&str], second: Option<SecondFile>) -> Call {
     let mut call = Call::new("qemu-img", words.iter().copied()).with_time_limit(CHECK_TIME_LIMIT);
     call.confinement = Some(Confinement {
         source: image.path.clone(),
-        target: None,
+        second,
     });
     call
 }
 
 /// The options with which `qemu-img` opens the image.
-fn source(image: &DiskImage) -> Value {
+fn source(image: &DiskImage, descriptor: u8) -> Value {
     let mut options =
-        json!({ "driver": image.format.driver(), "backing": null, "file": socket(0) });
+        json!({ "driver": image.format.driver(), "backing": null, "file": socket(descriptor) });
     if image.format == ImageFormat::Vhd {
         // The size by its geometry can cut off the end.
         options["force_size_calc"] = json!("current_size");
@@ -183,9 +192,9 @@ fn source(image: &DiskImage) -> Value {
     options
 }
 
-fn part_of(image: &DiskImage, bytes: &Range<u64>) -> Value {
+fn part_of(image: &DiskImage, bytes: &Range<u64>, descriptor: u8) -> Value {
     let size = bytes.end - bytes.start;
-    json!({ "driver": "raw", "offset": bytes.start, "size": size, "file": source(image) })
+    json!({ "driver": "raw", "offset": bytes.start, "size": size, "file": source(image, descriptor) })
 }
 
 /// What a [`Confinement`] serves at this descriptor.

@@ -13,8 +13,6 @@ use crate::host::store::domu_lock;
 use crate::pacemaker::AgentParameters;
 use crate::system::System;
 use crate::xen;
-use std::io::ErrorKind;
-use std::path::Path;
 use std::time::Duration;
 
 /// How many more times a domU that was running and has no domain is checked, once a second. When a
@@ -151,17 +149,9 @@ pub(super) fn domains(
 ) -> CommandResult<Option<(Toolstack, Vec<Domain>)>> {
     match xen::query_first_toolstack(wanted, |toolstack| xen::domains(system, toolstack)) {
         Ok(found) => Ok(Some(found)),
-        Err(_) if has_no_xen(system) => Ok(None),
+        Err(_) if xen::is_absent(system) => Ok(None),
         Err(why) => Err(failed(why)),
     }
-}
-
-/// Whether this host runs without Xen. `/proc/xen` alone proves nothing: it is empty while xenfs is
-/// not mounted.
-fn has_no_xen(system: &dyn System) -> bool {
-    let capabilities = system.read(Path::new("/proc/xen/capabilities"));
-    capabilities.is_err_and(|why| why.kind() == ErrorKind::NotFound)
-        && xen::version(system).is_none()
 }
 
 #[cfg(test)]

@@ -79,8 +79,16 @@ pub struct Call {
 pub struct Confinement {
     /// The file that it can read through its standard input.
     pub source: String,
-    /// The device and the bytes of it that it can write through its standard output.
-    pub target: Option<(String, Range<u64>)>,
+    pub second: Option<SecondFile>,
+}
+
+/// What a confined program has in place of its standard output.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum SecondFile {
+    /// A device, and the bytes of it that the program can write.
+    Target(String, Range<u64>),
+    /// The source again, followed by so many bytes that are not zero.
+    PaddedSource(u64),
 }
 
 /// Replaces [`Call::silence_limit`] once the program has printed a line with this text.

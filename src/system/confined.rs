@@ -6,7 +6,7 @@
 
 use crate::system::nbd::Export;
 use crate::system::real::RealSystem;
-use crate::system::{Call, CallError, CallResult, Confinement, process};
+use crate::system::{Call, CallError, CallResult, Confinement, SecondFile, process};
 use std::io;
 use std::net::Shutdown;
 use std::os::fd::OwnedFd;
@@ -29,13 +29,16 @@ pub(super) fn run(real: &RealSystem, call: &Call, confinement: &Confinement) -> 
 
     let (ours, theirs) = UnixStream::pair().map_err(not_started)?;
     command.stdin(OwnedFd::from(theirs));
-    let source = Export::to_read(&place(&confinement.source)).map_err(not_started)?;
+    let source = Export::to_read(&place(&confinement.source), 0).map_err(not_started)?;
     let mut exports = vec![(source, ours)];
-    if let Some((device, bytes)) = &confinement.target {
+    if let Some(second) = &confinement.second {
         let (ours, theirs) = UnixStream::pair().map_err(not_started)?;
         command.stdout(OwnedFd::from(theirs));
-        let target = Export::to_write(&place(device), bytes.clone()).map_err(not_started)?;
-        exports.push((target, ours));
+        let export = match second {
+            SecondFile::Target(device, bytes) => Export::to_write(&place(device), bytes.clone()),
+            SecondFile::PaddedSource(bytes) => Export::to_read(&place(&confinement.source), *bytes),
+        };
+        exports.push((export.map_err(not_started)?, ours));
     }
 
     thread::scope(|scope| {

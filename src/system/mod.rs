@@ -49,8 +49,8 @@ use crate::core::memory_stream::options::WireOptions;
 use crate::core::pause::{MemoryCopyEvent, StreamControl};
 use crate::core::report::message::Message;
 pub use call::{
-    Call, CallError, CallResult, Confinement, ExitStatus, Input, Output, SilenceLimitAfterLine,
-    silence_limit_in_force,
+    Call, CallError, CallResult, Confinement, ExitStatus, Input, Output, SecondFile,
+    SilenceLimitAfterLine, silence_limit_in_force,
 };
 pub use console::{Console, To};
 use std::io;

@@ -36,6 +36,9 @@ const PIECE_BYTES: u64 = 4 << 20;
 pub(super) struct Export {
     file: File,
     bytes: Range<u64>,
+    /// The end of the file when it was opened. Behind it, the program reads `filler`.
+    end_of_data: u64,
+    filler: u8,
     is_writable: bool,
 }
 
@@ -47,12 +50,16 @@ struct NbdRequest {
 }
 
 impl Export {
-    pub(super) fn to_read(path: &Path) -> io::Result<Export> {
+    /// The file is followed by `padding` bytes that are not zero.
+    pub(super) fn to_read(path: &Path, padding: u64) -> io::Result<Export> {
         let file = blocks::open(path, OFlags::RDONLY | OFlags::NONBLOCK)?;
-        // QEMU would wait for the rest of a last sector that is incomplete.
+        let end_of_data = file.metadata()?.len();
         Ok(Export {
-            bytes: 0..file.metadata()?.len().next_multiple_of(SECTOR_BYTES),
             file,
+            // QEMU would wait for the rest of a last sector that is incomplete.
+            bytes: 0..(end_of_data + padding).next_multiple_of(SECTOR_BYTES),
+            end_of_data,
+            filler: if padding == 0 { 0 } else { u8::MAX },
             is_writable: false,
         })
     }
@@ -60,7 +67,9 @@ impl Export {
     pub(super) fn to_write(path: &Path, bytes: Range<u64>) -> io::Result<Export> {
         Ok(Export {
             file: blocks::open(path, OFlags::WRONLY)?,
+            end_of_data: bytes.end,
             bytes,
+            filler: 0,
             is_writable: true,
         })
     }
@@ -136,13 +145,10 @@ impl Export {
     /// False: the program has left.
     fn send(&self, bytes: Range<u64>, buffer: &mut [u8], mut to: &UnixStream) -> io::Result<bool> {
         for (offset, length) in pieces(bytes) {
-            let in_file = self.file.metadata()?.len().saturating_sub(offset);
-            // Only the last sector is filled up. If more is missing, the file has shrunk.
-            let least = (length as u64).saturating_sub(SECTOR_BYTES - 1);
-            let (data, padding) =
-                buffer[..length].split_at_mut(in_file.clamp(least, length as u64) as usize);
+            let in_file = self.end_of_data.saturating_sub(offset).min(length as u64);
+            let (data, padding) = buffer[..length].split_at_mut(in_file as usize);
             self.file.read_exact_at(data, offset)?;
-            padding.fill(0);
+            padding.fill(self.filler);
             if to.write_all(&buffer[..length]).is_err() {
                 return Ok(false);
             }
@@ -222,11 +228,15 @@ mod tests {
     fn a_source_is_only_read_up_to_a_whole_sector() {
         let file = tempfile::NamedTempFile::new().unwrap();
         fs::write(&file, "0123456789").unwrap();
-        let export = Export::to_read(file.path()).unwrap();
+        let export = Export::to_read(file.path(), 0).unwrap();
         assert!(answer(&export, &request(READ, 7, 3, b"")).ends_with(b"a cookie789"));
         assert!(answer(&export, &request(READ, 8, 3, b"")).ends_with(b"a cookie89\0"));
         assert_eq!(answer(&export, &request(READ, 510, 3, b"")), b"");
         assert_eq!(answer(&export, &request(WRITE, 0, 1, b"x")), b"");
         assert_eq!(fs::read(&file).unwrap(), b"0123456789");
+
+        let padded = Export::to_read(file.path(), 600).unwrap();
+        assert!(answer(&padded, &request(READ, 8, 3, b"")).ends_with(b"a cookie89\xff"));
+        assert!(answer(&padded, &request(READ, 600, 1, b"")).ends_with(b"a cookie\xff"));
     }
 }

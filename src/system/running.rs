@@ -65,7 +65,7 @@ impl ChildProgram {
         } else if call
             .confinement
             .as_ref()
-            .is_some_and(|it| it.target.is_some())
+            .is_some_and(|it| it.second.is_some())
         {
             command.stderr(Stdio::piped());
         } else if call.stdin != Input::Inherited {

@@ -123,6 +123,14 @@ pub fn version(system: &dyn System) -> Option<String> {
     Some(numbers + &part("extra")?)
 }
 
+/// Whether this host runs without Xen. `/proc/xen` alone proves nothing: it is empty while xenfs is
+/// not mounted.
+pub(crate) fn is_absent(system: &dyn System) -> bool {
+    let capabilities = system.read(Path::new("/proc/xen/capabilities"));
+    capabilities.is_err_and(|why| why.kind() == std::io::ErrorKind::NotFound)
+        && version(system).is_none()
+}
+
 /// Whether this is Xen on ARM. Xen's capabilities are read from sysfs, so that no program has to be
 /// started.
 pub(crate) fn is_arm(system: &dyn System) -> bool {

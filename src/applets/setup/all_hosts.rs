@@ -124,7 +124,7 @@ pub(super) fn run(context: Context<'_>, args: &SetupArgs) -> CommandResult {
     let are_connected = !setup.has_problems;
     let completion = resources::plan(&setup, Goal::Safety);
     resources::install(&mut setup, &completion);
-    if setup.has_problems {
+    if setup.has_problems || !completion.obstacles.is_empty() {
         context.err(if are_connected {
             msg!("The set-up is not complete.")
         } else {

@@ -22,11 +22,10 @@ pub(super) fn print_plan(setup: &FleetSetup<'_>) {
 /// Only a host that has reported something to change is asked.
 pub(super) fn install(setup: &mut FleetSetup<'_>) {
     for position in 0..setup.hosts.len() {
-        let description = &setup.hosts[position].description;
-        if description.pending_changes.is_empty() || description.resources.is_none() {
+        if setup.hosts[position].description.pending_changes.is_empty() {
             continue;
         }
-        let report = setup.on_host(position, || SetupStep::Harden {});
+        let report = setup.on_host(position, || SetupStep::Harden { secrets: [] });
         // drbd.conf may be readable only now.
         if report.resources.is_some() {
             setup.hosts[position].description.resources = report.resources;

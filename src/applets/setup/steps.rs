@@ -52,7 +52,10 @@ pub(super) enum SetupStep {
     /// Report the name of this host, and its peers.
     Describe,
     /// Replace the dangerous defaults, and report the resources again.
-    Harden {},
+    Harden {
+        /// 0.10.0 refuses the step without this key.
+        secrets: [String; 0],
+    },
     /// Change the options of a resource, in drbd.conf and in the kernel.
     ChangeResource(ResourceChange),
     /// Create the migration key, and report it with the addresses from which it comes to `hosts`.
@@ -166,7 +169,7 @@ fn try_step(
     let context = Context { console, ..context };
     match step {
         SetupStep::Describe => describe(system, &us, report)?,
-        SetupStep::Harden {} => {
+        SetupStep::Harden { .. } => {
             harden::here(system, &us, report);
             read_resources(system, &us, report);
         }

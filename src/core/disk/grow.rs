@@ -14,7 +14,7 @@ use super::new_replica::{await_resync, check_adjust, demotions};
 use super::snapshots::with_resource;
 use super::space::check_pool;
 use super::survey::{HostDisks, Survey, not_on_lvm};
-use super::zeroing::{placeholder, placeholder_steps, unused_space_tasks};
+use super::zeroing::{check_zeroes_blocks, placeholder, placeholder_steps, unused_space_tasks};
 use crate::core::drbd::layout::{ResourceLayout, Site};
 use crate::core::drbd::{DrbdVersion, Peer, Replica, Replication};
 use crate::core::report::advice::{Advice, Note};
@@ -165,11 +165,15 @@ fn next_step_to_grow(job: &DiskJob, size: Size, survey: &Survey) -> Result<NextS
     }
 
     check_can_begin(job, survey)?;
-    let mut tasks = extend_tasks(job, size, survey)?;
-    let (zeros, resize) = if !tasks.is_empty() {
+    let stage = next_stage(job, size, survey)?;
+    let mut tasks = match stage {
+        Some(stage) => extend_tasks(job, stage, survey)?,
+        None => Vec::new(),
+    };
+    let (zeros, resize) = if let Some(stage) = stage.filter(|_| !tasks.is_empty()) {
         check_volumes(job, size, survey)?;
         (
-            tasks_before_extending(job, size, survey)?,
+            tasks_before_extending(job, stage, survey)?,
             DiskStep::HoldSize,
         )
     } else if is_held(job, survey) {
@@ -197,11 +201,12 @@ fn tasks_before_extending(
     for site in job.sites_with_disks() {
         let growing = GrowingVolume::find(site, survey)?;
         let GrowingVolume { host, volume } = growing;
+        let wanted = growing.size_for(size)?;
         // A host remembers only its last write, so its placeholder shows that this is done.
-        if placeholder(job, host, &volume.name).is_none() {
+        if placeholder(job, host, volume, wanted).is_none() {
             unused.extend(unused_space_tasks(job, [site], Size(u64::MAX), survey));
         }
-        let steps = placeholder_steps(job, host, volume, growing.size_for(size)?);
+        let steps = placeholder_steps(job, host, volume, wanted);
         placeholders.extend(steps.into_iter().map(|step| (site.host.clone(), step)));
     }
     Ok(if unused.is_empty() {
@@ -209,6 +214,30 @@ fn tasks_before_extending(
     } else {
         unused
     })
+}
+
+/// The size for which the volumes are extended before the next resize. `None`: they stay.
+///
+/// A volume that was extended by hand or by 0.10.0 may have its metadata somewhere in between, and
+/// until that has moved, nothing tells which bytes can be zeroed. So long, the smaller volumes have
+/// to keep DRBD off that space. But DRBD 9 moves its metadata only if the device can grow a little.
+fn next_stage(job: &DiskJob, size: Size, survey: &Survey) -> Result<Option<Size>, Note> {
+    let (mut has_hidden_space, mut needs_room) = (false, false);
+    for site in job.sites_with_disks() {
+        let GrowingVolume { host, volume } = GrowingVolume::find(site, survey)?;
+        match host.unused_space(job) {
+            Some(unused) => {
+                needs_room |= unused.is_empty() && host.version == Some(DrbdVersion::V9)
+            }
+            None => has_hidden_space |= !volume.is_thin && volume.start_of_zeros().is_none(),
+        }
+    }
+    if !has_hidden_space {
+        return Ok(Some(size));
+    }
+    let present = survey.device_size(&job.sites, job.sites[0].volumes[0].number);
+    // The size for a volume always has some room to spare.
+    Ok(present.filter(|_| needs_room))
 }
 
 /// Whether each host shows that its metadata has moved, and that DRBD keeps off the added space.
@@ -260,6 +289,7 @@ pub(super) fn check_volumes(job: &DiskJob, size: Size, survey: &Survey) -> Resul
             && let Some(present) = present.filter(|it| *it < size)
         {
             check_pool(growing.host, volume, wanted.0 - present.0)?;
+            check_zeroes_blocks(growing.host, volume)?;
         }
     }
     Ok(())

@@ -1,14 +1,17 @@
-//! What the file of `--image` is, by its name and its first and last block.
+//! What the file of `--image` is, by its name and its first and last bytes.
 //!
 //! A guest can write any header to its disk. So none of this is asked about a block device, nor
 //! about a file that the operator calls raw.
 
 use super::job::ImageFormat;
+use super::raw_length;
+use crate::core::report::advice::Advice;
 use crate::core::report::message::Message;
 use crate::core::report::size::Size;
 use crate::msg;
 
-pub(crate) const BLOCK_BYTES: u64 = 512;
+pub(crate) const HEAD_BYTES: u64 = 8192;
+pub(crate) const TAIL_BYTES: u64 = 512;
 
 const VHD_MAGIC: &[u8] = b"conectix";
 
@@ -17,7 +20,7 @@ pub(crate) struct ImageFile<'a> {
     pub size: Size,
     /// The path as a word of a shell.
     pub quoted_path: &'a str,
-    /// Both are shorter than a block if the file is.
+    /// [`HEAD_BYTES`] and [`TAIL_BYTES`], or all of a shorter file.
     pub head: &'a [u8],
     pub tail: &'a [u8],
 }
@@ -37,6 +40,8 @@ enum WayOn {
     Convert(&'static str),
     /// With this command, which takes the file as its last word.
     Unpack(&'static str),
+    /// By this filter. Given the file's name, it would insist on its usual suffix.
+    Decompress(&'static str),
 }
 
 const fn converted(
@@ -69,6 +74,18 @@ const fn packed(
     }
 }
 
+const fn compressed(
+    name: &'static str,
+    magic: &'static [u8],
+    extensions: &'static [&'static str],
+    filter: &'static str,
+) -> OtherFormat {
+    OtherFormat {
+        way_on: WayOn::Decompress(filter),
+        ..packed(name, magic, extensions, filter)
+    }
+}
+
 const OTHER_FORMATS: [OtherFormat; 20] = [
     converted("qcow", b"QFI\xfb", &[], "qcow"),
     converted("QED", b"QED\0", &["qed"], "qed"),
@@ -82,14 +99,14 @@ const OTHER_FORMATS: [OtherFormat; 20] = [
     },
     converted("Parallels", b"WithoutFreeSpace", &["hds"], "parallels"),
     converted("Parallels", b"WithouFreSpacExt", &[], "parallels"),
-    packed("gzip", b"\x1f\x8b\x08", &["gz", "tgz"], "gunzip --keep"),
-    packed("xz", b"\xfd7zXZ", &["xz"], "unxz --keep"),
-    packed("zstd", b"\x28\xb5\x2f\xfd", &["zst"], "unzstd"),
-    packed("bzip2", b"BZh", &["bz2"], "bunzip2 --keep"),
+    compressed("gzip", b"\x1f\x8b\x08", &["gz", "tgz"], "gunzip"),
+    compressed("xz", b"\xfd7zXZ", &["xz"], "unxz"),
+    compressed("zstd", b"\x28\xb5\x2f\xfd", &["zst"], "unzstd"),
+    compressed("bzip2", b"BZh", &["bz2"], "bunzip2"),
     packed("zip", b"PK\x03\x04", &["zip"], "unzip"),
-    packed("lzo", b"\x89LZO", &["lzo"], "lzop -d"),
-    packed("lz4", b"\x04\x22\x4d\x18", &["lz4"], "unlz4"),
-    packed("lz4", b"\x02\x21\x4c\x18", &[], "unlz4"),
+    compressed("lzo", b"\x89LZO", &["lzo"], "lzop -d"),
+    compressed("lz4", b"\x04\x22\x4d\x18", &["lz4"], "unlz4"),
+    compressed("lz4", b"\x02\x21\x4c\x18", &[], "unlz4"),
     packed("7z", b"7z\xbc\xaf", &["7z"], "7z x"),
     packed("VMA", b"VMA\0", &["vma"], "vma extract"),
     OtherFormat {
@@ -104,6 +121,7 @@ impl ImageFile<'_> {
         let (path, found) = (self.path, format_of_header(self.head));
         if found == ImageFormat::Raw {
             self.check_is_no_other_file()?;
+            self.check_has_its_length()?;
         }
         // A VHD of fixed size is the raw disk, with a footer behind it.
         let is_fixed_vhd = found == ImageFormat::Raw && self.tail.starts_with(VHD_MAGIC);
@@ -126,9 +144,7 @@ impl ImageFile<'_> {
                 Message::command(format!("--format {found}"))
             ));
         }
-        if found == ImageFormat::Raw {
-            self.check_has_its_partitions()?;
-        } else if names_other_file(found, self.head) {
+        if names_other_file(found, self.head) {
             return Err(refers_to_another_file(path));
         }
         Ok(found)
@@ -156,10 +172,14 @@ impl ImageFile<'_> {
         };
         let way_on = match other.way_on {
             WayOn::Convert(driver) => msg!(
-                "To convert it, log in as a user other than root.\nThen: {}",
-                Message::command(format!(
+                "To convert it, log in as a user other than root.\n{}",
+                Advice::Then(format!(
                     "qemu-img convert -f {driver} -O qcow2 {quoted_path} disk.qcow2"
                 ))
+            ),
+            WayOn::Decompress(filter) => msg!(
+                "Unpack it: {}",
+                Message::command(format!("{filter} <{quoted_path} >{quoted_path}.out"))
             ),
             WayOn::Unpack(command) => msg!(
                 "Unpack it: {}",
@@ -167,7 +187,7 @@ impl ImageFile<'_> {
             ),
         };
         Err(msg!(
-            "{} is a {} file.\n{}\n{}",
+            "{} has the format {}.\n{}\n{}",
             path,
             other.name,
             way_on,
@@ -198,11 +218,10 @@ impl ImageFile<'_> {
         Some(format.to_string())
     }
 
-    /// Only its partition table tells how long a raw image should be.
-    fn check_has_its_partitions(&self) -> Result<(), Message> {
-        match end_of_partitions(self.head) {
+    fn check_has_its_length(&self) -> Result<(), Message> {
+        match raw_length::stated_by(self.head) {
             Some(end) if end > self.size => Err(msg!(
-                "{} is cut off: it has {} bytes, and its partitions need {}. Download or copy it again.\n{}",
+                "{} is cut off: it has {} bytes, and its content needs {}. Download or copy it again.\n{}",
                 self.path,
                 self.size.0,
                 end.0,
@@ -215,7 +234,7 @@ impl ImageFile<'_> {
 
 fn if_it_is_raw() -> Message {
     msg!(
-        "If it is a whole raw disk, add: {}",
+        "If it is a whole raw disk, skip these checks: {}",
         Message::command("--format raw")
     )
 }
@@ -253,26 +272,6 @@ fn names_other_file(format: ImageFormat, head: &[u8]) -> bool {
         ImageFormat::Vmdk => !is_set(12, 20),
         ImageFormat::Raw | ImageFormat::Snapshot => false,
     }
-}
-
-/// By the four entries of an MBR. A GPT has one there that covers the whole disk.
-fn end_of_partitions(head: &[u8]) -> Option<Size> {
-    let (entries, signature) = head.get(446..512)?.as_chunks::<16>();
-    // The boot sector of a file system has the same signature, and code in place of the entries.
-    let is_entry = |entry: &[u8; 16]| matches!(entry[0], 0 | 0x80);
-    if signature != [0x55, 0xaa] || !entries.iter().all(is_entry) {
-        return None;
-    }
-    let mut end = 0;
-    for entry in entries {
-        let start = u32::from_le_bytes(*entry[8..].first_chunk()?);
-        let sectors = u32::from_le_bytes(*entry[12..].first_chunk()?);
-        // Windows gives a GPT's entry the largest number, whatever the size of the disk.
-        if entry[4] != 0 && sectors != u32::MAX {
-            end = end.max(u64::from(start) + u64::from(sectors));
-        }
-    }
-    Some(Size(end * BLOCK_BYTES))
 }
 
 #[cfg(test)]
@@ -342,8 +341,8 @@ mod tests {
         for (head, expected) in [
             (&tar[..], "tar xf /a"),
             (&vdi, "qemu-img convert -f vdi"),
-            (b"\x89LZO\0\r\n", "lzop -d /a"),
-            (b"\x04\x22\x4d\x18d", "unlz4 /a"),
+            (b"\x89LZO\0\r\n", "lzop -d </a >/a.out"),
+            (b"\x04\x22\x4d\x18d", "unlz4 </a"),
             (b"QED\0", "-f qed"),
             (b"WithoutFreeSpace", "-f parallels"),
             (b"\xbe\xba\xfe\xca", "SEsparse"),
@@ -356,18 +355,13 @@ mod tests {
     }
 
     #[test]
-    fn a_raw_image_is_as_long_as_its_partitions() {
-        let with_partition = |flag: u8, sectors: u32| {
-            let mut head = block(b"");
-            (head[446], head[450], head[454]) = (flag, 0xee, 1);
-            head[458..462].copy_from_slice(&sectors.to_le_bytes());
-            head[510..].copy_from_slice(&[0x55, 0xaa]);
-            judge("/a.raw", &head, b"", None)
-        };
-        assert_eq!(with_partition(0, 2047), "raw");
-        assert!(with_partition(0, 2048).contains("is cut off"));
-        assert_eq!(with_partition(0, u32::MAX), "raw");
-        assert_eq!(with_partition(b'x', 2048), "raw");
+    fn a_cut_raw_image_is_called_so_whatever_its_name() {
+        let mut head = block(b"");
+        (head[450], head[454], head[460]) = (0x83, 1, 1);
+        head[510..].copy_from_slice(&[0x55, 0xaa]);
+        for path in ["/a.raw", "/a.vhd"] {
+            assert!(judge(path, &head, b"", None).contains("is cut off"));
+        }
     }
 
     fn refers(start: &[u8], byte_at: usize, byte: u8) -> bool {

@@ -27,6 +27,7 @@ mod new_replica;
 pub(crate) mod overlap;
 mod permit;
 pub(crate) mod plan;
+mod raw_length;
 mod rebuild;
 pub(crate) mod relocate;
 pub(crate) mod removal;

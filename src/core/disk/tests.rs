@@ -269,6 +269,7 @@ fn a_thin_pool_whose_room_is_unknown_is_not_filled() {
         is_open: false,
         is_thin: true,
         pool: Some("pool".into()),
+        zeroes_new_blocks: false,
         free_in_pool: None,
         is_raid: false,
         has_snapshot: false,
@@ -282,6 +283,11 @@ fn a_thin_pool_whose_room_is_unknown_is_not_filled() {
     assert!(check_pool(&host, &volume("web"), 1).is_err());
     host.volumes[0].free_in_pool = Some(Size(2));
     assert!(check_pool(&host, &volume("web"), 1).is_ok());
+
+    let mut thin = volume("web");
+    assert!(super::zeroing::check_zeroes_blocks(&host, &thin).is_err());
+    thin.zeroes_new_blocks = true;
+    assert!(super::zeroing::check_zeroes_blocks(&host, &thin).is_ok());
 }
 
 #[test]

@@ -11,8 +11,10 @@ use super::job::{DiskJob, DiskStep, DiskTask};
 use super::new_replica::{FILL_BYTES, drop_up_to, fills_after, fills_of, volume_size};
 use super::survey::{HostDisks, Survey};
 use crate::core::drbd::layout::Site;
+use crate::core::report::advice::{Advice, Note};
 use crate::core::report::size::{MIB, Size};
-use crate::core::storage::lvm::{LvmVolume, VolumeName};
+use crate::core::storage::lvm::{LvmVolume, tag_of_extension};
+use crate::msg;
 
 /// A host looks at DRBD before and after each step in unused space, so these are shorter.
 const UNUSED_BYTES: u64 = 256 * MIB;
@@ -45,12 +47,31 @@ pub(super) fn unused_space_tasks<'a>(
     tasks
 }
 
+/// The one with which the volume gets this size. It no longer counts once somebody else has
+/// extended the volume.
 pub(super) fn placeholder<'a>(
     job: &DiskJob,
     host: &'a HostDisks,
-    volume: &VolumeName,
+    volume: &LvmVolume,
+    size: Size,
 ) -> Option<&'a LvmVolume> {
-    host.volume(&volume.temporary(job.id))
+    let found = host.volume(&volume.name.temporary(job.id));
+    found.filter(|it| it.tags.contains(&tag_of_extension(volume.size, size)))
+}
+
+/// Otherwise a short write makes the rest of its block readable, with whatever that held before.
+pub(super) fn check_zeroes_blocks(host: &HostDisks, thin: &LvmVolume) -> Result<(), Note> {
+    let Some(pool) = thin.pool.as_ref().filter(|_| !thin.zeroes_new_blocks) else {
+        return Ok(());
+    };
+    let pool = format!("{}/{pool}", thin.name.group);
+    let what = msg!(
+        "The thin pool {} on {} does not zero new blocks, so a guest could read old data.",
+        pool,
+        host.host
+    );
+    let fix = Advice::Fix(format!("lvchange --zero y {pool}"));
+    Err(Note::new(what, [fix.on(&host.host)]))
 }
 
 /// The next steps until a placeholder has the zeros with which the volume gets this size.
@@ -64,7 +85,7 @@ pub(super) fn placeholder_steps(
     if volume.is_thin || volume.size >= size {
         return Vec::new();
     }
-    let Some(placeholder) = placeholder(job, host, &volume.name) else {
+    let Some(placeholder) = placeholder(job, host, volume, size) else {
         return vec![DiskStep::CreatePlaceholder(volume.name.clone(), size)];
     };
     let fills = fills_of(&volume.name, None, 0..placeholder.size.0, FILL_BYTES);

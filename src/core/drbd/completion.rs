@@ -58,6 +58,8 @@ pub(crate) struct ReplicaOptions {
     pub names_a_handler: bool,
     /// The guests that write to it as a disk of their own.
     pub guests: BTreeSet<DomuName>,
+    /// The host may have guests that it could not see.
+    pub why_guests_unknown: Option<Message>,
     /// `disk add` has made it, so it is meant for a guest.
     pub is_from_disk_add: bool,
     /// It is a shared resource, or LINSTOR's.
@@ -65,6 +67,8 @@ pub(crate) struct ReplicaOptions {
     /// Fencing without a handler would keep that manager from taking it over from a dead host.
     pub may_be_promoted_by_others: bool,
     pub is_busy: bool,
+    /// It is looking for a peer, or its state could not be read.
+    pub may_be_connecting: bool,
     pub why_uneditable: Option<Message>,
 }
 
@@ -100,7 +104,7 @@ pub(crate) struct Completion {
     pub resources: Vec<Vec<HostChange>>,
     /// The resources whose terms wait for a host that does not take part.
     pub incomplete: Vec<ResourceName>,
-    /// Why other resources stay as they are.
+    /// Why resources do not get all of their options. The set-up is not complete then.
     pub obstacles: Vec<Message>,
 }
 
@@ -122,6 +126,8 @@ pub(crate) fn plan(all: &Replicas<'_>, goal: Goal, new_secret: &dyn Fn() -> Stri
             let terms = completion.terms(replicas, &new_secret());
             completion.add(replicas, goal, &terms);
             completion.obstacles.extend(left_to_manager(replicas, goal));
+        } else {
+            completion.obstacles.extend(may_be_a_guests(replicas, goal));
         }
     }
     completion
@@ -138,6 +144,25 @@ fn is_a_guests_own(replicas: &Replicas<'_>) -> bool {
         && !is_shared_by_guests
 }
 
+/// A resource that lacks options is not passed over in silence just because its guest was not seen.
+fn may_be_a_guests(replicas: &Replicas<'_>, goal: Goal) -> Option<Message> {
+    let is_foreign = replicas.iter().any(|(_, it)| it.is_foreign);
+    let is_complete = |facts: &ReplicaOptions| {
+        facts.change(goal, &[]).is_empty() && TERMS.iter().all(|it| facts.value(it).is_some())
+    };
+    if is_foreign || replicas.iter().all(|(_, it)| is_complete(it)) {
+        return None;
+    }
+    replicas.iter().find_map(|(host, facts)| {
+        Some(msg!(
+            "DRBD {} keeps its options, because {} cannot tell whether a domU uses it:\n{}",
+            facts.resource,
+            host,
+            facts.why_guests_unknown.as_ref()?
+        ))
+    })
+}
+
 impl Completion {
     /// The terms that all hosts are to have.
     fn terms(&mut self, replicas: &Replicas<'_>, new_secret: &str) -> Vec<OwnOption> {
@@ -145,14 +170,25 @@ impl Completion {
         terms.extend(agreed(replicas, &own_options::authentication(new_secret)));
         let (_, first) = replicas[0];
         let takes_part = |host| replicas.iter().any(|(it, _)| *it == host);
-        if first.hosts.iter().all(takes_part) && !first.has_unnamed_host {
-            return terms;
-        }
         let lacks_any = |facts: &ReplicaOptions| terms.iter().any(|it| !facts.has(it));
-        if replicas.iter().any(|(_, facts)| lacks_any(facts)) {
-            self.incomplete.push(first.resource.clone());
+        let lacking = replicas.iter().filter(|(_, it)| lacks_any(it)).count();
+        if !first.hosts.iter().all(takes_part) || first.has_unnamed_host {
+            if lacking > 0 {
+                self.incomplete.push(first.resource.clone());
+            }
+            return Vec::new();
         }
-        Vec::new()
+        // Two that meet while their terms differ give the link up. If they differ already, after an
+        // interrupted run, the change is what mends the link.
+        let trying = replicas.iter().filter(|(_, it)| it.may_be_connecting);
+        if lacking == replicas.len() && trying.count() > 1 {
+            self.obstacles.push(msg!(
+                "DRBD {} gets a shared-secret and a verify-alg when its link is up. Repeat setup then.",
+                first.resource
+            ));
+            return Vec::new();
+        }
+        terms
     }
 
     fn add(&mut self, replicas: &Replicas<'_>, goal: Goal, terms: &[OwnOption]) {

@@ -28,6 +28,9 @@ pub(crate) struct LvmVolume {
     pub is_thin: bool,
     /// The name of that pool.
     pub pool: Option<String>,
+    /// That pool zeroes a block before its first use.
+    #[serde(default)]
+    pub zeroes_new_blocks: bool,
     /// Only an active thin pool has this.
     pub free_in_pool: Option<Size>,
     #[serde(default)]
@@ -167,6 +170,11 @@ const ZEROS_TAG: &str = "xen-drbd-zeros-";
 /// The tag of a volume that was extended from one size to the other by extents with zeros.
 pub(crate) fn tag_of_zeros(from: Size, to: Size) -> String {
     format!("{ZEROS_TAG}{}-{}", from.0, to.0)
+}
+
+/// On a placeholder: the sizes between which it is to extend its volume.
+pub(crate) fn tag_of_extension(from: Size, to: Size) -> String {
+    format!("{PLACEHOLDER_TAG}-{}-{}", from.0, to.0)
 }
 
 impl LvmVolume {

@@ -22,7 +22,7 @@ use crate::core::report::names::{DomuName, HostName, ResourceName, join};
 use crate::core::stored::domu_record::{self, StopMark};
 use crate::core::stored::history::Operation;
 use crate::core::stored::state_file::Moment;
-use crate::disk::hosts::DiskHosts;
+use crate::disk::hosts::{DiskHosts, Shown};
 use crate::disk::request::{choices_of, examine_image, replica_hosts};
 use crate::disk::serve::DiskOrder;
 use crate::disk::{HostSearch, dry_run, is_agreed, output, refused, snapshots, unchanged, work};
@@ -311,8 +311,17 @@ fn write_and_start(
     if stays_off && present.runner().is_some() {
         return Ok(Exit::Done);
     }
-    let (verb, is_quiet) = (if stays_off { "stop" } else { "start" }, false);
-    hosts.run_verb(home, verb, domu, is_quiet)
+    if !stays_off {
+        return hosts.run_verb(home, "start", domu, Shown::All);
+    }
+    // `stop` sends the mark to the standbys. It would say that the domU was stopped already.
+    let exit = hosts.run_verb(home, "stop", domu, Shown::Warnings)?;
+    if exit == Exit::Done {
+        let start = OwnCommand::Start(domu);
+        let stopped = msg!("{} is stopped, and stays off until: {}", domu, start);
+        hosts.context.out(stopped);
+    }
+    Ok(exit)
 }
 
 fn stop_mark(hosts: &DiskHosts<'_>, domu: &DomuName) -> StopMark {

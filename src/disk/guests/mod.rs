@@ -14,7 +14,7 @@ pub(crate) mod remove;
 pub(super) mod serve;
 mod template;
 
-use super::hosts::DiskHosts;
+use super::hosts::{DiskHosts, Shown};
 use super::serve::{DiskAnswer, DiskOrder};
 use super::{as_failure, output, refused};
 use crate::cli::guests::GuestResources;
@@ -153,8 +153,7 @@ pub(super) fn keep_off(hosts: &DiskHosts<'_>, domu: &DomuName) -> CommandResult<
         }
         (None, _) => return Ok(()),
     };
-    let is_quiet = true;
-    match hosts.run_verb(host, "stop", domu, is_quiet)? {
+    match hosts.run_verb(host, "stop", domu, Shown::Nothing)? {
         Exit::Done => Ok(()),
         _ => Err(failed(msg!("{} has not stopped.", domu))),
     }

@@ -88,6 +88,7 @@ pub(crate) fn volumes(system: &dyn System) -> Result<Vec<LvmVolume>, Message> {
             is_open: attributes.get(5..6)? != "-",
             is_thin: attributes.starts_with('V'),
             pool: filled(more, 0),
+            zeroes_new_blocks: attributes.get(7..8)? == "z",
             free_in_pool: free.filter(|_| attributes.starts_with('t')),
             is_raid: matches!(attributes.get(6..7)?, "r" | "m"),
             has_snapshot: attributes.starts_with(['o', 'O']),

@@ -113,7 +113,7 @@ pub(super) fn set_up(
     if setup.has_problems {
         return Err(failed(incomplete.to_message()));
     }
-    let fleet = trial::run(context).map_err(|failure| failure.with_cause(incomplete))?;
+    let fleet = trial::run(context).map_err(|failure| failure.with_cause(incomplete.clone()))?;
     context.out(msg!(
         "The cluster is running, and watches all {} hosts.",
         config.members.len()
@@ -123,6 +123,10 @@ pub(super) fn set_up(
         context.out(msg!("It is not ready yet. {}", see));
     }
     print_drbd_conf(setup, &facts, &completion);
+    if !completion.obstacles.is_empty() {
+        context.err(incomplete.to_message());
+        return Ok(Exit::PartlyFailed);
+    }
     Ok(Exit::Done)
 }
 

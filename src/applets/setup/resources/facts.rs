@@ -5,7 +5,7 @@ use crate::core::config::plain_text::FileText;
 use crate::core::drbd::completion::ReplicaOptions;
 use crate::core::drbd::conf_text::head_of_our_resource;
 use crate::core::drbd::own_options::HANDLERS;
-use crate::core::drbd::{DrbdVersion, ResourceConfig};
+use crate::core::drbd::{Connection, DrbdVersion, Replica, ResourceConfig};
 use crate::core::inventory::UnfinishedDisk;
 use crate::core::inventory::domu_of;
 use crate::core::report::message::Message;
@@ -19,6 +19,7 @@ use crate::host::observe::inspect::{DrbdState, host_state};
 use crate::host::store::disk_jobs;
 use crate::peer::root_program::handler_program;
 use crate::system::System;
+use crate::{msg, xen};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// What the guests of this host do with the resources.
@@ -26,6 +27,8 @@ use std::collections::{BTreeMap, BTreeSet};
 struct Uses {
     writers: BTreeMap<ResourceName, BTreeSet<DomuName>>,
     shared: BTreeSet<ResourceName>,
+    /// Why there may be further ones.
+    gap: Option<Message>,
 }
 
 /// `dump` is the text from which `drbd` was read.
@@ -35,9 +38,14 @@ pub(in crate::applets::setup) fn read_all(
     drbd: &DrbdState,
     dump: &str,
 ) -> Result<Vec<ReplicaOptions>, Message> {
-    // DRBD 8.3 neither names the file of a resource, nor changes an option while it is connected.
-    let Some(version @ (DrbdVersion::V84 | DrbdVersion::V9)) = drbd.major_version else {
-        return Ok(Vec::new());
+    let version = match drbd.major_version {
+        Some(version @ (DrbdVersion::V84 | DrbdVersion::V9)) => version,
+        None if !drbd.conf.resources.is_empty() => {
+            let load = Message::command("modprobe drbd");
+            return Err(msg!("the version of DRBD is not known; load it: {}", load));
+        }
+        // DRBD 8.3 neither names the file of a resource, nor changes an option while connected.
+        _ => return Ok(Vec::new()),
     };
     let defined = with_files(system, drbd, dump)?;
     if defined.is_empty() {
@@ -50,6 +58,7 @@ pub(in crate::applets::setup) fn read_all(
     let managed = ExternallyManagedDomus::read(system);
     let has_other_manager = conflicts::has_other_manager(system)
         || conflicts::starts_at_boot(system, &["drbd-reactor", "heartbeat"]) == Some(true);
+    let drbd = drbd.clone().with_current_replicas(system);
     let mut all = Vec::new();
     for (configured, path, text) in defined {
         let name = &configured.resource;
@@ -58,6 +67,7 @@ pub(in crate::applets::setup) fn read_all(
         let is_named = |hosts: &[String]| {
             !hosts.is_empty() && hosts.iter().all(|it| it.parse::<HostName>().is_ok())
         };
+        let replica = drbd.replicas.iter().find(|it| it.resource == *name);
         let mut devices = configured.volumes.iter().map(|it| &it.device);
         all.push(ReplicaOptions {
             resource: name.clone(),
@@ -75,6 +85,9 @@ pub(in crate::applets::setup) fn read_all(
             is_busy: is_busy(system, &guests) || jobs.iter().any(|job| job.resource == *name),
             why_uneditable: why_uneditable(system, &path, &text),
             guests,
+            why_guests_unknown: uses.gap.clone(),
+            may_be_connecting: drbd.check_was_read().is_err()
+                || replica.is_some_and(is_trying_to_connect),
             path,
         });
     }
@@ -102,12 +115,31 @@ fn with_files<'a>(
     Ok(found)
 }
 
+fn is_trying_to_connect(replica: &Replica) -> bool {
+    let mut peers = replica.peers.iter();
+    peers.any(|it| {
+        !matches!(
+            it.connection,
+            Connection::Connected | Connection::StandAlone
+        )
+    })
+}
+
 fn uses(system: &dyn System) -> Uses {
     let mut uses = Uses::default();
-    // A tiebreaker need not have Xen. On any other host, the test of the keys names the fault.
-    let Ok(here) = host_state(system, None) else {
-        return uses;
+    let here = match host_state(system, None) {
+        Ok(here) => here,
+        // A tiebreaker need not have Xen.
+        Err(_) if xen::is_absent(system) => return uses,
+        Err(why) => {
+            uses.gap = Some(why.message_after_changes());
+            return uses;
+        }
     };
+    uses.gap = here
+        .unreadable_configs(system, &|_| false)
+        .into_iter()
+        .next();
     for config in here.all_configs(system) {
         uses.shared.extend(config.shared_resources.clone());
         for resource in &config.resources {

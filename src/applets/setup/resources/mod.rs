@@ -19,8 +19,7 @@ pub(super) fn plan(setup: &FleetSetup<'_>, goal: Goal) -> Completion {
         match &report.resources {
             Some(resources) => all.extend(resources.iter().map(|facts| (host, facts))),
             None => context.err(msg!(
-                "Warning: {} keeps its settings with its version of xen-drbd; upgrade {}",
-                host,
+                "Warning: the resources of {} keep their options until it is upgraded",
                 host
             )),
         }

@@ -118,22 +118,34 @@ impl HostState {
                 || configs.any(|config| config.path == path && config.rivals.is_none())
         };
         let mut problems = self.setup_mistakes(system);
+        let unreadable = self.unreadable_configs(system, &is_reported);
+        problems.extend(unreadable.into_iter().map(config_fault));
+        problems
+    }
+
+    /// The error of each folder and each file that may hide a domU on DRBD.
+    pub(crate) fn unreadable_configs(
+        &self,
+        system: &dyn System,
+        is_left_out: &dyn Fn(&str) -> bool,
+    ) -> Vec<Message> {
+        let mut errors = Vec::new();
         for folder in FOLDERS {
             if let Err(why) = system.list(Path::new(folder))
                 && why.kind() != ErrorKind::NotFound
             {
-                problems.push(config_fault(msg!("cannot read {}: {}", folder, why)));
+                errors.push(msg!("cannot read {}: {}", folder, why));
             }
         }
         for file in &self.config_index(system).faulty {
             if let Err(why) = file.definition()
-                && !is_reported(file.path())
+                && !is_left_out(file.path())
                 && self.may_be_on_drbd(system, file)
             {
-                problems.push(config_fault(msg!("cannot read {}: {}", file.path(), why)));
+                errors.push(msg!("cannot read {}: {}", file.path(), why));
             }
         }
-        problems
+        errors
     }
 
     /// The path and the error of each config outside the boot folder that leaves its domU without

@@ -190,7 +190,7 @@ const CONDITIONS: &[(&str, Answering)] = &[
         "you can log in to HOST another way, look there",
         only_a_person,
     ),
-    ("it is a whole raw disk, add", only_a_person),
+    ("it is a whole raw disk, skip these checks", only_a_person),
     ("it is a NAME image, add", only_a_person),
     ("the disk is in order", only_a_person),
     ("the disk is good", only_a_person),

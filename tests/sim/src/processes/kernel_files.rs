@@ -5,6 +5,7 @@ use crate::model::lvm::disk_of_group;
 use crate::processes::session::put;
 use crate::programs::drbd_size::describe_bitmap;
 use crate::programs::{net_files, virtual_file};
+use rustix::fs::{SeekFrom, seek};
 use std::os::unix::fs::{FileExt, symlink};
 use std::path::{Path, PathBuf};
 use std::{fs, io};
@@ -87,6 +88,9 @@ fn backing_devices(lab: &Lab, host: &str, root: &Path) -> io::Result<()> {
 
             let device = sparse_file(&root.join("dev").join(&name), volume.bytes)?;
             let (path, offset) = (volume.path(), volume.bytes - 4096);
+            if volume.metadata_end.is_none() {
+                note_real_writes(lab, host, &path, &device);
+            }
             if let Some(mut block) = lab.with(|f| f.superblock_part(host, &path, offset)) {
                 lab.with(|f| describe_bitmap(f, host, &path, &mut block));
                 device.write_all_at(&block, offset)?;
@@ -104,6 +108,23 @@ fn backing_devices(lab: &Lab, host: &str, root: &Path) -> io::Result<()> {
         }
     }
     Ok(())
+}
+
+/// The real `qemu-img` converts an image into the device's file, which is sparse until then.
+fn note_real_writes(lab: &Lab, host: &str, path: &str, device: &fs::File) {
+    let mut position = 0;
+    while let Ok(start) = seek(device, SeekFrom::Data(position))
+        && let Ok(end) = seek(device, SeekFrom::Hole(start))
+    {
+        lab.with(|f| {
+            if let Some(volume) = f.logical_volume(host, path)
+                && !volume.is_overwritten(start, end)
+            {
+                volume.overwritten.push((start, end));
+            }
+        });
+        position = end;
+    }
 }
 
 /// A rollback reads a snapshot, and like an image it is written to a DRBD device.

@@ -7,7 +7,7 @@ use crate::programs::{Ctx, Printed};
 use serde_json::{Value, json};
 use std::ops::Range;
 use xen_drbd::core::report::size::Size;
-use xen_drbd::system::Confinement;
+use xen_drbd::system::{Confinement, SecondFile};
 
 /// The editor saves this file of the host in place of the one that it opens.
 const EDITED: &str = "/root/edited";
@@ -36,7 +36,7 @@ fn options(word: &str) -> Value {
 }
 
 fn qemu_img(ctx: &Ctx<'_>, args: &[&str]) -> Option<Printed> {
-    let Confinement { source, target } = ctx.confinement.expect("qemu-img is always confined");
+    let Confinement { source, second } = ctx.confinement.expect("qemu-img is always confined");
     assert!(
         !source.starts_with("/dev/"),
         "qemu-img reads the device {source}"
@@ -44,14 +44,15 @@ fn qemu_img(ctx: &Ctx<'_>, args: &[&str]) -> Option<Printed> {
     let bytes = ctx.lab.with(|f| f.host(ctx.host).files.read(source));
     let bytes = bytes.unwrap_or_default();
     let is_cut = bytes.ends_with(b" cut") || bytes.ends_with(b" cut\n");
-    Some(match (args, target) {
+    Some(match (args, second) {
         (["info", "--output=json", image], None) => info(source, &bytes, &options(image)),
         (["check", _], None) if is_cut => Printed::fail(
             2,
             "ERROR: counting reference for region exceeding the end of the file by one cluster or more\n",
         ),
         (["check", _], None) => Printed::ok("No errors were found on the image.\n"),
-        (["convert", "-n", .., image, _], Some((device, bytes))) => {
+        (["map", ..], None) => Printed::ok("[]\n"),
+        (["convert", "-n", .., image, _], Some(SecondFile::Target(device, bytes))) => {
             convert(ctx, &options(image), device, bytes)?
         }
         _ => Printed::fail(1, "Only the calls of xen-migrate are simulated.\n"),
@@ -70,7 +71,7 @@ fn info(path: &str, bytes: &[u8], image: &Value) -> Printed {
     };
     match size {
         Some(size) => Printed::ok(
-            json!({ "virtual-size": size, "cluster-size": 1, "backing-filename": value("backing=") }).to_string(),
+            json!({ "virtual-size": size, "backing-filename": value("backing=") }).to_string(),
         ),
         None => Printed::fail(
             1,

@@ -248,6 +248,7 @@ impl Lvm<'_> {
         if self.has_snapshot(volume) {
             kind = 'o';
         }
+        let zeroes = if target == 't' { 'z' } else { '-' };
         let is_open = self.fleet.is_volume_open(self.host, &volume.path());
         let state = match volume.used_percent {
             _ if volume.is_skipped => '-',
@@ -255,7 +256,7 @@ impl Lvm<'_> {
             _ => 'a',
         };
         format!(
-            "  {}|{}|{kind}wi-{state}{}{target}---|{}|{origin_size}|{}|{pool}|{used}|{:032x}\n",
+            "  {}|{}|{kind}wi-{state}{}{target}{zeroes}--|{}|{origin_size}|{}|{pool}|{used}|{:032x}\n",
             volume.group,
             volume.name,
             if is_open { 'o' } else { '-' },
