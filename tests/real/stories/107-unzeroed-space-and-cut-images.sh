@@ -79,6 +79,21 @@ done
 on c 'for leg in 0 1; do dd if=/dev/mapper/vg0-legs_rimage_$leg bs=1M iflag=direct status=none | cmp -n 18M - /dev/zero || exit; done'
 gives 0
 
+say "--- a volume that was extended by hand is zeroed before the smaller one follows"
+on a 'lvextend -L 36M vg0/legs && yes xxxxxxxxxxxxxxx | head -c 4M | dd of=/dev/vg0/legs bs=1M seek=25 iflag=fullblock oflag=direct status=none'
+gives 0
+dom0 c 'cat >/usr/local/sbin/lvextend && chmod +x /usr/local/sbin/lvextend' <<-'END'
+	#!/bin/sh
+	exit 5
+END
+on a 'xen-migrate disk grow legs --size 30M --yes'
+gives 1 'lvextend'
+on a 'dd if=/dev/vg0/legs bs=1M iflag=direct status=none | cmp -n 32M - /dev/zero'
+gives 0
+on c 'rm /usr/local/sbin/lvextend'
+on a 'xen-migrate disk grow legs --size 30M --yes'
+gives 0 'now has'
+
 say "--- the manual's recipe extends a volume onto zeros"
 on a 'lvcreate --yes -L 2M -n plain vg0 && blkdiscard --zeroout /dev/vg0/plain'
 gives 0
