@@ -11,6 +11,7 @@
 pub mod applets;
 pub mod autostart;
 mod batch;
+pub(crate) mod check;
 pub mod cli;
 pub mod core;
 mod disk;

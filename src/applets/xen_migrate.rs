@@ -4,6 +4,7 @@ use crate::applets::history;
 use crate::applets::migrate;
 use crate::applets::{console, every_host, hosts, init, maintenance, migrate2, ping, setup};
 use crate::autostart;
+use crate::check;
 use crate::cli::migrate::MigrateArgs;
 use crate::cli::status::{CheckFormat, StatusFormat};
 use crate::cli::xen_migrate::{RecoverArgs, XenMigrateVerb};
@@ -15,7 +16,7 @@ use crate::host::write_hold;
 use crate::lifecycle;
 use crate::migration::{recover, replicas};
 use crate::status::nagios::{self, PluginOutput};
-use crate::status::{check, where_is};
+use crate::status::where_is;
 use crate::{batch, disk, failover, power, standby, status};
 
 /// Runs a verb, and returns the exit code of the process. If the verb may have changed this host's

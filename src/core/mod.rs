@@ -129,7 +129,6 @@ pub mod drbd;
 pub mod failover;
 pub(crate) mod fencing;
 pub mod fleet;
-pub(crate) mod health;
 pub mod host_facts;
 pub mod inventory;
 pub(crate) mod lifecycle;

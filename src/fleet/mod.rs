@@ -9,7 +9,7 @@ pub(crate) mod memory;
 pub(crate) mod namesakes;
 pub(crate) mod own_inventory;
 pub(crate) mod survivors;
-mod table_faults;
+pub(crate) mod table_faults;
 mod unknown_names;
 pub(crate) mod witness;
 

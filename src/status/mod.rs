@@ -1,15 +1,14 @@
-//! `xen-migrate status`, `where` and `check`. They print what [`crate::core::fleet`] finds.
+//! `xen-migrate status`, `where` and `hosts`. They print what [`crate::core::fleet`] finds.
 
-pub(crate) mod check;
 mod dead_hosts;
 mod fleet;
-mod json;
+pub(crate) mod json;
 mod local;
 mod lost_peers;
 mod missing_hosts;
 pub(crate) mod nagios;
 mod notify;
-mod rehearsal;
+pub(crate) mod rehearsal;
 mod report;
 mod summary;
 mod table;
@@ -58,7 +57,7 @@ fn inspect(context: Context<'_>, args: &StatusArgs, report: &mut ProblemReport) 
 }
 
 /// The domUs that were named, each once. The word `ALL` is skipped.
-fn named_domus(words: &[String]) -> Result<Vec<DomuName>, Failure> {
+pub(crate) fn named_domus(words: &[String]) -> Result<Vec<DomuName>, Failure> {
     let mut domus: Vec<DomuName> = Vec::new();
     for word in words.iter().filter(|word| *word != "ALL") {
         let domu = word

@@ -87,7 +87,7 @@ fn is_degraded(domu: &DomuSummary) -> bool {
 
 /// Runs `check`, and returns its warnings and errors as alerts.
 pub(crate) fn check(context: Context<'_>, args: &CheckArgs) -> PluginOutput {
-    let (_host, findings, domu_count) = match super::check::run_checks(context, args) {
+    let (_host, findings, domu_count) = match crate::check::run_checks(context, args) {
         Ok(inspected) => inspected,
         Err(failure) => return PluginOutput::of_failure(failure),
     };

@@ -25,7 +25,7 @@ pub(super) struct FailoverRiskJson<'a> {
 
 /// Plans the failover of each host. While Pacemaker runs, its domUs are left out, as in
 /// `failover ALL`: Pacemaker starts them itself.
-pub(super) fn rehearse(system: &dyn System, fleet: &Fleet, domus: &[Domu<'_>]) -> Rehearsal {
+pub(crate) fn rehearse(system: &dyn System, fleet: &Fleet, domus: &[Domu<'_>]) -> Rehearsal {
     let of_pacemaker = ExternallyManagedDomus::of_running_pacemaker(system);
     let ours = domus.iter().filter(|it| !of_pacemaker.contains(&it.name));
     Rehearsal::of_fleet(fleet, ours)

@@ -18,7 +18,7 @@ mod on_peer;
 mod resources;
 mod retired;
 mod steps;
-pub(super) mod way_back;
+pub(crate) mod way_back;
 
 use crate::applets::{ping, rename};
 use crate::cli::xen_migrate::{HostArgument, SetupArgs};

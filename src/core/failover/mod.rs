@@ -21,7 +21,7 @@ mod last_probe;
 mod local_domains;
 mod other_hosts;
 mod plan;
-mod refusal;
+pub(crate) mod refusal;
 #[cfg(test)]
 mod tests;
 

@@ -11,7 +11,7 @@ pub(crate) mod edit;
 pub(crate) mod make_home;
 mod new_disks;
 pub(crate) mod remove;
-pub(super) mod serve;
+pub(crate) mod serve;
 mod template;
 
 use super::hosts::{DiskHosts, Shown};

@@ -3,7 +3,7 @@
 
 mod list;
 mod rollback;
-pub(super) mod serve;
+pub(crate) mod serve;
 
 pub(crate) use rollback::rollback;
 

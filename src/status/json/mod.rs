@@ -23,7 +23,7 @@ use crate::host::context::Context;
 use crate::system::To;
 use serde::Serialize;
 
-pub(super) fn print(context: Context<'_>, report: &impl Serialize) -> Result<(), Failure> {
+pub(crate) fn print(context: Context<'_>, report: &impl Serialize) -> Result<(), Failure> {
     let text = serde_json::to_string_pretty(report).map_err(|e| failed(e.to_string()))?;
     context.console.say(To::Machine, &text);
     Ok(())

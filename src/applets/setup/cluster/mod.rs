@@ -7,7 +7,7 @@
 pub(in crate::applets) mod maintenance;
 mod qdevice;
 mod qnetd;
-pub(super) mod steps;
+pub(crate) mod steps;
 mod switches;
 mod trial;
 mod watchdog;

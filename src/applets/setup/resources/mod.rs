@@ -3,7 +3,7 @@
 
 pub(super) mod change;
 pub(super) mod facts;
-pub(super) mod misplaced_fencing;
+pub(crate) mod misplaced_fencing;
 
 use super::all_hosts::FleetSetup;
 use super::steps::{SetupStep, StepReport};

@@ -1,10 +1,10 @@
 //! The findings that are not about the checked domUs, but about other domUs and about the files of
 //! the hosts. They are looked for only in a check of all domUs.
 
+use crate::check::decide::fleet::check_cluster;
+use crate::check::decide::power::{CHECK, PowerFacts, TABLE};
+use crate::check::decide::{Findings, HostFacts, LEFT_OUT};
 use crate::core::config::settings::SettingsFile;
-use crate::core::health::fleet::check_cluster;
-use crate::core::health::power::{CHECK, PowerFacts, TABLE};
-use crate::core::health::{Findings, HostFacts, LEFT_OUT};
 use crate::host::observe::readiness;
 use std::borrow::Cow;
 use std::collections::BTreeMap;

@@ -1,6 +1,6 @@
 //! The checks of one host by itself, which are the same for this host and for each peer.
 
-use crate::core::health::{CheckedHost, Findings, hotplug};
+use crate::check::decide::{CheckedHost, Findings, hotplug};
 use crate::core::inventory::{Health, HostProblem, ProblemKind};
 use crate::core::login;
 use crate::core::report::advice::Advice;

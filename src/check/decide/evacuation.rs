@@ -1,10 +1,10 @@
 //! The part of `check` that plans `migrate ALL` and the evacuation at a shutdown, and warns if
 //! memory or time would run out. In `--json` the two checks are called `memory` and `deadline`.
 
+use crate::check::decide::fleet::report_low_memory;
+use crate::check::decide::{Findings, HostFacts};
 use crate::core::batch::BatchPlan;
 use crate::core::batch::planner::{PlanRules, Planner};
-use crate::core::health::fleet::report_low_memory;
-use crate::core::health::{Findings, HostFacts};
 use crate::core::migration::{Migration, Transfer};
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::finding::Subject;

@@ -1,7 +1,7 @@
 //! Reports an open VNC console, and a pygrub with root's rights.
 
 use super::DomuCheck;
-use crate::core::health::Findings;
+use crate::check::decide::Findings;
 use crate::core::host_facts::exposure::Exposure;
 use crate::core::report::command::OwnCommand;
 use crate::msg;

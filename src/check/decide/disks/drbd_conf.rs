@@ -3,8 +3,8 @@
 
 use super::names_where;
 use super::safe_advice::change_drbd_conf;
+use crate::check::decide::{CheckedHost, Findings};
 use crate::core::drbd::DrbdVersion;
-use crate::core::health::{CheckedHost, Findings};
 use crate::core::replication::shared::unnamed_hosts_problem;
 use crate::core::report::advice::Advice;
 use crate::core::report::names::{ResourceName, join, unique};

@@ -2,8 +2,8 @@
 //! and its software match those of this host.
 
 use super::{drbd_version, setup, versions};
+use crate::check::decide::{CheckedHost, Findings, HostFacts, KeyState, UNREACHABLE};
 use crate::core::fleet::{HostAnswer, NoAnswer};
-use crate::core::health::{CheckedHost, Findings, HostFacts, KeyState, UNREACHABLE};
 use crate::core::inventory::Inventory;
 use crate::core::login;
 use crate::core::report::advice::Advice;

@@ -1,7 +1,7 @@
 //! Finds replicas on disks with different logical sector sizes. DRBD calls them UpToDate, but a
 //! guest cannot use both.
 
-use crate::core::health::{CheckedHost, Findings};
+use crate::check::decide::{CheckedHost, Findings};
 use crate::core::inventory::SectorSize;
 use crate::core::report::advice::Advice;
 use crate::msg;

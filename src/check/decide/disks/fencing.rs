@@ -11,8 +11,8 @@
 
 use super::names_where;
 use super::safe_advice::change_drbd_conf;
+use crate::check::decide::{CheckedHost, Findings};
 use crate::core::drbd::{ConfiguredPeer, DrbdVersion, Fencing, ResourceConfig};
-use crate::core::health::{CheckedHost, Findings};
 use crate::core::snapshot::ResourceSnapshot;
 use crate::msg;
 

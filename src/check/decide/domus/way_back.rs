@@ -2,7 +2,7 @@
 
 use super::DomuCheck;
 use super::both_ways::{finding, objections, warn_of_bridge_settings, warn_of_missed_changes};
-use crate::core::health::{Findings, READY};
+use crate::check::decide::{Findings, READY};
 use crate::core::migration::{Migration, precheck};
 use crate::core::report::finding::Subject;
 use crate::core::snapshot::DomuSnapshot;

@@ -2,9 +2,9 @@
 //!
 //! The *partners* of a domU are the hosts of its table entry, and its home if it is visiting.
 
+use crate::check::decide::CheckedDomu;
 use crate::cli::status::CheckArgs;
 use crate::core::config::migrate_options;
-use crate::core::health::CheckedDomu;
 use crate::core::report::exit::CommandResult;
 use crate::core::report::names::{DomuName, HostName};
 use crate::fleet;

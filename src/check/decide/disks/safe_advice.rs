@@ -4,7 +4,7 @@
 //! finds a split brain, an `after-sb` policy or the quorum can make it overwrite one side unasked.
 //! [`connect::may_adjust`] refuses if that could happen.
 
-use crate::core::health::CheckedHost;
+use crate::check::decide::CheckedHost;
 use crate::core::replication::connect::{self, ConnectRefusal};
 use crate::core::report::advice::Advice;
 use crate::core::report::message::Message;

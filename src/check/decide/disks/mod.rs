@@ -20,7 +20,7 @@ mod in_force;
 mod safe_advice;
 mod sectors;
 
-use crate::core::health::{CheckedHost, Findings, HostFacts};
+use crate::check::decide::{CheckedHost, Findings, HostFacts};
 use crate::core::report::names::{join, unique};
 use crate::core::snapshot::ResourceSnapshot;
 use crate::msg;

@@ -2,8 +2,8 @@
 //! alike.
 
 use super::safe_advice::change_drbd_conf;
+use crate::check::decide::{CheckedHost, Findings};
 use crate::core::drbd::terms::ConnectionTerms;
-use crate::core::health::{CheckedHost, Findings};
 use crate::core::report::message::Message;
 use crate::msg;
 

@@ -5,8 +5,8 @@ use super::DomuCheck;
 use super::both_ways::{
     blank_target, finding, objections, warn_of_bridge_settings, warn_of_missed_changes,
 };
+use crate::check::decide::{Findings, KeyState, READY};
 use crate::core::fleet::Location;
-use crate::core::health::{Findings, KeyState, READY};
 use crate::core::lifecycle::configs;
 use crate::core::migration::Migration;
 use crate::core::migration::precheck::{self, Objection};

@@ -14,8 +14,8 @@ mod setup;
 
 pub(crate) use peer::check_peer;
 
+use crate::check::decide::{CheckedHost, Findings, HostFacts, KeyState};
 use crate::core::config::migrate_tab;
-use crate::core::health::{CheckedHost, Findings, HostFacts, KeyState};
 use crate::core::report::advice::Advice;
 use crate::core::report::command::OwnCommand;
 use crate::core::report::finding::Subject;

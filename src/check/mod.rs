@@ -1,7 +1,7 @@
 //! `xen-migrate check [ALL|DOMU…] [--peer HOST]`: everything that would prevent a migration or a
 //! failover.
 //!
-//! This file has the command, its JSON and its exit code. [`crate::core::health`] finds the
+//! This file has the command, its JSON and its exit code. [`crate::check::decide`] finds the
 //! problems, each as a [`Finding`]. The modules do the rest:
 //!
 //! * [`collect`]: gathers the facts and has them judged, also for Nagios. It uses the next four.
@@ -13,6 +13,7 @@
 
 mod beyond_domus;
 mod collect;
+pub(crate) mod decide;
 mod domus;
 mod peers;
 mod snapshots;
@@ -21,7 +22,6 @@ mod text;
 pub(super) use collect::run_checks;
 
 use crate::cli::status::CheckArgs;
-use crate::core::health;
 use crate::core::report::advice::Advice;
 use crate::core::report::exit::{CommandResult, Exit};
 use crate::core::report::finding::{Finding, Severity};
@@ -47,9 +47,9 @@ pub(crate) fn run(context: Context<'_>, args: &CheckArgs) -> CommandResult {
     let has_warnings = found.iter().any(|f| f.severity == Severity::Warning);
     // An error ends `check` with the code of a refused migration. A warning counts only with
     // `--exit-code`, which promises the code 1.
-    Ok(if health::has_faults(&found) {
+    Ok(if decide::has_faults(&found) {
         Exit::Refused
-    } else if health::has_unreachable_peer(&found) {
+    } else if decide::has_unreachable_peer(&found) {
         Exit::Unreachable
     } else if args.exit_code && has_warnings {
         Exit::Failed

@@ -3,8 +3,8 @@
 //! A host reports only those that are not the default, `disconnect` (`Health::after_split_brain`).
 
 use super::safe_advice::change_drbd_conf;
+use crate::check::decide::{CheckedHost, Findings};
 use crate::core::drbd::policies::SplitBrainPolicies;
-use crate::core::health::{CheckedHost, Findings};
 use crate::core::inventory::{AfterSplitBrain, Health};
 use crate::core::report::names::ResourceName;
 use crate::msg;

@@ -4,9 +4,9 @@
 //! `here` is this host's inventory, and `answers` has those of the peers. Each has a snapshot of
 //! the checked domUs.
 
+use crate::check::decide::CheckedDomu;
 use crate::cli::status::CheckArgs;
 use crate::core::fleet::HostAnswer;
-use crate::core::health::CheckedDomu;
 use crate::core::inventory::Inventory;
 use crate::core::report::exit::CommandResult;
 use crate::core::report::names::{DomuName, HostName, ResourceName};

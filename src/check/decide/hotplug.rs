@@ -4,7 +4,7 @@
 //!   unsafe start. The one of drbd-utils, which the messages call the old one, does not.
 //! * xendomains is Xen's service that starts domUs at boot, and saves or stops them at shutdown.
 
-use crate::core::health::{CheckedHost, Findings};
+use crate::check::decide::{CheckedHost, Findings};
 use crate::core::inventory::xendomains::{NoShutdownReason, SAVE_SETTING, clear_setting};
 use crate::core::report::command::OwnCommand;
 use crate::core::report::message::Message;

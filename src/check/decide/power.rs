@@ -1,9 +1,9 @@
 //! Whether `failover --power-off` would work now.
 
+use crate::check::decide::Findings;
 use crate::core::cluster::switch_check::LevelCheck;
 use crate::core::config::settings::{ACCEPT_BMC_ONLY, advice_to_accept};
 use crate::core::fleet::Fleet;
-use crate::core::health::Findings;
 use crate::core::power::{
     FencingLevel, LevelReading, POWER_TAB, Power, PowerTable, has_separate_outlets,
 };

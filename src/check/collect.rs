@@ -1,12 +1,12 @@
 //! Gathers the facts for `check`, from this host and from its peers, and has
-//! [`crate::core::health`] turn them into findings.
+//! [`crate::check::decide`] turn them into findings.
 
 use super::{beyond_domus, domus, peers, snapshots};
+use crate::check::decide::{self, HostFacts, Key, KeyState};
 use crate::cli::status::CheckArgs;
 use crate::core::batch::deadline;
 use crate::core::config::settings::SettingsFile;
 use crate::core::fleet::Rehearsal;
-use crate::core::health::{self, HostFacts, Key, KeyState};
 use crate::core::inventory::InventoryScope;
 use crate::core::memory_stream::options::WireOptions;
 use crate::core::report::exit::CommandResult;
@@ -83,7 +83,7 @@ pub(crate) fn run_checks(
         evacuation_deadline: evacuation_deadline(context),
         speeds: history::speeds(context.system, WireOptions::default()),
     };
-    let mut findings = health::findings(&facts);
+    let mut findings = decide::findings(&facts);
     if checks_all {
         let fleet = whole_fleet.as_ref();
         beyond_domus::check(context, &facts, &host_state, fleet, &mut findings);
@@ -107,7 +107,7 @@ fn evacuation_deadline(context: Context<'_>) -> Option<Duration> {
 
 /// The state of the migration key's file. The first fault that is found counts.
 ///
-/// `KeyState::Mode` only passes on the permission bits, for `core::health` to judge. So it is the
+/// `KeyState::Mode` only passes on the permission bits, for `decide` to judge. So it is the
 /// state of a good key, and also of one that other users can read.
 fn inspect_migration_key(context: Context<'_>, this_host: &HostName) -> Key {
     let system = context.system;

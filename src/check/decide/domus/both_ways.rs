@@ -1,6 +1,6 @@
 //! What the checks of a migration have in common, whether it leaves this host or returns to it.
 
-use crate::core::health::Findings;
+use crate::check::decide::Findings;
 use crate::core::lifecycle::configs;
 use crate::core::migration::Migration;
 use crate::core::migration::precheck::{self, Objection};
