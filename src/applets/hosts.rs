@@ -1,7 +1,8 @@
 //! `xen-migrate hosts`: one line for each host, with its room and its versions.
 
 use crate::cli::hosts::HostsArgs;
-use crate::core::fleet::{Fleet, HostRoom};
+use crate::core::fleet::failover::HostRoom;
+use crate::core::fleet::model::Fleet;
 use crate::core::inventory::{Inventory, domu_of};
 use crate::core::report::exit::{CommandResult, Exit};
 use crate::core::report::message::Message;

@@ -9,7 +9,7 @@ use crate::cli::xen_migrate::InitArgs;
 use crate::core::command_forwarding::future_home;
 use crate::core::config::migrate_tab;
 use crate::core::domu_config::BOOT_FOLDER;
-use crate::core::fleet::{Fleet, NoAnswer};
+use crate::core::fleet::model::{Fleet, NoAnswer};
 use crate::core::inventory::InventoryScope;
 use crate::core::report::advice::Advice;
 use crate::core::report::command::OwnCommand;

@@ -11,7 +11,7 @@ use clap::{ArgAction, CommandFactory, Parser, parser::ValueSource};
 use crate::applets::{migrate, xen_migrate};
 use crate::cli::xen_migrate::{XenMigrateCli, XenMigrateVerb};
 use crate::core::command_forwarding::{CommandPlace, GuestVerb, LocalTraces};
-use crate::core::fleet::Fleet;
+use crate::core::fleet::model::Fleet;
 use crate::core::placement::is_own_entry;
 use crate::core::report::exit::{CommandResult, Exit, combined_exit, failed};
 use crate::core::report::names::{DomuName, HostName, join, unique};

@@ -9,7 +9,9 @@
 //! migration has yet to restore, and a "look" is a round of the daemon.
 
 use crate::core::autostart::boot_state::BootState;
-use crate::core::fleet::{Domu, Fleet, Rehearsal, Verdict};
+use crate::core::fleet::diagnosis::Verdict;
+use crate::core::fleet::failover::Rehearsal;
+use crate::core::fleet::model::{Domu, Fleet};
 use crate::core::report::exit::CommandResult;
 use crate::core::report::names::join;
 use crate::core::stored::state_file::{MigrationState, Moment, StateFile};

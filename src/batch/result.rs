@@ -6,7 +6,7 @@
 
 use crate::batch::remaining::RemainingDomain;
 use crate::core::batch::BlockedDomu;
-use crate::core::fleet::Dependent;
+use crate::core::fleet::diagnosis::Dependent;
 use crate::core::report::event::{Event, RunSummary};
 use crate::core::report::exit::{Exit, combined_exit};
 use crate::core::report::names::{DomuName, HostName};

@@ -3,7 +3,7 @@
 //! and to end with an exit code that covers all attempts.
 
 use crate::batch::result::BatchResult;
-use crate::core::fleet::{Domu, Fleet, Location};
+use crate::core::fleet::model::{Domu, Fleet, Location};
 use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::{CommandResult, Exit, Failure};
 use crate::core::report::names::{DomuName, join};

@@ -11,7 +11,8 @@ use std::collections::BTreeMap;
 
 use super::snapshots::snapshots_in;
 use crate::core::batch::planner::PlanRules;
-use crate::core::fleet::{Dependent, Fleet, failed_disk_problem};
+use crate::core::fleet::diagnosis::{Dependent, failed_disk_problem};
+use crate::core::fleet::model::Fleet;
 use crate::core::report::advice::Advice;
 use crate::core::report::finding::Subject;
 use crate::core::report::names::{HostName, ResourceName, unique};

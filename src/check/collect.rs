@@ -6,7 +6,7 @@ use crate::check::decide::{self, HostFacts, Key, KeyState};
 use crate::cli::status::CheckArgs;
 use crate::core::batch::deadline;
 use crate::core::config::settings::SettingsFile;
-use crate::core::fleet::Rehearsal;
+use crate::core::fleet::failover::Rehearsal;
 use crate::core::inventory::InventoryScope;
 use crate::core::memory_stream::options::WireOptions;
 use crate::core::report::exit::CommandResult;

@@ -4,7 +4,7 @@ use super::domus::host_of_state_entry;
 use super::snapshots::snapshots_in;
 use crate::check::decide::CheckedDomu;
 use crate::cli::status::CheckArgs;
-use crate::core::fleet::HostAnswer;
+use crate::core::fleet::model::HostAnswer;
 use crate::core::inventory::{Inventory, InventoryScope};
 use crate::core::protocol::scope_word;
 use crate::core::report::names::{DomuName, HostName, ResourceName, unique};

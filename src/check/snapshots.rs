@@ -6,7 +6,7 @@
 
 use crate::check::decide::CheckedDomu;
 use crate::cli::status::CheckArgs;
-use crate::core::fleet::HostAnswer;
+use crate::core::fleet::model::HostAnswer;
 use crate::core::inventory::Inventory;
 use crate::core::report::exit::CommandResult;
 use crate::core::report::names::{DomuName, HostName, ResourceName};

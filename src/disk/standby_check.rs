@@ -5,7 +5,7 @@ use super::serve::{DiskAnswer, DiskOrder};
 use crate::core::disk::job::{DiskJob, DiskWork};
 use crate::core::disk::plan::DiskPlan;
 use crate::core::disk::survey::{HostDisks, Survey};
-use crate::core::fleet::FailoverObstacle;
+use crate::core::fleet::failover::FailoverObstacle;
 use crate::core::host_facts::cpu::Cpuid;
 use crate::core::host_facts::network::{Bridges, lost_uplinks};
 use crate::core::inventory::capacity::DomuStartNeeds;

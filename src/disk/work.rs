@@ -10,7 +10,7 @@ use crate::core::disk::job::{DiskJob, DiskStep, DiskTask, DiskWork, NextStep};
 use crate::core::disk::plan::{DiskPlan, PlannedJob, check_hosts_answer, refusal};
 use crate::core::disk::survey::Survey;
 use crate::core::disk::{cancel, next_step, next_step_to_fill};
-use crate::core::fleet::may_have_standstill;
+use crate::core::fleet::diagnosis::may_have_standstill;
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::{CommandResult, Exit, failed};

@@ -6,7 +6,7 @@
 use crate::core::cluster::status::{ClusterStatus, NodeState};
 use crate::core::cluster::unattended::DisksWithoutPeers;
 use crate::core::failover::{FailoverPlan, needs_consent};
-use crate::core::fleet::Fleet;
+use crate::core::fleet::model::Fleet;
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::{CommandResult, Exit, Failure};

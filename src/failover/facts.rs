@@ -5,7 +5,7 @@ use super::{cluster_checks, silence};
 use crate::core::failover::{
     self, FailoverDecision, FailoverFacts, FailoverPlan, LocalFacts, refusal,
 };
-use crate::core::fleet::{DiskOnHost, Domu, Fleet};
+use crate::core::fleet::model::{DiskOnHost, Domu, Fleet};
 use crate::core::inventory::InventoryScope;
 use crate::core::login::key_lines::KeyRights;
 use crate::core::report::advice::Note;

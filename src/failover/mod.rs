@@ -29,7 +29,7 @@ mod views;
 pub(crate) use views::log_result;
 
 use crate::cli::xen_migrate::FailoverArgs;
-use crate::core::fleet::Fleet;
+use crate::core::fleet::model::Fleet;
 use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::{CommandResult, Exit, Failure};
 use crate::core::report::names::{DomuName, HostName};

@@ -5,7 +5,8 @@
 //! its own. The worker for another host passes its command on, and so do its signals.
 
 use crate::core::failover::Plan;
-use crate::core::fleet::{Fleet, RoomPlan};
+use crate::core::fleet::failover::RoomPlan;
+use crate::core::fleet::model::Fleet;
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::exit::{CommandResult, Exit, Failure};
 use crate::core::report::message::Message;

@@ -5,7 +5,8 @@
 
 use super::{driver, tell_cluster};
 use crate::core::cluster::attributes::NodeAttributes;
-use crate::core::fleet::{Consent, Fleet};
+use crate::core::fleet::failover::Consent;
+use crate::core::fleet::model::Fleet;
 use crate::core::power::{LevelReading, Power, has_power};
 use crate::core::report::advice::Advice;
 use crate::core::report::exit::{CommandResult, Exit, Failure, failed};

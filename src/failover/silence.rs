@@ -20,7 +20,7 @@ use super::facts::CheckedFailover;
 use super::job::Job;
 use crate::core::drbd::{Replica, Role};
 use crate::core::failover::is_recent_probe;
-use crate::core::fleet::Fleet;
+use crate::core::fleet::model::Fleet;
 use crate::core::report::message::{Message, ToMessage};
 use crate::core::report::names::HostName;
 use crate::host::observe::inspect::DrbdState;

@@ -5,7 +5,7 @@
 
 use crate::core::cluster::status::NodeState;
 use crate::core::failover::check_host_is_down;
-use crate::core::fleet::Fleet;
+use crate::core::fleet::model::Fleet;
 use crate::core::inventory::Inventory;
 use crate::core::report::advice::Note;
 use crate::core::report::exit::{CommandResult, Exit, Failure, failed};

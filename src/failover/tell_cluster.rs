@@ -4,7 +4,7 @@
 //! it is told that the hosts are off. It then tries the domUs that are still open, as after any fence.
 
 use super::job::{Job, Work};
-use crate::core::fleet::{Domu, DomuOnHost, Fleet};
+use crate::core::fleet::model::{Domu, DomuOnHost, Fleet};
 use crate::core::report::exit::{CommandResult, failed};
 use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, HostName, unique};

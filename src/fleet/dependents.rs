@@ -6,7 +6,8 @@
 //! planned migrations, with that host.
 
 use super::ask::{FleetRequest, WithoutKey, ask};
-use crate::core::fleet::{DependencyFacts, Dependent, Fleet};
+use crate::core::fleet::diagnosis::{DependencyFacts, Dependent};
+use crate::core::fleet::model::Fleet;
 use crate::core::inventory::InventoryScope;
 use crate::core::report::names::{HostName, ResourceName};
 use crate::fleet::own_inventory;

@@ -6,7 +6,7 @@
 
 use super::ask_all;
 use crate::core::command_forwarding::{CommandIntent, WayThroughHome};
-use crate::core::fleet::{Domu, DomuOnHost};
+use crate::core::fleet::model::{Domu, DomuOnHost};
 use crate::core::report::advice::Advice;
 use crate::core::report::exit::{CommandResult, Exit, Failure};
 use crate::core::report::names::{DomuName, HostName, ResourceName};

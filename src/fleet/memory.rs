@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, HashSet};
 
 use crate::core::drbd::links::DrbdLink;
-use crate::core::fleet::Fleet;
+use crate::core::fleet::model::Fleet;
 use crate::core::inventory::{ConfigSummary, Inventory, InventoryScope};
 use crate::core::report::names::{DomuName, HostName, add_missing};
 use crate::core::report::xen::Domain;

@@ -4,7 +4,7 @@
 use super::elsewhere::{other_host_of_domu, redirect_to_right_host};
 use super::local::known_domus;
 use crate::core::command_forwarding::{CommandIntent, runs_elsewhere_message};
-use crate::core::fleet::Fleet;
+use crate::core::fleet::model::Fleet;
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::{Exit, Failure, failed};

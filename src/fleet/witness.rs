@@ -2,7 +2,9 @@
 //! guest behind a cut link would count as down.
 
 use super::memory;
-use crate::core::fleet::{Fleet, Verdict, WitnessedGuests};
+use crate::core::fleet::diagnosis::Verdict;
+use crate::core::fleet::model::Fleet;
+use crate::core::fleet::model::WitnessedGuests;
 use crate::core::inventory::{ANSWERS_PING, InventoryScope, Reachability};
 use crate::core::report::message::Message;
 use crate::core::report::names::HostName;

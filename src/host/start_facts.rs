@@ -5,7 +5,7 @@
 //! saves what the answers tell of old data, notes forks, and ends this host's own fence.
 
 use crate::core::autostart::boot_state::BootState;
-use crate::core::fleet::is_useless_migration_domain;
+use crate::core::fleet::model::is_useless_migration_domain;
 use crate::core::placement::Placement;
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;

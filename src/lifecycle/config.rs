@@ -1,7 +1,7 @@
 //! Makes sure that `start` and `restart` use the config that the operator means.
 
 use super::LockedDomu;
-use crate::core::fleet::{Domu, Fleet};
+use crate::core::fleet::model::{Domu, Fleet};
 use crate::core::inventory::ProblemKind;
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;

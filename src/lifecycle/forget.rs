@@ -8,7 +8,7 @@
 use crate::cli::lifecycle::ForgetArgs;
 use crate::core::autostart::boot_state::BootState;
 use crate::core::config::migrate_tab;
-use crate::core::fleet::{Domu, Fleet, Location};
+use crate::core::fleet::model::{Domu, Fleet, Location};
 use crate::core::protocol::lifecycle::LifecycleRequest;
 use crate::core::report::advice::Advice;
 use crate::core::report::command::OwnCommand;

@@ -5,7 +5,7 @@
 //! warns of such hosts, and the mark is sent again later.
 
 use crate::cli::common::Verbosity;
-use crate::core::fleet::{Domu, Fleet};
+use crate::core::fleet::model::{Domu, Fleet};
 use crate::core::lifecycle::events::{PlacementEvent, changes};
 use crate::core::report::advice::Advice;
 use crate::core::report::command::OwnCommand;

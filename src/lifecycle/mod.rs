@@ -13,7 +13,7 @@ pub(crate) mod start;
 pub(crate) mod stop;
 
 use crate::cli::common::Verbosity;
-use crate::core::fleet::{Domu, DomuOnHost, Fleet};
+use crate::core::fleet::model::{Domu, DomuOnHost, Fleet};
 use crate::core::report::exit::{CommandResult, Exit, Failure, combined_exit};
 use crate::core::report::names::{DomuName, HostName, unique};
 use crate::core::snapshot::DomuSnapshot;

@@ -5,7 +5,8 @@
 //! other hosts whether the domU runs there, and records on the domU's hosts that it should run.
 
 use crate::cli::lifecycle::StartArgs;
-use crate::core::fleet::{Domu, Fleet, Trait};
+use crate::core::fleet::diagnosis::Trait;
+use crate::core::fleet::model::{Domu, Fleet};
 use crate::core::lifecycle::events::{PlacementEvent, changes};
 use crate::core::report::advice::Advice;
 use crate::core::report::command::OwnCommand;

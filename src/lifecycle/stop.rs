@@ -6,7 +6,7 @@
 
 use crate::cli::lifecycle::StopArgs;
 use crate::core::drbd::Role;
-use crate::core::fleet::{Domu, DomuOnHost, Location};
+use crate::core::fleet::model::{Domu, DomuOnHost, Location};
 use crate::core::lifecycle::events::{PlacementEvent, changes};
 use crate::core::migration::by_hand::advice_to_unpause_or_destroy;
 use crate::core::migration::describe_unfinished;

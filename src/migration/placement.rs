@@ -6,7 +6,7 @@
 //!
 //! `core::lifecycle::events` decides which records change, and `host::placement` writes them.
 
-use crate::core::fleet::Domu;
+use crate::core::fleet::model::Domu;
 use crate::core::lifecycle::events::{PlacementEvent, changes};
 use crate::core::migration::Migration;
 use crate::core::migration::outcome::Outcome;

@@ -7,7 +7,7 @@
 
 use crate::core::action::{Action, Step};
 use crate::core::drbd::{Disk, DrbdVersion, Replica};
-use crate::core::fleet::{Domu, Fleet, is_resyncing};
+use crate::core::fleet::model::{Domu, Fleet, is_resyncing};
 use crate::core::inventory::{Inventory, InventoryScope};
 use crate::core::migration::by_hand::recover_afterwards;
 use crate::core::replication::mismatch::ReplicaMismatch;

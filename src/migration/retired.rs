@@ -1,7 +1,7 @@
 //! Ends the visit of a domU whose home has been *retired*: neither the table nor drbd.conf names
 //! that host any more. `reverse`, run on the host that the domU visits, makes that host its home.
 
-use crate::core::fleet::DomuOnHost;
+use crate::core::fleet::model::DomuOnHost;
 use crate::core::report::exit::CommandResult;
 use crate::core::snapshot::DomuSnapshot;
 use crate::host::observe::inspect::HostState;

@@ -2,7 +2,7 @@
 //! the host that it was sent to, so the search follows its [`Trail`]: the hosts that are still to
 //! be asked, to which each answer may add more.
 
-use crate::core::fleet::{Trail, TrailSources};
+use crate::core::fleet::model::{Trail, TrailSources};
 use crate::core::report::exit::{CommandResult, Exit, Failure};
 use crate::core::report::names::{DomuName, HostName};
 use crate::core::snapshot::DomuSnapshot;

@@ -6,7 +6,7 @@ use super::text::make_printable;
 use super::version::{self, Unsupported};
 use crate::core::cluster::unattended::FenceReport;
 use crate::core::fencing::DataState;
-use crate::core::fleet::WitnessedGuests;
+use crate::core::fleet::model::WitnessedGuests;
 use crate::core::inventory::{Inventory, Reachability};
 use crate::core::report::message::Message;
 use crate::core::report::names::HostName;

@@ -4,7 +4,7 @@
 
 use super::{Answer, DomuAndResources, PeerError, Pong, RemoteHost, retry};
 use crate::core::fencing::{DataState, data_state};
-use crate::core::fleet::WitnessedGuests;
+use crate::core::fleet::model::WitnessedGuests;
 use crate::core::inventory::{Inventory, InventoryScope, Reachability};
 use crate::core::protocol::{self, RequestKind};
 use crate::core::report::names::{DomuName, HostName, ResourceName};

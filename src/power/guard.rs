@@ -6,7 +6,7 @@
 
 use crate::core::cluster::lead::OwnData;
 use crate::core::cluster::status::{ClusterStatus, NodeState};
-use crate::core::fleet::{Fleet, NoAnswer};
+use crate::core::fleet::model::{Fleet, NoAnswer};
 use crate::core::power::{FencingLevel, LevelReading, POWER_TAB, Power, PowerTable, has_power};
 use crate::core::report::advice::Note;
 use crate::core::report::exit::{CommandResult, Exit, Failure, failed};

@@ -7,7 +7,7 @@ pub(crate) mod checks;
 pub(crate) mod command;
 pub(crate) mod guard;
 
-use crate::core::fleet::{Fleet, NoAnswer};
+use crate::core::fleet::model::{Fleet, NoAnswer};
 use crate::core::power::agent::{self, Order};
 use crate::core::power::{
     FencingLevel, LevelReading, POWER_TAB, Power, PowerTable, Switch, has_gone_off, has_power,

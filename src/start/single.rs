@@ -7,7 +7,7 @@
 use crate::core::autostart::boot_state::{BootState, REBOOT_GRACE_SECONDS, StartOutcome};
 use crate::core::domu_config::BOOT_FOLDER;
 use crate::core::drbd::links::DrbdLink;
-use crate::core::fleet::Domu;
+use crate::core::fleet::model::Domu;
 use crate::core::host_facts::asked::IfRequested;
 use crate::core::lifecycle::events::PlacementEvent;
 use crate::core::report::advice::Note;

@@ -6,7 +6,7 @@ use super::rehearsal;
 use super::report::{HOST_CUT_OFF, HOST_MISSING, ProblemReport, ReportedFleet};
 use super::table::{self, StatusLine};
 use crate::cli::status::StatusArgs;
-use crate::core::fleet::{DiskOnHost, Domu, Fleet, Location, NoAnswerKind};
+use crate::core::fleet::model::{DiskOnHost, Domu, Fleet, Location, NoAnswerKind};
 use crate::core::inventory::Inventory;
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;

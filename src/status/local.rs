@@ -6,7 +6,7 @@ use super::table::{self, StatusLine};
 use super::{json, lost_peers};
 use crate::cli::status::StatusArgs;
 use crate::core::config::{file_error, migrate_tab};
-use crate::core::fleet::{Domu, is_resyncing};
+use crate::core::fleet::model::{Domu, is_resyncing};
 use crate::core::host_facts::lock_holder::LockHolderState;
 use crate::core::inventory::ProblemKind;
 use crate::core::report::advice::Note;

@@ -2,9 +2,8 @@
 //! asked, so that a cut link is not taken for a dead host.
 
 use super::report::{HOST_MISSING, ProblemReport};
-use crate::core::fleet::{
-    AnswerStatus, DiskOnHost, Domu, DomuProblem, Fleet, Location, Problem, Trait, Verdict,
-};
+use crate::core::fleet::diagnosis::{DomuProblem, Problem, Trait, Verdict};
+use crate::core::fleet::model::{AnswerStatus, DiskOnHost, Domu, Fleet, Location};
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;
 use crate::core::report::names::{DomuName, HostName, join};

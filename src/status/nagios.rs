@@ -7,7 +7,7 @@
 use super::report::{DomuSummary, ProblemReport};
 use crate::cli::status::{CheckArgs, StatusArgs};
 use crate::core::config::file_error::printable;
-use crate::core::fleet::{DomuState, DrbdHealth};
+use crate::core::fleet::diagnosis::{DomuState, DrbdHealth};
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::exit::{Exit, Failure};
 use crate::core::report::finding::{Finding, Severity};

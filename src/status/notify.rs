@@ -9,7 +9,7 @@
 
 use super::report::ReportedFleet;
 use crate::cli::status::StatusArgs;
-use crate::core::fleet::{DomuState, DrbdHealth};
+use crate::core::fleet::diagnosis::{DomuState, DrbdHealth};
 use crate::core::inventory::notifier::{Notifier, NotifyTurn};
 use crate::core::report::exit::{CommandResult, Exit};
 use crate::core::report::finding::{Finding, Severity};

@@ -5,7 +5,8 @@
 //! lack the memory for the domUs of the dying one.
 
 use super::report::ProblemReport;
-use crate::core::fleet::{Domu, Fleet, Rehearsal};
+use crate::core::fleet::failover::Rehearsal;
+use crate::core::fleet::model::{Domu, Fleet};
 use crate::core::report::advice::Note;
 use crate::core::report::names::{DomuName, HostName};
 use crate::host::observe::conflicts::ExternallyManagedDomus;

@@ -7,9 +7,10 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use crate::cli::status::StatusArgs;
-use crate::core::fleet::{
-    Cause, CausedProblem, Domu, DomuProblem, DomuState, DrbdHealth, Trait, Verdict, join_by_cause,
+use crate::core::fleet::diagnosis::{
+    Cause, CausedProblem, DomuProblem, DomuState, DrbdHealth, Trait, Verdict, join_by_cause,
 };
+use crate::core::fleet::model::Domu;
 use crate::core::inventory::ProblemKind;
 use crate::core::inventory::notifier::Notifier;
 use crate::core::report::advice::{Advice, Note};

@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use crate::cli::status::{StatusArgs, StatusFormat};
-use crate::core::fleet::Fleet;
+use crate::core::fleet::model::Fleet;
 use crate::core::report::message::Message;
 use crate::core::report::table_cell::Color;
 use crate::host::context::Context;

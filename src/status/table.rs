@@ -3,7 +3,9 @@
 
 use crate::cli::status::{StatusArgs, StatusFormat};
 use crate::core::drbd::links::DrbdLink;
-use crate::core::fleet::{Domu, DomuOnHost, Rehearsal, Verdict};
+use crate::core::fleet::diagnosis::Verdict;
+use crate::core::fleet::failover::Rehearsal;
+use crate::core::fleet::model::{Domu, DomuOnHost};
 use crate::core::inventory::{Inventory, UnmanagedDomain};
 use crate::core::report::names::{HostName, join, unique};
 use crate::core::report::table_cell::{Color, TableCell};

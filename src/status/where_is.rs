@@ -2,7 +2,7 @@
 
 use super::missing_hosts::MissingHosts;
 use crate::cli::status::WhereArgs;
-use crate::core::fleet::{Domu, Fleet, Location};
+use crate::core::fleet::model::{Domu, Fleet, Location};
 use crate::core::report::exit::{CommandResult, Exit};
 use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, join};

@@ -3,7 +3,7 @@
 
 use crate::architecture::sources;
 use strum::VariantNames;
-use xen_drbd::core::fleet::Problem;
+use xen_drbd::core::fleet::diagnosis::Problem;
 use xen_drbd::core::inventory::ProblemKind;
 
 const PROMISED: &str = include_str!("codes.txt");

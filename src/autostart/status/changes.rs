@@ -7,7 +7,8 @@
 
 use super::input::StatusInput;
 use crate::core::autostart::boot_state::{DecisionEntry, DomuDecisions, StartOutcome};
-use crate::core::fleet::{Domu, DomuState};
+use crate::core::fleet::diagnosis::DomuState;
+use crate::core::fleet::model::Domu;
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::message::Message;
 use crate::core::report::table_cell::TableCell;

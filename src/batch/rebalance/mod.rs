@@ -20,7 +20,7 @@ mod visitors;
 
 use crate::batch::forecast::{self, Visitor};
 use crate::cli::xen_migrate::RebalanceArgs;
-use crate::core::fleet::{Domu, Fleet, is_resyncing};
+use crate::core::fleet::model::{Domu, Fleet, is_resyncing};
 use crate::core::report::exit::{CommandResult, Exit, combined_exit};
 use crate::core::report::names::{DomuName, HostName};
 use crate::fleet;

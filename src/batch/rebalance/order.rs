@@ -1,7 +1,7 @@
 //! Orders the migrations of `rebalance`, so that a home has room when its domU comes.
 
 use crate::batch::forecast::Visitor;
-use crate::core::fleet::Fleet;
+use crate::core::fleet::model::Fleet;
 
 /// Lets the visitors of a host leave before its own domUs return. Where hosts have each other's
 /// domUs, one goes first whose home has the memory for it.

@@ -6,7 +6,8 @@
 
 use crate::batch::rebalance::visitors::away_from_home;
 use crate::cli::xen_migrate::RebalanceArgs;
-use crate::core::fleet::{Domu, Fleet, Problem, Trait};
+use crate::core::fleet::diagnosis::{Problem, Trait};
+use crate::core::fleet::model::{Domu, Fleet};
 use crate::core::report::names::{DomuName, HostName};
 use crate::core::stored::state_file::MigrationState;
 use crate::host::context::Context;

@@ -9,7 +9,8 @@
 
 use crate::batch::forecast::Visitor;
 use crate::cli::xen_migrate::RebalanceArgs;
-use crate::core::fleet::{AnswerStatus, Domu, Fleet, Location, Problem, Trait};
+use crate::core::fleet::diagnosis::{Problem, Trait};
+use crate::core::fleet::model::{AnswerStatus, Domu, Fleet, Location};
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::Exit;

@@ -20,7 +20,7 @@ use crate::batch::run::BatchRun;
 use crate::batch::targets;
 use crate::core::batch::TargetOption;
 use crate::core::batch::planner::Planner;
-use crate::core::fleet::{Trail, TrailSources};
+use crate::core::fleet::model::{Trail, TrailSources};
 use crate::core::migration::Migration;
 use crate::core::migration::precheck::{self, Objection};
 use crate::core::report::advice::Advice;

@@ -7,7 +7,7 @@
 use super::reverse_advice;
 use crate::batch::candidates::Candidates;
 use crate::batch::run::BatchRun;
-use crate::core::fleet::DomuOnHost;
+use crate::core::fleet::model::DomuOnHost;
 use crate::core::migration::precheck::Objection;
 use crate::core::report::check::Check;
 use crate::core::report::command::OwnCommand;

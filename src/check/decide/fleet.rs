@@ -4,7 +4,7 @@
 use std::collections::HashSet;
 
 use crate::check::decide::{Findings, HostFacts};
-use crate::core::fleet::Fleet;
+use crate::core::fleet::model::Fleet;
 use crate::core::report::advice::Note;
 use crate::core::report::finding::Subject;
 use crate::core::report::names::DomuName;

@@ -21,7 +21,8 @@ pub(crate) mod power;
 
 use crate::core::batch::deadline::MigrationSpeeds;
 use crate::core::config::file_error::Fault;
-use crate::core::fleet::{HostAnswer, Rehearsal};
+use crate::core::fleet::failover::Rehearsal;
+use crate::core::fleet::model::HostAnswer;
 use crate::core::inventory::{Health, HostProblem, Inventory};
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::finding::{Finding, Severity, Subject};

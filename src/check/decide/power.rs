@@ -3,7 +3,7 @@
 use crate::check::decide::Findings;
 use crate::core::cluster::switch_check::LevelCheck;
 use crate::core::config::settings::{ACCEPT_BMC_ONLY, advice_to_accept};
-use crate::core::fleet::Fleet;
+use crate::core::fleet::model::Fleet;
 use crate::core::power::{
     FencingLevel, LevelReading, POWER_TAB, Power, PowerTable, has_separate_outlets,
 };

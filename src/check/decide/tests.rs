@@ -1,7 +1,7 @@
 use super::*;
 use crate::core::drbd::{DrbdVersion, Fencing, Options};
+use crate::core::fleet::model::{NoAnswer, NoAnswerKind};
 use crate::core::fleet::testing::{config, inventory};
-use crate::core::fleet::{NoAnswer, NoAnswerKind};
 use crate::core::host_facts::asked::IfRequested;
 use crate::core::host_facts::lock_holder::LockHolder;
 use crate::core::inventory::xendomains::AutoFolderFix;

@@ -1,7 +1,7 @@
 //! Decides whether an objection to a migration may go away without a person's help, as a resync or
 //! a reboot of the guest does. A host that is evacuated delays its shutdown only for those.
 
-use crate::core::fleet::is_resyncing;
+use crate::core::fleet::model::is_resyncing;
 use crate::core::migration::precheck::Objection;
 use crate::core::report::check::Check;
 use crate::core::report::xen::ShutdownReason;

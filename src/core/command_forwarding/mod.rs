@@ -21,7 +21,7 @@ mod through_home;
 pub(crate) use passing::{CommandPlace, GuestVerb, LocalTraces};
 pub(crate) use through_home::WayThroughHome;
 
-use crate::core::fleet::{Domu, DomuOnHost, Location};
+use crate::core::fleet::model::{Domu, DomuOnHost, Location};
 use crate::core::placement::Keeper;
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;

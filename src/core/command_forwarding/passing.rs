@@ -5,7 +5,7 @@
 
 use super::{CommandIntent, right_host_for};
 
-use crate::core::fleet::{DiskOnHost, Domu, DomuOnHost, Fleet};
+use crate::core::fleet::model::{DiskOnHost, Domu, DomuOnHost, Fleet};
 use crate::core::report::names::HostName;
 use crate::core::stored::state_file::{MigrationState, StateEntry};
 

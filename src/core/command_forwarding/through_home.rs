@@ -1,7 +1,7 @@
 //! Advice for a visitor that cannot migrate straight to the wanted host. It has to go home with
 //! `reverse` first, and can migrate on from there.
 
-use crate::core::fleet::DomuOnHost;
+use crate::core::fleet::model::DomuOnHost;
 use crate::core::report::advice::Advice;
 use crate::core::report::command::OwnCommand;
 use crate::core::report::names::{DomuName, HostName};

@@ -3,7 +3,8 @@
 
 use super::disks::{is_connected_to_all, is_newest};
 use super::{FailoverFacts, LocalFacts};
-use crate::core::fleet::{AskedFor, DiskOnHost, DomuOnHost};
+use crate::core::fleet::failover::AskedFor;
+use crate::core::fleet::model::{DiskOnHost, DomuOnHost};
 use crate::core::replication::absent_host::NewerData;
 use crate::core::report::message::Message;
 use crate::core::report::names::{HostName, ResourceName};

@@ -13,7 +13,8 @@
 
 use crate::core::domu_config::BOOT_FOLDER;
 use crate::core::drbd::links::DrbdLink;
-use crate::core::fleet::{DiskOnHost, Domu, DomuOnHost, Fleet, Orphans};
+use crate::core::fleet::failover::Orphans;
+use crate::core::fleet::model::{DiskOnHost, Domu, DomuOnHost, Fleet};
 use crate::core::lifecycle::events::{PlacementChange, PlacementEvent, changes};
 use crate::core::placement::is_home_dead;
 use crate::core::report::names::{DomuName, HostName, ResourceName, add_missing};

@@ -8,7 +8,7 @@
 
 use crate::core::drbd::Protocol;
 use crate::core::drbd::links::DrbdLink;
-use crate::core::fleet::{DiskOnHost, DomuOnHost, Fleet};
+use crate::core::fleet::model::{DiskOnHost, DomuOnHost, Fleet};
 use crate::core::report::advice::{Advice, Note, retry_if_just_died};
 use crate::core::report::command::OwnCommand;
 use crate::core::report::message::{Message, ToMessage};

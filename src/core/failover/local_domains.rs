@@ -1,6 +1,6 @@
 //! What a failover does about the domains that the domU already has on this host.
 
-use crate::core::fleet::{DomuOnHost, is_useless_migration_domain};
+use crate::core::fleet::model::{DomuOnHost, is_useless_migration_domain};
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;
 use crate::core::report::names::HostName;

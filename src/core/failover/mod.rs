@@ -37,7 +37,7 @@ pub(crate) use plan::{Intent, Plan, may_be_orphan};
 pub(crate) use refusal::{needs_consent, not_named_dead, refusal};
 
 use crate::core::drbd::Replica;
-use crate::core::fleet::{DiskOnHost, Domu, DomuOnHost, Fleet};
+use crate::core::fleet::model::{DiskOnHost, Domu, DomuOnHost, Fleet};
 use crate::core::report::advice::Note;
 use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, HostName, ResourceName};

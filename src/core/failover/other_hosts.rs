@@ -5,7 +5,7 @@
 
 use super::{FailoverFacts, LocalFacts};
 use crate::core::drbd::links::DrbdLink;
-use crate::core::fleet::{Activity, DiskOnHost, Domu, DomuOnHost};
+use crate::core::fleet::model::{Activity, DiskOnHost, Domu, DomuOnHost};
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;
 use crate::core::report::names::ResourceName;

@@ -5,7 +5,8 @@
 
 use super::Declaration;
 use super::refusal::may_run_on_silent_host;
-use crate::core::fleet::{Consent, Domu, Fleet, Orphans, PlanLimits, RoomPlan};
+use crate::core::fleet::failover::{Consent, Orphans, PlanLimits, RoomPlan};
+use crate::core::fleet::model::{Domu, Fleet};
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::names::{DomuName, HostName};
 use crate::core::standby::selection::SkipReason;

@@ -1,7 +1,7 @@
 use super::*;
 use crate::core::drbd::{Connection, Disk};
+use crate::core::fleet::model::{NoAnswerKind, ProbeResult};
 use crate::core::fleet::testing::{TestHosts, host, no_answer, web};
-use crate::core::fleet::{NoAnswerKind, ProbeResult};
 use crate::core::inventory::Reachability;
 use crate::core::migration::testing::{copy, disk, pair, state_entry};
 use crate::core::placement::Placement;

@@ -1,7 +1,7 @@
 //! Hosts for the tests of the model: each has the config of web and its resource r0, connected and
 //! Secondary. The first is its home.
 
-use super::{Fleet, HostAnswer, NoAnswer, NoAnswerKind};
+use super::model::{Fleet, HostAnswer, NoAnswer, NoAnswerKind};
 use crate::core::drbd::{Connection, Disk, Peer, Replica, Role, UNNAMED_PEER};
 use crate::core::inventory::{ConfigSummary, Inventory, InventoryTableEntry};
 use crate::core::migration::testing::copy;

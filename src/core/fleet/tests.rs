@@ -1,5 +1,17 @@
+use super::diagnosis::DomuState;
+use super::diagnosis::DrbdHealth;
+use super::diagnosis::Problem;
+use super::failover::Orphans;
+use super::model::AnswerStatus;
+use super::model::Domu;
+use super::model::Fleet;
+use super::model::HostAnswer;
+use super::model::Location;
+use super::model::NoAnswer;
+use super::model::NoAnswerKind;
+use super::model::ProbeResult;
+use super::model::hosts::mark_mistyped_hosts;
 use super::testing::{TestHosts, config, host, no_answer, web};
-use super::*;
 use crate::core::drbd::{Connection, Disk, Replication, Role};
 use crate::core::host_facts::lock_holder::LockHolder;
 use crate::core::host_facts::lock_holder::LockHolderState::{Running, Suspended};

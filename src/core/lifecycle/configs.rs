@@ -6,7 +6,7 @@
 //! differ, and those after it word the advice. Each [`DomuSnapshot`] stands for one host.
 
 use crate::core::domu_config::settings::describe_differences;
-use crate::core::fleet::Namesake;
+use crate::core::fleet::model::Namesake;
 use crate::core::placement::HostRecords;
 use crate::core::report::advice::Advice;
 use crate::core::report::command::OwnCommand;

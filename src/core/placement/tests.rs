@@ -1,5 +1,5 @@
 use super::*;
-use crate::core::fleet::Fleet;
+use crate::core::fleet::model::Fleet;
 use crate::core::fleet::testing::{TestHosts, host, web};
 use crate::core::lifecycle::events::{OperatorCommand, PlacementEvent, PlacementWrite, changes};
 use crate::core::stored::domu_record::Takeover;

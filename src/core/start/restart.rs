@@ -1,6 +1,7 @@
 //! What `restart` decides while the guest still runs, apart from the gate's permit.
 
-use crate::core::fleet::{Domu, Fleet, Rehearsal};
+use crate::core::fleet::failover::Rehearsal;
+use crate::core::fleet::model::{Domu, Fleet};
 use crate::core::report::advice::Note;
 use crate::core::report::command::OwnCommand;
 use crate::core::snapshot::DomuSnapshot;

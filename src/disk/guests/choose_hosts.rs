@@ -9,7 +9,7 @@ use crate::core::disk::guests::placing::{Fit, Rooms, silent_partner};
 use crate::core::disk::job::GuestDisk;
 use crate::core::disk::plan::{DiskPlan, refusal};
 use crate::core::domu_config::DomuConfig;
-use crate::core::fleet::Fleet;
+use crate::core::fleet::model::Fleet;
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::{CommandResult, Failure};

@@ -20,7 +20,7 @@ use super::{cluster_checks, tell_cluster};
 use crate::core::failover::{
     FailoverPlan, check_confirmed, is_already_running, needs_consent, not_named_dead, refusal,
 };
-use crate::core::fleet::{DomuOnHost, Fleet};
+use crate::core::fleet::model::{DomuOnHost, Fleet};
 use crate::core::report::advice::Advice;
 use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::{CommandResult, Exit, Failure};

@@ -2,7 +2,7 @@
 //! that the domU belongs on this host now, and which hosts are dead.
 
 use crate::core::failover::Declaration;
-use crate::core::fleet::Domu;
+use crate::core::fleet::model::Domu;
 use crate::core::lifecycle::events::PlacementEvent;
 use crate::core::protocol::lifecycle::LifecycleRequest;
 use crate::core::report::names::HostName;

@@ -8,7 +8,7 @@ use super::{FailoverStart, unfinished};
 use crate::core::action::Action;
 use crate::core::autostart::boot_state::REBOOT_GRACE_SECONDS;
 use crate::core::failover::{FailoverPlan, check_unchanged, refusal};
-use crate::core::fleet::DomuOnHost;
+use crate::core::fleet::model::DomuOnHost;
 use crate::core::report::advice::Note;
 use crate::core::report::exit::{CommandResult, Failure, failed};
 use crate::core::report::names::join;

@@ -9,7 +9,7 @@
 use super::FailoverStart;
 use super::output::recover_reminder;
 use crate::core::action::{Action, Step};
-use crate::core::fleet::DomuOnHost;
+use crate::core::fleet::model::DomuOnHost;
 use crate::core::migration::cleanup;
 use crate::core::report::advice::Advice;
 use crate::core::report::command::OwnCommand;

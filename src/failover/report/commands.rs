@@ -1,7 +1,7 @@
 //! Spells the failover commands that the report advises. They keep the options that the operator
 //! has typed, so that they can be pasted.
 
-use crate::core::fleet::Fleet;
+use crate::core::fleet::model::Fleet;
 use crate::core::report::advice::Advice;
 use crate::core::report::command::OwnCommand;
 use crate::core::report::names::{DomuName, HostName};

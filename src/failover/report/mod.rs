@@ -13,7 +13,8 @@ use crate::core::failover::{
     Plan, async_protocol_warning, dead_host_went_on_warning, unasked_tiebreaker_warnings,
     witness_doubts,
 };
-use crate::core::fleet::{DomuOnHost, Orphan, Orphans};
+use crate::core::fleet::failover::{Orphan, Orphans};
+use crate::core::fleet::model::DomuOnHost;
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::{Exit, Failure};

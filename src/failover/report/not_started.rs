@@ -2,7 +2,9 @@
 
 use super::print_note;
 use crate::core::failover::Plan;
-use crate::core::fleet::{Domu, Orphans, Problem};
+use crate::core::fleet::diagnosis::Problem;
+use crate::core::fleet::failover::Orphans;
+use crate::core::fleet::model::Domu;
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;
 use crate::core::report::message::Message;

@@ -6,7 +6,7 @@
 
 use crate::core::drbd::{Replica, ResourceConfig, Role};
 use crate::core::failover::Plan;
-use crate::core::fleet::{Domu, DomuOnHost};
+use crate::core::fleet::model::{Domu, DomuOnHost};
 use crate::core::inventory::Reachability;
 use crate::core::placement::DesiredState;
 use crate::core::replication::connect;

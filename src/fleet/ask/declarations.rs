@@ -1,6 +1,6 @@
 //! Ends the declaration that a host is dead, if it has responded while the fleet was asked.
 
-use crate::core::fleet::{Fleet, NoAnswerKind};
+use crate::core::fleet::model::{Fleet, NoAnswerKind};
 use crate::core::report::names::HostName;
 use crate::core::stored::dead_host::DeadHost;
 use crate::host::peers::signs_of_life;

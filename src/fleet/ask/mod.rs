@@ -23,7 +23,7 @@ pub(crate) use request::{FleetRequest, WithoutKey};
 pub(crate) use transitive::ask_transitively;
 
 use super::{dependency_facts, local};
-use crate::core::fleet::{Fleet, HostAnswer};
+use crate::core::fleet::model::{Fleet, HostAnswer};
 use crate::core::inventory::{HostProblem, Inventory, InventoryScope, hosts_that_may_have_domus};
 use crate::core::report::names::{DomuName, HostName, add_missing, unique};
 use crate::core::snapshot::DomuSnapshot;

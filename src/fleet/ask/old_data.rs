@@ -1,7 +1,7 @@
 //! Brings together what the hosts that have answered know of the generations that were left behind.
 
 use crate::core::drbd::links::links;
-use crate::core::fleet::Fleet;
+use crate::core::fleet::model::Fleet;
 use crate::core::report::names::{ResourceName, add_missing};
 use crate::drbd::get_gi::ReadAhead;
 use crate::host::stale_generations::Disks;

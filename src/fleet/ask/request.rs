@@ -1,6 +1,6 @@
 //! The request that is sent to each host of the fleet.
 
-use crate::core::fleet::HostAnswer;
+use crate::core::fleet::model::HostAnswer;
 use crate::core::inventory::{Inventory, InventoryScope};
 use crate::core::report::names::{DomuName, HostName};
 

@@ -2,7 +2,7 @@
 //! that fails becomes a [`NoAnswer`], which tells whether the host may be dead.
 
 use super::{FleetRequest, WithoutKey};
-use crate::core::fleet::{HostAnswer, NoAnswer, NoAnswerKind, mark_mistyped_hosts};
+use crate::core::fleet::model::{HostAnswer, NoAnswer, NoAnswerKind, mark_mistyped_hosts};
 use crate::core::inventory::Inventory;
 use crate::core::report::names::{HostName, add_missing};
 use crate::core::stored::rename::HostRename;

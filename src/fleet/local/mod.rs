@@ -18,7 +18,7 @@ pub(crate) use answer::{full_inventory, inventory_for_failover, inventory_for_pe
 pub(crate) use domus::{known_domus, unmanaged_domains};
 
 use crate::core::domu_config::BOOT_FOLDER;
-use crate::core::fleet::{Domu, Fleet};
+use crate::core::fleet::model::{Domu, Fleet};
 use crate::core::inventory::{InventoryScope, UnmanagedDomain};
 use crate::core::report::advice::Note;
 use crate::core::report::command::OwnCommand;

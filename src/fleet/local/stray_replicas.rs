@@ -3,7 +3,7 @@
 
 use super::LocalStatus;
 use crate::core::drbd::{Replica, Role};
-use crate::core::fleet::failed_disk_problem;
+use crate::core::fleet::diagnosis::failed_disk_problem;
 use crate::core::inventory::HostProblem;
 use crate::core::migration::split_brain::{self, ResourceProblem};
 use crate::core::replication::shared::{SharedSide, SharedSplitBrain};

@@ -15,7 +15,7 @@ pub(crate) mod signs_of_life;
 
 pub(crate) use probe::{ask_witnesses, ping, reachability};
 
-use crate::core::fleet::ProbeResult;
+use crate::core::fleet::model::ProbeResult;
 use crate::core::inventory::{Inventory, InventoryScope, Reachability};
 use crate::core::report::names::{DomuName, HostName};
 use crate::core::snapshot::DomuSnapshot;

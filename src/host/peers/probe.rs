@@ -5,7 +5,7 @@
 //! [`reachability`] tries the hosts from here. [`ask_witnesses`] has other hosts do the same.
 
 use super::{MAX_PARALLEL_HOSTS, remotes, signs_of_life};
-use crate::core::fleet::ProbeResult;
+use crate::core::fleet::model::ProbeResult;
 use crate::core::inventory::{ANSWERS_PING, Reachability};
 use crate::core::report::names::HostName;
 use crate::host::observe::inspect;

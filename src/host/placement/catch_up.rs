@@ -3,7 +3,7 @@
 
 use super::record;
 use crate::core::drbd::links::DrbdLink;
-use crate::core::fleet::Domu;
+use crate::core::fleet::model::Domu;
 use crate::core::lifecycle::events::PlacementEvent;
 use crate::core::report::names::{DomuName, HostName, add_missing};
 use crate::core::snapshot::DomuSnapshot;

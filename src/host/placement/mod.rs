@@ -14,7 +14,7 @@ pub(crate) use crate::host::store::domu_records::marks;
 pub(crate) use catch_up::relocate_takeovers;
 
 use crate::core::action::Action;
-use crate::core::fleet::Domu;
+use crate::core::fleet::model::Domu;
 use crate::core::lifecycle::events::{
     HostWrite, OperatorCommand, PlacementChange, PlacementEvent, PlacementWrite, changes,
 };

@@ -5,7 +5,7 @@
 //! What must outlast such a fault has a file of its own, as `docs/architecture.md` lists.
 
 use crate::core::failover::LastProbe;
-use crate::core::fleet::ResyncProgress;
+use crate::core::fleet::model::ResyncProgress;
 use crate::core::report::message::Message;
 use crate::core::report::names::ResourceName;
 use crate::core::stored::stale_generations::OldGeneration;

@@ -2,7 +2,7 @@
 //! has stalled.
 
 use crate::core::drbd::Replica;
-use crate::core::fleet::{resync_progress, stalled_resyncs, still_resyncs};
+use crate::core::fleet::model::{resync_progress, stalled_resyncs, still_resyncs};
 use crate::core::inventory::StillResyncs;
 use crate::core::report::names::ResourceName;
 use crate::core::stored::state_file::Moment;

@@ -9,7 +9,7 @@
 
 use super::INCOMING_SUFFIX;
 use super::new_disk::NewDisk;
-use crate::core::fleet::DiskOnHost;
+use crate::core::fleet::model::DiskOnHost;
 use crate::core::report::message::Message;
 use crate::core::report::names::DomuName;
 use crate::core::report::xen::Toolstack;

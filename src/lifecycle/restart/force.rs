@@ -6,7 +6,7 @@
 
 use super::{Ending, not_running, refused, restart_here};
 use crate::cli::lifecycle::RestartArgs;
-use crate::core::fleet::{Fleet, Location};
+use crate::core::fleet::model::{Fleet, Location};
 use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::{CommandResult, Exit, failed};
 use crate::core::report::names::{DomuName, HostName};

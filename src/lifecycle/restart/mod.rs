@@ -13,7 +13,7 @@ use std::time::Duration;
 use super::{LockedDomu, config, stop};
 use crate::cli::lifecycle::{RestartArgs, StopArgs};
 use crate::core::drbd::Role;
-use crate::core::fleet::{Domu, DomuOnHost, Fleet};
+use crate::core::fleet::model::{Domu, DomuOnHost, Fleet};
 use crate::core::lifecycle::configs::lost_at_next_start;
 use crate::core::protocol::lifecycle::DEFAULT_TIMEOUT;
 use crate::core::report::advice::{Advice, Note};

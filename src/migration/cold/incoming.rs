@@ -10,7 +10,7 @@ use super::{
     ColdFailure, arrival_message, boot_request, halt_and_boot, not_started_again,
     runs_without_migration, shutdown_timeout, stayed_message,
 };
-use crate::core::fleet::Domu;
+use crate::core::fleet::model::Domu;
 use crate::core::lifecycle::events::PlacementEvent;
 use crate::core::migration::Migration;
 use crate::core::protocol::lifecycle::LifecycleRequest;

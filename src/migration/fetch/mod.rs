@@ -12,7 +12,8 @@
 mod preparation;
 mod request;
 
-use crate::core::fleet::{Domu, Problem};
+use crate::core::fleet::diagnosis::Problem;
+use crate::core::fleet::model::Domu;
 use crate::core::migration::{Migration, arrival};
 use crate::core::report::advice::Advice;
 use crate::core::report::exit::{CommandResult, Exit, Failure, failed};

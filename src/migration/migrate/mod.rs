@@ -15,7 +15,7 @@ use crate::core::batch::{Drawbacks, PlannedMigration, emptied_target_warning};
 use crate::core::config::file_error::Fault;
 use crate::core::config::migrate_options::{BadOption, CheckedOptions};
 use crate::core::config::migrate_tab::{self, Table};
-use crate::core::fleet::{DiskOnHost, DomuOnHost};
+use crate::core::fleet::model::{DiskOnHost, DomuOnHost};
 use crate::core::migration::precheck;
 use crate::core::migration::route::Route;
 use crate::core::report::advice::Advice;

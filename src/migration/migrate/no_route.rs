@@ -2,7 +2,7 @@
 //! the table if that is what it lacks.
 
 use crate::core::config::migrate_tab;
-use crate::core::fleet::running_twice_warning;
+use crate::core::fleet::diagnosis::running_twice_warning;
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::{Exit, Failure};

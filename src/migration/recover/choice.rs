@@ -1,6 +1,6 @@
 //! Explains the split brains of several domUs at once, as after the return of a dead host.
 
-use crate::core::fleet::{Domu, Fleet};
+use crate::core::fleet::model::{Domu, Fleet};
 use crate::core::report::advice::Advice;
 use crate::core::report::names::{DomuName, join, unique};
 use crate::host::context::Context;

@@ -4,7 +4,8 @@
 //! state entry that names the wrong one is corrected. And the disks may belong to another domU by
 //! now, in which case `recover` refuses.
 
-use crate::core::fleet::{DomuOnHost, EntryCorrection, Problem};
+use crate::core::fleet::diagnosis::{EntryCorrection, Problem};
+use crate::core::fleet::model::DomuOnHost;
 use crate::core::placement::HostRecords;
 use crate::core::report::exit::{CommandResult, Exit, Failure};
 use crate::core::snapshot::DomuSnapshot;

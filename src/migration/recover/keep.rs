@@ -7,7 +7,7 @@ use super::choice;
 use crate::cli::common::Verbosity;
 use crate::cli::migrate::DomuArgument;
 use crate::cli::xen_migrate::KeepArgs;
-use crate::core::fleet::{Domu, Fleet, is_resyncing};
+use crate::core::fleet::model::{Domu, Fleet, is_resyncing};
 use crate::core::inventory::unfinished_move;
 use crate::core::migration::split_brain::keep::{self, Discard, DrbdStep, KeepPlan};
 use crate::core::report::advice::{Advice, Note, keep_command};

@@ -5,7 +5,7 @@
 //! back, its boot has reset DRBD's options to those of drbd.conf, and it recovers its own side.
 
 use super::RecoveryScope;
-use crate::core::fleet::DomuOnHost;
+use crate::core::fleet::model::DomuOnHost;
 use crate::core::migration::cleanup;
 use crate::core::report::exit::{CommandResult, failed};
 use crate::core::report::names::HostName;

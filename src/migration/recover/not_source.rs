@@ -13,7 +13,7 @@
 use super::in_order::is_in_order;
 use super::on_neither_host::was_removed_at_home;
 use super::{RecoveryScope, reconnect, report};
-use crate::core::fleet::DomuOnHost;
+use crate::core::fleet::model::DomuOnHost;
 use crate::core::migration::split_brain;
 use crate::core::report::advice::Advice;
 use crate::core::report::exit::{CommandResult, Exit, Failure};

@@ -16,7 +16,7 @@
 
 use crate::core::action::{Action, Step};
 use crate::core::autostart::boot_state::{BootState, REBOOT_GRACE_SECONDS};
-use crate::core::fleet::Domu;
+use crate::core::fleet::model::Domu;
 use crate::core::migration::Migration;
 use crate::core::migration::authorize::refuse_if_locked;
 use crate::core::migration::outcome::{Outcome, Settlement};

@@ -8,7 +8,7 @@ use super::lost_peer::{self, PeerLoss};
 use super::report::report_nothing_to_settle;
 use super::{RecoveryScope, hosts, not_source, reconnect, settling};
 use crate::core::config::migrate_tab;
-use crate::core::fleet::Domu;
+use crate::core::fleet::model::Domu;
 use crate::core::migration::{Migration, split_brain};
 use crate::core::report::advice::Advice;
 use crate::core::report::command::OwnCommand;

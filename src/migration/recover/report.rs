@@ -3,7 +3,8 @@
 //!
 //! `here` is this host's snapshot of the domU, and `there` that of the other host of the recovery.
 
-use crate::core::fleet::{Domu, Problem};
+use crate::core::fleet::diagnosis::Problem;
+use crate::core::fleet::model::Domu;
 use crate::core::inventory::{UnfinishedDisk, unfinished_move};
 use crate::core::migration::split_brain::{self, ResourceProblem};
 use crate::core::placement::HostRecords;

@@ -1,7 +1,8 @@
 //! The reasons why a `reverse` ends without fetching the domU, each with its advice. They are in
 //! the order in which `reverse` meets them.
 
-use crate::core::fleet::{DomuOnHost, running_twice_warning, third_primary};
+use crate::core::fleet::diagnosis::running_twice_warning;
+use crate::core::fleet::model::{DomuOnHost, third_primary};
 use crate::core::migration::by_hand::advice_to_unpause_or_destroy;
 use crate::core::placement::{Home, HostRecords, Placement};
 use crate::core::report::advice::{Advice, Note};

@@ -13,7 +13,8 @@
 mod live;
 
 use crate::core::config::migrate_options::{BadOption, CheckedOptions};
-use crate::core::fleet::{Namesake, running_twice_warning};
+use crate::core::fleet::diagnosis::running_twice_warning;
+use crate::core::fleet::model::Namesake;
 use crate::core::migration::{Migration, Transfer, precheck};
 use crate::core::report::check::Check;
 use crate::core::report::exit::{CommandResult, Exit, Failure};

@@ -21,7 +21,8 @@ pub(crate) use refusals::{
 };
 pub(crate) use steps::step_line;
 
-use crate::core::fleet::{Domu, Problem};
+use crate::core::fleet::diagnosis::Problem;
+use crate::core::fleet::model::Domu;
 use crate::core::report::advice::Note;
 use crate::core::report::exit::{Failure, failed};
 use crate::core::report::names::{DomuName, HostName, ResourceName};

@@ -1,7 +1,7 @@
 //! The refusals of a command whose domU is locked, or is in a migration.
 
 use crate::core::failover;
-use crate::core::fleet::DomuOnHost;
+use crate::core::fleet::model::DomuOnHost;
 use crate::core::migration::describe_unfinished;
 use crate::core::migration::precheck::recover_if_it_does_not_arrive;
 use crate::core::report::advice::Advice;

@@ -2,7 +2,7 @@
 //! that this host still has.
 
 use super::RestorationPlanner;
-use crate::core::fleet::Location;
+use crate::core::fleet::model::Location;
 use crate::core::placement::{AtBoot, Home};
 use crate::core::protocol;
 use crate::core::report::advice::Advice;

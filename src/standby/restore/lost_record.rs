@@ -1,7 +1,7 @@
 //! Takes back what the other hosts know of a record that this one has lost. Old generations and the
 //! fleet need no step here, because every answer and every list brings them.
 
-use crate::core::fleet::Fleet;
+use crate::core::fleet::model::Fleet;
 use crate::core::inventory::Inventory;
 use crate::core::lifecycle::events::PlacementEvent;
 use crate::core::report::exit::Exit;

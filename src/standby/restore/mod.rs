@@ -20,7 +20,7 @@ mod entries;
 pub(crate) mod lost_record;
 
 use self::configs::RestoredConfig;
-use crate::core::fleet::Fleet;
+use crate::core::fleet::model::Fleet;
 use crate::core::lifecycle::events::PlacementWrite;
 use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, HostName};

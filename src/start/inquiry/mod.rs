@@ -14,7 +14,7 @@ mod first_decision;
 mod marks;
 mod under_lock;
 
-use crate::core::fleet::{Domu, Fleet};
+use crate::core::fleet::model::{Domu, Fleet};
 use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, HostName, ResourceName, add_missing};
 use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};

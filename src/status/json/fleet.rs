@@ -4,7 +4,9 @@
 use super::diagnostics::DiagnosticsJson;
 use super::{TableLineJson, print, problem_notes, table_line_json};
 use crate::core::drbd::Role;
-use crate::core::fleet::{AnswerStatus, Domu, DomuState, Fleet, Location, Orphan};
+use crate::core::fleet::diagnosis::DomuState;
+use crate::core::fleet::failover::Orphan;
+use crate::core::fleet::model::{AnswerStatus, Domu, Fleet, Location};
 use crate::core::inventory::{HostProblem, Inventory};
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::exit::Failure;

@@ -15,7 +15,7 @@ mod local;
 pub(super) use fleet::print_fleet;
 pub(super) use local::print_local;
 
-use crate::core::fleet::Domu;
+use crate::core::fleet::model::Domu;
 use crate::core::report::advice::Note;
 use crate::core::report::exit::{Failure, failed};
 use crate::core::report::names::HostName;

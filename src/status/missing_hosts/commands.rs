@@ -5,7 +5,7 @@
 //! first. The command excepts the domUs that it is known to leave down.
 
 use super::MissingHosts;
-use crate::core::fleet::{Orphan, Orphans};
+use crate::core::fleet::failover::{Orphan, Orphans};
 use crate::core::report::advice::Advice;
 use crate::core::report::command::OwnCommand;
 use crate::core::report::names::{DomuName, HostName, join, unique};

@@ -8,9 +8,9 @@
 mod commands;
 
 use crate::core::drbd::DrbdVersion;
-use crate::core::fleet::{
-    Domu, DomuOnHost, Fleet, Location, NoAnswer, NoAnswerKind, Orphan, Orphans, Problem, RoomPlan,
-};
+use crate::core::fleet::diagnosis::Problem;
+use crate::core::fleet::failover::{Orphan, Orphans, RoomPlan};
+use crate::core::fleet::model::{Domu, DomuOnHost, Fleet, Location, NoAnswer, NoAnswerKind};
 use crate::core::report::advice::{self, Advice, Note};
 use crate::core::report::command::OwnCommand;
 use crate::core::report::names::{DomuName, HostName, join};

@@ -1,6 +1,6 @@
 //! The last step of the set-up: asks the new cluster what `status` will ask it.
 
-use crate::core::fleet::Fleet;
+use crate::core::fleet::model::Fleet;
 use crate::core::report::advice::Note;
 use crate::core::report::exit::{CommandResult, failed};
 use crate::core::report::message::{Message, ToMessage};

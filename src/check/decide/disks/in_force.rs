@@ -6,7 +6,7 @@
 use super::names_where;
 use super::safe_advice::{if_safe_to_connect, may_connect_all};
 use crate::check::decide::{CheckedHost, Findings};
-use crate::core::fleet::how_to_bring_up;
+use crate::core::fleet::diagnosis::how_to_bring_up;
 use crate::core::report::advice::Advice;
 use crate::core::report::names::{ResourceName, join, unique};
 use crate::core::snapshot::ResourceSnapshot;

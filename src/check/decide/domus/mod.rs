@@ -17,7 +17,8 @@ mod way_back;
 
 use crate::check::decide::{CheckedDomu, Findings, HostFacts};
 use crate::core::config::migrate_tab;
-use crate::core::fleet::{Domu, DomuProblem, InCheck, Location, running_twice_warning};
+use crate::core::fleet::diagnosis::{DomuProblem, InCheck, running_twice_warning};
+use crate::core::fleet::model::{Domu, Location};
 use crate::core::lifecycle::configs;
 use crate::core::placement::{Home, HostRecords, Placement};
 use crate::core::report::advice::{Advice, Note};

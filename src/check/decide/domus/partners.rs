@@ -6,7 +6,7 @@ use super::both_ways::{
     blank_target, finding, objections, warn_of_bridge_settings, warn_of_missed_changes,
 };
 use crate::check::decide::{Findings, KeyState, READY};
-use crate::core::fleet::Location;
+use crate::core::fleet::model::Location;
 use crate::core::lifecycle::configs;
 use crate::core::migration::Migration;
 use crate::core::migration::precheck::{self, Objection};

@@ -3,7 +3,7 @@
 
 use super::{drbd_version, setup, versions};
 use crate::check::decide::{CheckedHost, Findings, HostFacts, KeyState, UNREACHABLE};
-use crate::core::fleet::{HostAnswer, NoAnswer};
+use crate::core::fleet::model::{HostAnswer, NoAnswer};
 use crate::core::inventory::Inventory;
 use crate::core::login;
 use crate::core::report::advice::Advice;

@@ -1,7 +1,7 @@
 //! Which hosts have the memory for a guest, now and after the death of any one host.
 
 use crate::core::disk::survey::Survey;
-use crate::core::fleet::{HostRoom, MemoryUse, PlannedGuest};
+use crate::core::fleet::failover::{HostRoom, MemoryUse, PlannedGuest};
 use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, HostName};
 use crate::msg;

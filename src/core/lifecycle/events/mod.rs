@@ -17,7 +17,7 @@
 
 pub(crate) mod replica_move;
 
-use crate::core::fleet::{AnswerStatus, Domu, DomuOnHost, Location};
+use crate::core::fleet::model::{AnswerStatus, Domu, DomuOnHost, Location};
 use crate::core::placement::{DesiredState, needed_takeover};
 use crate::core::report::names::{DomuName, HostName, add_missing};
 use crate::core::stored::domu_record::{self, StopMark, Takeover};

@@ -32,7 +32,7 @@ pub(crate) use self::lost_peer::steps_without_peer;
 pub(crate) use self::restore::resources_with_changed_options;
 
 use crate::core::action::{Action, Side, Step};
-use crate::core::fleet::third_primary;
+use crate::core::fleet::model::third_primary;
 use crate::core::migration::Migration;
 use crate::core::migration::outcome::{Outcome, PeerView, Settlement};
 use crate::core::migration::split_brain::is_either_standalone;

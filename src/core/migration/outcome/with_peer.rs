@@ -6,7 +6,7 @@ use super::{
     stayed, still_in_progress, still_sending,
 };
 use crate::core::action::{Action, Step};
-use crate::core::fleet::third_primary;
+use crate::core::fleet::model::third_primary;
 use crate::core::migration::by_hand::{
     advice_to_destroy_if, advice_to_resume_or_restart, advice_to_start_again, recover_afterwards,
 };

@@ -31,7 +31,7 @@ pub(crate) use objection::{
 pub(crate) use replicas::{objections_of_thirds, thirds_to_ask};
 pub(crate) use way_back::{has_no_way_back, refusal_to_send};
 
-use crate::core::fleet::Namesake;
+use crate::core::fleet::model::Namesake;
 use crate::core::migration::{Migration, Transfer};
 use crate::core::report::advice::Advice;
 use crate::core::report::check::Check;

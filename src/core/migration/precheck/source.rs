@@ -1,7 +1,7 @@
 //! The checks before a migration that concern its source, `here`: the domU runs there, and no other
 //! command works on it. Each check that fails adds an objection: what is wrong, and what to do.
 
-use crate::core::fleet::DomuOnHost;
+use crate::core::fleet::model::DomuOnHost;
 use crate::core::migration::by_hand::advice_to_unpause_or_destroy;
 use crate::core::migration::describe_unfinished;
 use crate::core::migration::precheck::{

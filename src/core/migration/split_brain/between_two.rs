@@ -10,7 +10,7 @@
 
 use super::commands::{advice_to_connect, advice_to_discard_here, link_ends, other_end};
 use super::{ResourceProblem, as_shared_split, inspected_ends};
-use crate::core::fleet::{DiskOnHost, DomuOnHost, is_useless_migration_domain};
+use crate::core::fleet::model::{DiskOnHost, DomuOnHost, is_useless_migration_domain};
 use crate::core::migration::by_hand::{advice_to_unpause_if_kept, recover_afterwards};
 use crate::core::replication::connect::{
     ConnectIntent, ConnectRefusal, guard_connect_advice, may_connect,

@@ -5,7 +5,7 @@
 
 use super::between_two::{advice_to_keep_other_data, has_failed_disk};
 use crate::core::drbd::{Connection, Disk, DrbdVersion, Peer, Role};
-use crate::core::fleet::is_resyncing;
+use crate::core::fleet::model::is_resyncing;
 use crate::core::replication::connect::{ConnectIntent, ConnectPermit, LinkEnd, may_connect};
 use crate::core::replication::unreplicated_writes::{consent_path, may_choose_a_loser};
 use crate::core::report::advice::{Advice, Note};

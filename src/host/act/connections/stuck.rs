@@ -5,7 +5,8 @@
 
 use super::{ATTEMPTS, reconnect, wait_until};
 use crate::core::drbd::{Peer, Replica};
-use crate::core::fleet::{Remedy, Standstill, is_resyncing, may_have_standstill, standstills};
+use crate::core::fleet::diagnosis::{Remedy, Standstill, may_have_standstill, standstills};
+use crate::core::fleet::model::is_resyncing;
 use crate::core::migration::by_hand::recover_afterwards;
 use crate::core::replication::forgotten_writes::misses_writes;
 use crate::core::replication::mismatch::HostReplica;

@@ -25,7 +25,7 @@ pub(super) use target_data::{differing_blocks_problem, failed_disk_problem};
 pub(crate) use target_data::{objections_of_thirds, thirds_to_ask};
 
 use crate::core::drbd::{Replica, Role};
-use crate::core::fleet::is_resyncing;
+use crate::core::fleet::model::is_resyncing;
 use crate::core::migration::precheck::Checks;
 use crate::core::report::advice::Advice;
 use crate::core::report::check::Check;

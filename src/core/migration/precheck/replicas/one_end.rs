@@ -7,7 +7,7 @@ use super::DiskProblem;
 use crate::core::drbd::{
     Connection, Disk, DrbdVersion, Peer, PeerVolume, Replica, Role, Suspension,
 };
-use crate::core::fleet::is_resyncing;
+use crate::core::fleet::model::is_resyncing;
 use crate::core::replication::connect;
 use crate::core::report::advice::Advice;
 use crate::core::report::command::OwnCommand;

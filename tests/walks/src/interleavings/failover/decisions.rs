@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use std::collections::HashMap;
 use std::sync::Mutex;
 use xen_drbd::core::failover::{self, FailoverDecision, FailoverFacts, FailoverPlan, LocalFacts};
-use xen_drbd::core::fleet::{Fleet, HostAnswer, NoAnswer, NoAnswerKind, ProbeResult};
+use xen_drbd::core::fleet::model::{Fleet, HostAnswer, NoAnswer, NoAnswerKind, ProbeResult};
 use xen_drbd::core::inventory::{Inventory, Reachability};
 use xen_drbd::core::placement::Placement;
 use xen_drbd::core::report::names::HostName;
