@@ -6,10 +6,8 @@
 
 mod arguments;
 pub(crate) mod completion;
-mod console;
 mod every_host;
 pub(crate) mod history;
-mod hosts;
 pub(crate) mod init;
 mod install;
 pub(crate) mod lock_keeper;

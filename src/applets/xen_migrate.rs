@@ -2,7 +2,7 @@
 
 use crate::applets::history;
 use crate::applets::migrate;
-use crate::applets::{console, every_host, hosts, init, maintenance, migrate2, ping, setup};
+use crate::applets::{every_host, init, maintenance, migrate2, ping, setup};
 use crate::autostart;
 use crate::check;
 use crate::cli::migrate::MigrateArgs;
@@ -14,7 +14,9 @@ use crate::host::context::Context;
 use crate::host::store::settings;
 use crate::host::write_hold;
 use crate::lifecycle;
+use crate::lifecycle::console;
 use crate::migration::{recover, replicas};
+use crate::status::hosts;
 use crate::status::nagios::{self, PluginOutput};
 use crate::status::where_is;
 use crate::{batch, disk, failover, power, standby, status};
@@ -118,9 +120,9 @@ fn run_as_nagios_plugin(context: Context<'_>, verb: &XenMigrateVerb) -> Option<P
         XenMigrateVerb::Status(args) if args.output == Some(StatusFormat::Nagios) => {
             verb.check_usage().map(|()| nagios::status(context, args))
         }
-        XenMigrateVerb::Check(args) if args.output == Some(CheckFormat::Nagios) => {
-            verb.check_usage().map(|()| nagios::check(context, args))
-        }
+        XenMigrateVerb::Check(args) if args.output == Some(CheckFormat::Nagios) => verb
+            .check_usage()
+            .map(|()| check::nagios::run(context, args)),
         _ => return None,
     };
     Some(output.unwrap_or_else(PluginOutput::of_failure))

@@ -15,6 +15,7 @@ mod beyond_domus;
 mod collect;
 pub(crate) mod decide;
 mod domus;
+pub(crate) mod nagios;
 mod peers;
 mod snapshots;
 mod text;

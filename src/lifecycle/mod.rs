@@ -4,6 +4,7 @@
 //! This file has what they share, above all [`LockedDomu`], which locks a domU and inspects it.
 
 mod config;
+pub(crate) mod console;
 pub(crate) mod forget;
 pub(crate) mod marks;
 pub(crate) mod replace_config;

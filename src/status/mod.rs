@@ -2,6 +2,7 @@
 
 mod dead_hosts;
 mod fleet;
+pub(crate) mod hosts;
 pub(crate) mod json;
 mod local;
 mod lost_peers;

@@ -5,7 +5,7 @@
 //! All of it is English, and goes to standard output.
 
 use super::report::{DomuSummary, ProblemReport};
-use crate::cli::status::{CheckArgs, StatusArgs};
+use crate::cli::status::StatusArgs;
 use crate::core::config::file_error::printable;
 use crate::core::fleet::diagnosis::{DomuState, DrbdHealth};
 use crate::core::report::advice::{Advice, Note};
@@ -17,7 +17,6 @@ use crate::host::context::Context;
 use crate::system::console::RedirectedConsole;
 use crate::system::{To, shortened};
 use std::cmp::Reverse;
-use std::collections::BTreeSet;
 
 /// The longest text of the problem in the first line, in characters. The details have all of it.
 const LONGEST_SUMMARY: usize = 120;
@@ -25,10 +24,10 @@ const LONGEST_SUMMARY: usize = 120;
 /// The result of `status` or `check` as a monitoring plugin.
 pub(crate) struct PluginOutput {
     /// The summary if there is no alert.
-    ok_summary: String,
-    alerts: Vec<Finding>,
+    pub ok_summary: String,
+    pub alerts: Vec<Finding>,
     /// The performance data. Its labels do not change.
-    performance_data: Vec<(&'static str, usize)>,
+    pub performance_data: Vec<(&'static str, usize)>,
 }
 
 /// Runs `status`, and returns its problems as alerts.
@@ -85,29 +84,7 @@ fn is_degraded(domu: &DomuSummary) -> bool {
     )
 }
 
-/// Runs `check`, and returns its warnings and errors as alerts.
-pub(crate) fn check(context: Context<'_>, args: &CheckArgs) -> PluginOutput {
-    let (_host, findings, domu_count) = match crate::check::run_checks(context, args) {
-        Ok(inspected) => inspected,
-        Err(failure) => return PluginOutput::of_failure(failure),
-    };
-    let count = |level| findings.iter().filter(|it| it.severity == level).count();
-    let problems = findings.iter().filter(|it| it.severity != Severity::Ok);
-    // The domUs that are ready to migrate, or to return home.
-    let ready: BTreeSet<_> = findings.iter().filter_map(Finding::ready_domu).collect();
-    PluginOutput {
-        ok_summary: format!("{} checked, no problems", count_of_domus(domu_count)),
-        alerts: problems.cloned().collect(),
-        performance_data: vec![
-            ("domus", domu_count),
-            ("ready", ready.len()),
-            ("errors", count(Severity::Critical)),
-            ("warnings", count(Severity::Warning)),
-        ],
-    }
-}
-
-fn count_of_domus(count: usize) -> String {
+pub(crate) fn count_of_domus(count: usize) -> String {
     match count {
         1 => "1 domU".to_string(),
         count => format!("{count} domUs"),
