@@ -10,7 +10,6 @@
 
 pub mod applets;
 pub mod autostart;
-mod batch;
 pub(crate) mod check;
 pub mod cli;
 pub mod core;
@@ -18,6 +17,7 @@ mod disk;
 pub mod drbd;
 mod failover;
 mod fleet;
+mod forward;
 mod helper;
 pub mod host;
 pub mod hotplug;

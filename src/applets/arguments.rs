@@ -9,6 +9,7 @@
 use crate::applets::install;
 use crate::cli::block_drbd::BlockDrbdCli;
 use crate::cli::common::GlobalOptions;
+use crate::cli::common::applet_name;
 use crate::cli::drbd_handler::DrbdHandlerCli;
 use crate::cli::drbd_helper::{self, DrbdHelperCli};
 use crate::cli::resource_agent::{FenceAgentCli, HostsAgentCli, ResourceAgentCli};
@@ -107,7 +108,7 @@ pub(super) const APPLETS: [AppletEntry; 8] = [
     },
 ];
 
-pub(super) fn find_applet(name: &str) -> Option<&'static AppletEntry> {
+pub(crate) fn find_applet(name: &str) -> Option<&'static AppletEntry> {
     APPLETS.iter().find(|entry| entry.name == name)
 }
 
@@ -362,19 +363,6 @@ fn without_migrate2(mut error: clap::Error) -> clap::Error {
         error.insert(suggested, ContextValue::Strings(others));
     }
     error
-}
-
-/// The file name, without the `S20` or `K80` of a link in /etc/rc?.d.
-pub(super) fn applet_name(argv0: &str) -> String {
-    let name = Path::new(argv0).file_name().unwrap_or_default();
-    let name = name.to_string_lossy();
-    if let Some(numbered) = name.strip_prefix(['S', 'K']) {
-        let applet = numbered.trim_start_matches(|c: char| c.is_ascii_digit());
-        if find_applet(applet).is_some() {
-            return applet.to_string();
-        }
-    }
-    name.into_owned()
 }
 
 /// The help of the executable itself, which lists the applets.

@@ -1,6 +1,5 @@
 //! `xen-migrate history [DOMU]`: what was done to domUs on this host or on all, oldest first.
 
-use super::every_host::EveryHost;
 use crate::cli::lifecycle::HistoryArgs;
 use crate::core::report::exit::{CommandResult, Exit, failed};
 use crate::core::report::message::{Message, ToMessage};
@@ -9,6 +8,8 @@ use crate::core::report::similar::did_you_mean;
 use crate::core::report::table_cell::{Color, TableCell};
 use crate::core::stored::history::{self, HistoryRecord};
 use crate::fleet;
+use crate::forward::RunVerb;
+use crate::forward::every_host::EveryHost;
 use crate::host::context::Context;
 use crate::host::observe::hostname;
 use crate::host::store::history::{PATH, read};
@@ -34,10 +35,10 @@ struct ShownRecord {
     record: HistoryRecord,
 }
 
-pub(crate) fn run(context: Context<'_>, args: &HistoryArgs) -> CommandResult {
+pub(crate) fn run(context: Context<'_>, args: &HistoryArgs, run_verb: RunVerb) -> CommandResult {
     let us = hostname::host(context.system)?;
     let (all, exit) = if args.fleet {
-        records_of_fleet(context, args)?
+        records_of_fleet(context, args, run_verb)?
     } else {
         (records_here(context)?, Exit::Done)
     };
@@ -97,10 +98,11 @@ fn records_here(context: Context<'_>) -> CommandResult<Vec<ShownRecord>> {
 fn records_of_fleet(
     context: Context<'_>,
     args: &HistoryArgs,
+    run_verb: RunVerb,
 ) -> CommandResult<(Vec<ShownRecord>, Exit)> {
     let mut words = vec!["history".to_string()];
     words.extend(args.domu.iter().map(DomuName::to_string));
-    let mut every_host = EveryHost::find(context)?;
+    let mut every_host = EveryHost::find(context, run_verb)?;
     let mut all = Vec::new();
     for report in every_host.reports::<HistoryJson>(&words) {
         for mut shown in report.entries {

@@ -4,28 +4,27 @@
 //! uses that are no applet: completion for a shell, and the installer. Otherwise it parses the
 //! command line, sets up the real [`System`], and runs the applet.
 
-mod arguments;
+pub(crate) mod arguments;
 pub(crate) mod completion;
-mod every_host;
 pub(crate) mod history;
 pub(crate) mod init;
 mod install;
 pub(crate) mod lock_keeper;
 pub mod lsb_header;
 pub(crate) mod maintenance;
-mod migrate;
 pub(crate) mod migrate2;
-mod pass_on;
 pub(crate) mod ping;
 mod rename;
 mod send_stream;
 pub(crate) mod setup;
-mod typed;
 pub(crate) mod xen_drbd_auto;
 pub(crate) mod xen_migrate;
 
-use crate::applets::arguments::{APPLETS, Applet, HelpOrError, applet_name, find_applet};
+use crate::applets::arguments::{APPLETS, Applet, HelpOrError, find_applet};
+use crate::cli::common::applet_name;
 use crate::core::cluster::config::FENCE_AGENT;
+use crate::forward::pass_on;
+use crate::forward::typed;
 use crate::helper;
 use crate::host::context::{Context, Environment};
 use crate::host::observe::hostname;
@@ -189,7 +188,11 @@ fn run_applet(
     let console = remote_console.as_ref().map_or(console, |remote| remote);
 
     // The command line is kept for advice that repeats it, such as to type it on another host.
-    let typed = typed::command(&applet, argv);
+    let typed = match &applet {
+        Applet::XenMigrate(cli) => typed::of_xen_migrate(&cli.verb, argv),
+        Applet::XenDrbdAuto(cli) => typed::of_xen_drbd_auto(&cli.verb, argv),
+        _ => None,
+    };
     let context = Context {
         typed_command: typed.as_ref(),
         toolstack: global_options.toolstack,
@@ -200,10 +203,12 @@ fn run_applet(
     };
     // The name is put in front of the text of a failure. `migrate2` is a verb of `xen-migrate`.
     let (name, result) = match &applet {
-        Applet::XenMigrate(cli) => match pass_on::run(context, &cli.verb, own_arguments(argv)) {
-            Some(exit) => return exit.code(),
-            None => ("xen-migrate", xen_migrate::run(context, &cli.verb)),
-        },
+        Applet::XenMigrate(cli) => {
+            match pass_on::run(context, &cli.verb, own_arguments(argv), xen_migrate::run) {
+                Some(exit) => return exit.code(),
+                None => ("xen-migrate", xen_migrate::run(context, &cli.verb)),
+            }
+        }
         Applet::XenDrbdAuto(cli) => ("xen-drbd-auto", xen_drbd_auto::run(context, &cli.verb)),
         Applet::SendStream(cli) => ("xen-drbd", Ok(send_stream::run(context, cli))),
         Applet::BlockDrbd(cli) => ("block-drbd", hotplug::run(context, &cli.verb)),

@@ -1,8 +1,7 @@
 //! The entry point of `xen-migrate`: passes each verb to the module that carries it out.
 
 use crate::applets::history;
-use crate::applets::migrate;
-use crate::applets::{every_host, init, maintenance, migrate2, ping, setup};
+use crate::applets::{init, maintenance, migrate2, ping, setup};
 use crate::autostart;
 use crate::check;
 use crate::cli::migrate::MigrateArgs;
@@ -10,16 +9,20 @@ use crate::cli::status::{CheckFormat, StatusFormat};
 use crate::cli::xen_migrate::{RecoverArgs, XenMigrateVerb};
 use crate::core::config::settings::SettingsFile;
 use crate::core::report::exit::{CommandResult, Exit};
+use crate::forward::every_host;
 use crate::host::context::Context;
 use crate::host::store::settings;
 use crate::host::write_hold;
 use crate::lifecycle;
 use crate::lifecycle::console;
+use crate::migration::batch;
+use crate::migration::command;
+use crate::migration::rebalance;
 use crate::migration::{recover, replicas};
 use crate::status::hosts;
 use crate::status::nagios::{self, PluginOutput};
 use crate::status::where_is;
-use crate::{batch, disk, failover, power, standby, status};
+use crate::{disk, failover, power, standby, status};
 
 /// Runs a verb, and returns the exit code of the process. If the verb may have changed this host's
 /// list of domUs, the standbys are brought up to date afterwards.
@@ -44,31 +47,30 @@ pub(crate) fn run(context: Context<'_>, verb: &XenMigrateVerb) -> CommandResult<
             replicas::resync_missed_writes(context);
             autostart::service::replace_older_daemon(context).and(synced)
         }
-        XenMigrateVerb::Check(args) if args.fleet => every_host::check(context, args),
+        XenMigrateVerb::Check(args) if args.fleet => every_host::check(context, args, run),
         XenMigrateVerb::Check(args) => check::run(context, args),
         XenMigrateVerb::Where(args) => where_is::run(context, args),
         XenMigrateVerb::Hosts(args) => hosts::run(context, args),
         XenMigrateVerb::Console(args) => console::run(context, args),
-        XenMigrateVerb::Migrate(args) if args.make_home => migrate::make_home(context, args),
-        XenMigrateVerb::Migrate(args) => {
-            warn_before_dry_run(context, args);
-            migrate::migrate(context, args)
+        XenMigrateVerb::Migrate(args) if args.make_home => {
+            disk::guests::make_home::run(context, args, run)
         }
-        XenMigrateVerb::Reverse(args) => migrate::reverse(context, args),
+        XenMigrateVerb::Migrate(args) => command::migrate(context, args),
+        XenMigrateVerb::Reverse(args) => command::reverse(context, args),
         XenMigrateVerb::Stop(args) => lifecycle::stop::run(context, args),
         XenMigrateVerb::Start(args) => lifecycle::start::run(context, args),
         XenMigrateVerb::Restart(args) => lifecycle::restart::run(context, args),
         XenMigrateVerb::Forget(args) => lifecycle::forget::run(context, args),
-        XenMigrateVerb::History(args) => history::run(context, args),
+        XenMigrateVerb::History(args) => history::run(context, args, run),
         XenMigrateVerb::Init(args) => init::run(context, args),
         XenMigrateVerb::Maintenance(args) if args.cluster => {
             setup::cluster::maintenance::run(context, args)
         }
         XenMigrateVerb::Maintenance(args) => maintenance::run(context, args),
-        XenMigrateVerb::Rebalance(args) => batch::rebalance::run(context, args),
+        XenMigrateVerb::Rebalance(args) => rebalance::run(context, args),
         XenMigrateVerb::Failover(args) => failover::run(context, args),
         XenMigrateVerb::Power(args) => power::command::run(context, args),
-        XenMigrateVerb::Recover(args) => recover(context, args),
+        XenMigrateVerb::Recover(args) => recover::command::run(context, args),
         XenMigrateVerb::Disk(args) => disk::run(context, args),
         XenMigrateVerb::Create(args) => disk::guests::create::run(context, args),
         XenMigrateVerb::Edit(args) => disk::guests::edit::run(context, args),
@@ -77,7 +79,7 @@ pub(crate) fn run(context: Context<'_>, verb: &XenMigrateVerb) -> CommandResult<
         XenMigrateVerb::Rollback(args) => disk::snapshots::rollback(context, args),
         XenMigrateVerb::Ping { host } => ping::run(context, host),
         XenMigrateVerb::Setup(args) => setup::run(context, args),
-        XenMigrateVerb::Migrate2(args) => return Ok(migrate2::serve(context, args)),
+        XenMigrateVerb::Migrate2(args) => return Ok(migrate2::serve(context, args, run)),
     }?;
     if matches!(exit, Exit::Done | Exit::PartlyFailed) && changes_domu_list(verb) {
         standby::send::sync_after_command(context);
@@ -86,16 +88,6 @@ pub(crate) fn run(context: Context<'_>, verb: &XenMigrateVerb) -> CommandResult<
         }
     }
     Ok(exit.code())
-}
-
-fn recover(context: Context<'_>, args: &RecoverArgs) -> CommandResult {
-    if let (Some(first), Some(host)) = (&args.domu, &args.split.keep) {
-        return recover::keep::run(context, first, &args.split, host, args.verbosity);
-    }
-    let recovered = recover::run(context, args.named_domu(), args.verbosity);
-    // Also tell the hosts that have missed a `stop` or `start`.
-    lifecycle::marks::resend_missed(context, args.named_domu(), args.verbosity);
-    recovered
 }
 
 /// Whether the verb can change which domUs this host keeps. A migration does not: a domU that is
@@ -126,13 +118,4 @@ fn run_as_nagios_plugin(context: Context<'_>, verb: &XenMigrateVerb) -> Option<P
         _ => return None,
     };
     Some(output.unwrap_or_else(PluginOutput::of_failure))
-}
-
-/// Prints the warnings about wrong settings before a dry run. A live migration prints them when it
-/// sends memory, which a dry run never does.
-fn warn_before_dry_run(context: Context<'_>, args: &MigrateArgs) {
-    if args.how.dry_run && !args.how.cold && !args.which.verbosity.quiet {
-        // Reading the settings prints the warnings.
-        settings::read(context, SettingsFile::Migrate);
-    }
 }

@@ -11,9 +11,11 @@
 //! * The transport of the memory: `memory_stream` chooses it, and `governor` and `handover` run in it.
 //! * The output: `progress`, `events`, `json` and `verbosity`.
 
+pub(crate) mod batch;
 pub(crate) mod checks;
 mod cold;
 pub(crate) mod cold_steps;
+pub(crate) mod command;
 mod crash;
 mod early_demotion;
 pub(crate) mod events;
@@ -27,6 +29,7 @@ mod pause;
 mod peer_options;
 pub(crate) mod placement;
 pub(crate) mod progress;
+pub(crate) mod rebalance;
 pub mod receive;
 pub(crate) mod recover;
 pub(crate) mod remote;

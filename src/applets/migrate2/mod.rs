@@ -36,6 +36,7 @@ use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, HostName};
 use crate::core::snapshot::may_fetch_by_files;
 use crate::fleet;
+use crate::forward::RunVerb;
 use crate::host::act::connections::joined_sides;
 use crate::host::act::outdate;
 use crate::host::context::Context;
@@ -53,7 +54,7 @@ use crate::system::console::RedirectedConsole;
 use crate::system::{Console, To};
 
 /// Answers one request. Returns the exit code.
-pub(crate) fn serve(context: Context<'_>, args: &Migrate2Args) -> i32 {
+pub(crate) fn serve(context: Context<'_>, args: &Migrate2Args, run_verb: RunVerb) -> i32 {
     let system = context.system;
     let asked = context.environment.ssh_original_command.as_deref();
     let request = match protocol::parse(asked) {
@@ -102,7 +103,7 @@ pub(crate) fn serve(context: Context<'_>, args: &Migrate2Args) -> i32 {
         asked_by: peer.as_ref(),
         ..context
     };
-    match answer(context, console, args, request.kind) {
+    match answer(context, console, args, request.kind, run_verb) {
         // Print no answer after a stream: its standard output belongs to xl.
         Ok(Answer::Ended(code)) if is_stream => code,
         Ok(answer) => {
@@ -172,6 +173,7 @@ fn answer(
     own_console: &dyn Console,
     key: &Migrate2Args,
     request: RequestKind,
+    run_verb: RunVerb,
 ) -> Result<Answer, Message> {
     let system = context.system;
     Ok(match (request, context.asked_by) {
@@ -211,9 +213,13 @@ fn answer(
         (RequestKind::Run(_) | RequestKind::Cancel(..), Some(peer)) if !key.fleet => {
             return Err(msg!("the key of {} may not run commands here", peer));
         }
-        (RequestKind::Run(command), Some(peer)) => {
-            Answer::Ended(passed_command::run(context, own_console, peer, &command)?)
-        }
+        (RequestKind::Run(command), Some(peer)) => Answer::Ended(passed_command::run(
+            context,
+            own_console,
+            peer,
+            &command,
+            run_verb,
+        )?),
         (RequestKind::Cancel(id), Some(peer)) => {
             Answer::Ended(passed_command::cancel(system, peer, id).code())
         }

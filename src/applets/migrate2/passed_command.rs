@@ -3,10 +3,11 @@
 //! The words are parsed like a command line, and only what [`is_passable`] accepts is run. The
 //! command makes all its usual checks.
 
+use crate::forward::RunVerb;
 use clap::Parser;
 
 use crate::applets::arguments::Applet;
-use crate::applets::{typed, xen_migrate};
+use crate::applets::xen_migrate;
 use crate::cli::common::GlobalOptions;
 use crate::cli::xen_migrate::{XenMigrateCli, XenMigrateVerb};
 use crate::core::inventory::Inventory;
@@ -15,6 +16,7 @@ use crate::core::report::exit::Exit;
 use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, HostName, join};
 use crate::core::stored::state_file::Moment;
+use crate::forward::typed;
 use crate::host::context::Context;
 use crate::host::observe::hostname;
 use crate::messages::Language;
@@ -35,6 +37,7 @@ pub(super) fn run(
     own_console: &dyn Console,
     peer: &HostName,
     command: &PassedCommand,
+    run_verb: RunVerb,
 ) -> Result<i32, Message> {
     let system = context.system;
     let line = join(command.words.iter().map(|word| quoted(word)), " ");
@@ -46,7 +49,7 @@ pub(super) fn run(
     if !is_passable(&cli) {
         return Err(msg!("this has to be typed on the host itself: {}", line));
     }
-    let verb = cli.verb.clone();
+    let verb = cli.verb;
     // Only `check` may go by what the peer says of other hosts, because it changes no domU.
     let survey = match &verb {
         XenMigrateVerb::Check(args) if command.has_survey && args.domus.is_empty() => {
@@ -54,7 +57,7 @@ pub(super) fn run(
         }
         _ => Vec::new(),
     };
-    let typed = typed::command(&Applet::XenMigrate(cli), &argv);
+    let typed = typed::of_xen_migrate(&verb, &argv);
 
     let purpose = lock_purpose(peer, command.id);
     let _lock = lock_names().find_map(|name| {
@@ -80,7 +83,7 @@ pub(super) fn run(
         survey: &survey,
         ..context
     };
-    Ok(xen_migrate::run(context, &verb).unwrap_or_else(|failure| {
+    Ok(run_verb(context, &verb).unwrap_or_else(|failure| {
         context.err(msg!("{}: {}", "xen-migrate", failure.text()));
         failure.exit.code()
     }))

@@ -2,8 +2,11 @@
 
 use super::{do_tasks, print_tasks, unfinished};
 use crate::cli::disk::DiskConsent;
+use crate::cli::migrate::DomuArgument;
+use crate::cli::migrate::MigrateArgs;
 use crate::core::disk::guests::{SurveyedGuest, home};
 use crate::core::disk::plan::refusal;
+use crate::core::report::exit::Failure;
 use crate::core::report::exit::{CommandResult, Exit, failed};
 use crate::core::report::names::{DomuName, HostName};
 use crate::core::stored::history::Operation;
@@ -11,12 +14,48 @@ use crate::disk::hosts::DiskHosts;
 use crate::disk::request::named_host;
 use crate::disk::serve::DiskOrder;
 use crate::disk::{HostSearch, is_agreed, unchanged};
+use crate::forward::RunVerb;
+use crate::forward::pass_on;
 use crate::host::context::Context;
 use crate::host::store::history::HistoryRecorder;
 use crate::msg;
 
 /// `migrate` brings the running domU to the host.
-pub(crate) fn run(
+/// Runs `xen-migrate migrate DOMU HOST --make-home`. Its migration is an ordinary one.
+pub(crate) fn run(context: Context<'_>, args: &MigrateArgs, run_verb: RunVerb) -> CommandResult {
+    let named = match (&args.which.words[..], &args.to) {
+        ([DomuArgument::Domu(domu)], Some(to)) => Some((domu, to.clone())),
+        ([DomuArgument::Domu(domu), DomuArgument::Domu(to)], None) => {
+            Some(domu).zip(to.as_str().parse().ok())
+        }
+        _ => None,
+    };
+    let Some((domu, to)) = named else {
+        return Err(Failure::new(
+            Exit::Usage,
+            msg!("--make-home needs one domU and one host."),
+        ));
+    };
+    let mut how = args.how.clone();
+    how.wire = args.which.wire.into();
+    let mut words = vec![
+        "migrate".to_string(),
+        domu.to_string(),
+        format!("--to={to}"),
+    ];
+    words.extend(how.arguments());
+    let deadline = args.which.deadline.map(humantime::format_duration);
+    words.extend(deadline.map(|time| format!("--deadline={time}")));
+    let consent = DiskConsent {
+        dry_run: how.dry_run,
+        yes: args.yes,
+    };
+    change_home(context, domu, &to, consent, &|| {
+        pass_on::run_anywhere(context, &words, run_verb)
+    })
+}
+
+fn change_home(
     context: Context<'_>,
     domu: &DomuName,
     to: &HostName,

@@ -12,10 +12,12 @@
 //! Where both sides of a split brain have written, [`choice`] explains that, and [`keep`] ends it.
 
 pub(crate) mod choice;
+pub(crate) mod command;
 mod hosts;
 mod in_order;
 pub(crate) mod keep;
 mod lost_peer;
+pub(crate) mod missed_marks;
 mod not_source;
 pub(crate) mod on_neither_host;
 mod one_domu;
