@@ -27,6 +27,7 @@ pub mod migration;
 mod pacemaker;
 pub mod peer;
 mod power;
+pub(crate) mod setup;
 mod standby;
 mod start;
 mod status;

@@ -7,16 +7,12 @@
 pub(crate) mod arguments;
 pub(crate) mod completion;
 pub(crate) mod history;
-pub(crate) mod init;
 mod install;
 pub(crate) mod lock_keeper;
 pub mod lsb_header;
 pub(crate) mod maintenance;
 pub(crate) mod migrate2;
-pub(crate) mod ping;
-mod rename;
 mod send_stream;
-pub(crate) mod setup;
 pub(crate) mod xen_drbd_auto;
 pub(crate) mod xen_migrate;
 

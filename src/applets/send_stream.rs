@@ -8,10 +8,8 @@
 use crate::cli::send_stream::SendStreamCli;
 use crate::host::context::Context;
 use crate::migration::governor::PauseGovernor;
+use crate::peer::ssh::SSH_ERROR;
 use crate::system::{Call, Input, StreamFollower, To};
-
-/// The exit code of ssh for its own errors. It is also used here if ssh cannot be run or fed.
-pub(super) const SSH_ERROR: i32 = 255;
 
 /// Runs the transport. Returns the exit code of ssh, or 128 plus the number of its signal.
 pub(super) fn run(context: Context<'_>, cli: &SendStreamCli) -> i32 {

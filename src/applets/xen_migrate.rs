@@ -1,7 +1,7 @@
 //! The entry point of `xen-migrate`: passes each verb to the module that carries it out.
 
 use crate::applets::history;
-use crate::applets::{init, maintenance, migrate2, ping, setup};
+use crate::applets::{maintenance, migrate2};
 use crate::autostart;
 use crate::check;
 use crate::cli::migrate::MigrateArgs;
@@ -19,6 +19,7 @@ use crate::migration::batch;
 use crate::migration::command;
 use crate::migration::rebalance;
 use crate::migration::{recover, replicas};
+use crate::setup::{self, init, ping};
 use crate::status::hosts;
 use crate::status::nagios::{self, PluginOutput};
 use crate::status::where_is;

@@ -300,6 +300,9 @@ impl SshRoute {
     }
 }
 
+/// The exit code of ssh for its own errors. It is also used here if ssh cannot be run or fed.
+pub(crate) const SSH_ERROR: i32 = 255;
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -115,13 +115,13 @@ fn line_of_peer(setup: &PeerSetup<'_>, root_login: &RootLogin<'_>) -> Option<Str
 }
 
 /// The file may be a symbolic link, which sshd follows. Its target is written, to keep the link.
-pub(in crate::applets) fn authorized_keys_path(system: &dyn System) -> String {
+pub(crate) fn authorized_keys_path(system: &dyn System) -> String {
     let target = system.resolve(Path::new(AUTHORIZED_KEYS));
     target.unwrap_or_else(|_| AUTHORIZED_KEYS.to_string())
 }
 
 /// Returns whether `edit` has changed the file.
-pub(in crate::applets) fn edit_authorized_keys(
+pub(crate) fn edit_authorized_keys(
     system: &dyn System,
     edit: impl FnOnce(&[u8]) -> Vec<u8>,
 ) -> Result<bool, Message> {

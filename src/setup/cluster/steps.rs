@@ -1,7 +1,6 @@
 //! What each host does for `setup ALL --cluster` and `--no-cluster`.
 
 use super::{qdevice, watchdog};
-use crate::applets::setup::steps::StepReport;
 use crate::core::cluster::config::{
     COROSYNC_CONF, ClusterConfig, FENCE_AGENT, HOSTS_AGENT, RESOURCE_IDS,
 };
@@ -23,6 +22,7 @@ use crate::host::observe::{cib, cluster_installation, cluster_status};
 use crate::host::store::{cluster_maintenance, power_tab};
 use crate::pacemaker::maintenance;
 use crate::peer::addresses;
+use crate::setup::steps::StepReport;
 use crate::system::System;
 use crate::xen;
 use serde::{Deserialize, Serialize};
@@ -39,7 +39,7 @@ const CIB_FOLDER: &str = "/var/lib/pacemaker/cib";
 /// The steps, in their order. Each can be repeated.
 #[derive(Clone, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub(in crate::applets::setup) enum ClusterStep {
+pub(in crate::setup) enum ClusterStep {
     /// Report the facts, with the routes to these hosts.
     Inspect(Vec<HostName>),
     /// Report only the facts about the cluster itself.
@@ -70,7 +70,7 @@ pub(in crate::applets::setup) enum ClusterStep {
     EndMaintenance,
 }
 
-pub(in crate::applets::setup) fn perform(
+pub(in crate::setup) fn perform(
     system: &dyn System,
     us: &HostName,
     step: &ClusterStep,

@@ -1,8 +1,6 @@
 //! Has each host ask the switches of its own table, since that is the one with which it will fence.
 
 use super::refusal;
-use crate::applets::setup::all_hosts::FleetSetup;
-use crate::applets::setup::steps::SetupStep;
 use crate::core::cluster::config::ClusterConfig;
 use crate::core::cluster::plan::ClusterFacts;
 use crate::core::cluster::readiness::{Layout, Readiness, swapped_lines};
@@ -11,6 +9,8 @@ use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::{CommandResult, Exit, Failure};
 use crate::host::context::Context;
 use crate::msg;
+use crate::setup::all_hosts::FleetSetup;
+use crate::setup::steps::SetupStep;
 use crate::system::To;
 
 /// One host after the other, and only until one finds an obstacle. A wrong password that all hosts

@@ -1,13 +1,13 @@
 //! Creates and checks the migration key of this host, for `setup`. An existing one is never
 //! replaced.
 
-use crate::applets::rename;
 use crate::core::report::advice::Advice;
 use crate::core::report::exit::{Exit, Failure, failed};
 use crate::core::report::names::HostName;
 use crate::host::context::Context;
 use crate::msg;
 use crate::peer::ssh;
+use crate::setup::rename;
 use crate::system::Call;
 use std::path::Path;
 use std::time::Duration;

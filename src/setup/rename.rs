@@ -5,7 +5,7 @@
 //! migration key, and a peer changes the name in `authorized_keys`. The table belongs to the
 //! operator, so for that there is only advice.
 
-use super::setup::way_back::edit_authorized_keys;
+use super::way_back::edit_authorized_keys;
 use crate::core::config::migrate_tab;
 use crate::core::config::plain_text::FileText;
 use crate::core::login::AUTHORIZED_KEYS;

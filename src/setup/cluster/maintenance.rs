@@ -3,7 +3,6 @@
 
 use super::refusal;
 use super::steps::ClusterStep;
-use crate::applets::setup::all_hosts::FleetSetup;
 use crate::cli::xen_migrate::MaintenanceArgs;
 use crate::core::cluster::daemons::CorosyncView;
 use crate::core::cluster::plan::ClusterFacts;
@@ -12,10 +11,11 @@ use crate::core::report::names::{HostName, join};
 use crate::host::context::Context;
 use crate::host::observe::{cluster_daemons, cluster_status};
 use crate::host::store::cluster_maintenance;
+use crate::setup::all_hosts::FleetSetup;
 use crate::system::System;
 use crate::{fleet, msg};
 
-pub(in crate::applets) fn run(context: Context<'_>, args: &MaintenanceArgs) -> CommandResult {
+pub(crate) fn run(context: Context<'_>, args: &MaintenanceArgs) -> CommandResult {
     let system = context.system;
     if cluster_status::our_config(system).is_none() {
         let text = msg!("This host is in no cluster that xen-migrate has made.");

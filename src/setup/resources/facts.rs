@@ -32,7 +32,7 @@ struct Uses {
 }
 
 /// `dump` is the text from which `drbd` was read.
-pub(in crate::applets::setup) fn read_all(
+pub(in crate::setup) fn read_all(
     system: &dyn System,
     us: &HostName,
     drbd: &DrbdState,

@@ -5,13 +5,13 @@ use super::cluster::steps::ClusterStep;
 use super::defaults::DefaultChange;
 use super::way_back::obstacle_of_own_sshd;
 use super::{cluster, defaults, harden, key, resources, retired};
-use crate::applets::init;
 use crate::cli::common::{BadValue, Verbosity};
 use crate::cli::xen_migrate;
 use crate::core::cluster::plan::MemberFacts;
 use crate::host::observe::inspect::{DrbdState, parse_drbd_conf};
 use crate::host::observe::{hostname, readiness};
 use crate::power;
+use crate::setup::init;
 use std::collections::BTreeMap;
 
 use std::net::IpAddr;

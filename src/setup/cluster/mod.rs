@@ -4,7 +4,7 @@
 //! That cluster runs no domU, so it is simply restarted on all hosts when its members change. It
 //! gets its fence device only once all hosts have joined.
 
-pub(in crate::applets) mod maintenance;
+pub(crate) mod maintenance;
 mod qdevice;
 mod qnetd;
 pub(crate) mod steps;

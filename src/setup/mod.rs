@@ -13,14 +13,16 @@ mod all_hosts;
 pub(super) mod cluster;
 mod defaults;
 mod harden;
+pub(crate) mod init;
 mod key;
 mod on_peer;
+pub(crate) mod ping;
+mod rename;
 mod resources;
 mod retired;
 mod steps;
 pub(crate) mod way_back;
 
-use crate::applets::{ping, rename};
 use crate::cli::xen_migrate::{HostArgument, SetupArgs};
 use crate::core::login::key_lines::{KeyRights, key_line};
 use crate::core::login::{self, LoginObstacle};

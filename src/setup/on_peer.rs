@@ -3,13 +3,13 @@
 
 use super::PeerSetup;
 
-use crate::applets::send_stream::SSH_ERROR;
 use crate::core::login::key_lines::{KeyRights, rights_of};
 use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::{Exit, Failure, failed};
 use crate::core::report::message::Message;
 use crate::msg;
 use crate::peer::root_login::RootLogin;
+use crate::peer::ssh::SSH_ERROR;
 use crate::system::{Input, To};
 use std::time::Duration;
 

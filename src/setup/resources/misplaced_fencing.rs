@@ -2,18 +2,18 @@
 //! and 9, `drbdadm` refuses all of drbd.conf for that one line.
 
 use super::change::why_uneditable;
-use crate::applets::setup::defaults::edit;
 use crate::core::config::plain_text::FileText;
 use crate::core::drbd::conf_text::with_option_moved;
 use crate::core::drbd::own_options::{FENCING_OPTION, fencing_section};
 use crate::core::report::message::Message;
 use crate::core::report::names::join;
 use crate::host::act::services::read;
+use crate::setup::defaults::edit;
 use crate::system::System;
 use crate::{drbd, msg};
 
 /// `drbdadm` names one file at a time. Returns the paths under which the old files are kept.
-pub(in crate::applets::setup) fn move_all(system: &dyn System) -> Result<String, Message> {
+pub(in crate::setup) fn move_all(system: &dyn System) -> Result<String, Message> {
     let section = fencing_section(drbd::major_version(system)?);
     let mut kept = Vec::new();
     while let Some(path) = drbd::file_with_misplaced_fencing(system) {

@@ -1,6 +1,5 @@
 //! Changes the options of one resource on this host: in its file, and then in the kernel.
 
-use crate::applets::setup::defaults::edit;
 use crate::core::config::plain_text::FileText;
 use crate::core::drbd::completion::{OptionSetting, ResourceChange, busy, is_shown_as};
 use crate::core::drbd::conf_text::{statements, with_option, without_option};
@@ -11,6 +10,7 @@ use crate::core::report::names::DomuName;
 use crate::drbd::kernel_options::KernelOptions;
 use crate::host::act::services::{read, run, write};
 use crate::host::start_facts::domu_lock_holder;
+use crate::setup::defaults::edit;
 use crate::system::System;
 use crate::{drbd, msg};
 use std::collections::BTreeSet;
@@ -34,7 +34,7 @@ pub(super) fn why_uneditable(system: &dyn System, path: &str, text: &FileText) -
 }
 
 /// Makes the whole change, or takes it back. Returns the path under which the old file is kept.
-pub(in crate::applets::setup) fn make(
+pub(in crate::setup) fn make(
     system: &dyn System,
     change: &ResourceChange,
 ) -> Result<Option<String>, Message> {
