@@ -23,6 +23,7 @@ pub mod host;
 pub mod hotplug;
 mod lifecycle;
 pub mod messages;
+pub(crate) mod migrate2;
 pub mod migration;
 mod pacemaker;
 pub mod peer;

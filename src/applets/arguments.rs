@@ -26,7 +26,6 @@ use crate::status::nagios::{self, PluginOutput};
 use crate::system::{To, shortened};
 use clap::Parser;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
-use std::path::Path;
 
 /// The exit code for a wrong command line, the same as clap's.
 const USAGE_ERROR: i32 = 2;
@@ -35,7 +34,7 @@ const USAGE_ERROR: i32 = 2;
 const MAX_QUOTED_INPUT: usize = 80;
 
 /// An applet with its arguments.
-pub(super) enum Applet {
+pub(crate) enum Applet {
     XenMigrate(XenMigrateCli),
     XenDrbdAuto(XenDrbdAutoCli),
     ResourceAgent(ResourceAgentCli),
@@ -52,7 +51,7 @@ pub(super) enum Applet {
 pub(super) type HelpOrError = (To, String, i32);
 
 /// A name under which the executable can be called.
-pub(super) struct AppletEntry {
+pub(crate) struct AppletEntry {
     pub name: &'static str,
     about: &'static str,
     /// Parses a command line, given the applet's name and the arguments after it.

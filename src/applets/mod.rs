@@ -11,7 +11,6 @@ mod install;
 pub(crate) mod lock_keeper;
 pub mod lsb_header;
 pub(crate) mod maintenance;
-pub(crate) mod migrate2;
 mod send_stream;
 pub(crate) mod xen_drbd_auto;
 pub(crate) mod xen_migrate;

@@ -1,7 +1,7 @@
 //! The entry point of `xen-migrate`: passes each verb to the module that carries it out.
 
 use crate::applets::history;
-use crate::applets::{maintenance, migrate2};
+use crate::applets::maintenance;
 use crate::autostart;
 use crate::check;
 use crate::cli::migrate::MigrateArgs;
@@ -15,6 +15,7 @@ use crate::host::store::settings;
 use crate::host::write_hold;
 use crate::lifecycle;
 use crate::lifecycle::console;
+use crate::migrate2;
 use crate::migration::batch;
 use crate::migration::command;
 use crate::migration::rebalance;

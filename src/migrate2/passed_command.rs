@@ -6,8 +6,6 @@
 use crate::forward::RunVerb;
 use clap::Parser;
 
-use crate::applets::arguments::Applet;
-use crate::applets::xen_migrate;
 use crate::cli::common::GlobalOptions;
 use crate::cli::xen_migrate::{XenMigrateCli, XenMigrateVerb};
 use crate::core::inventory::Inventory;
