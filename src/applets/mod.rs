@@ -6,11 +6,9 @@
 
 pub(crate) mod arguments;
 pub(crate) mod completion;
-pub(crate) mod history;
 mod install;
 pub(crate) mod lock_keeper;
 pub mod lsb_header;
-pub(crate) mod maintenance;
 mod send_stream;
 pub(crate) mod xen_drbd_auto;
 pub(crate) mod xen_migrate;

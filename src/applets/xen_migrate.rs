@@ -1,7 +1,5 @@
 //! The entry point of `xen-migrate`: passes each verb to the module that carries it out.
 
-use crate::applets::history;
-use crate::applets::maintenance;
 use crate::autostart;
 use crate::check;
 use crate::cli::migrate::MigrateArgs;
@@ -10,11 +8,13 @@ use crate::cli::xen_migrate::{RecoverArgs, XenMigrateVerb};
 use crate::core::config::settings::SettingsFile;
 use crate::core::report::exit::{CommandResult, Exit};
 use crate::forward::every_host;
+use crate::history;
 use crate::host::context::Context;
 use crate::host::store::settings;
 use crate::host::write_hold;
 use crate::lifecycle;
 use crate::lifecycle::console;
+use crate::maintenance;
 use crate::migrate2;
 use crate::migration::batch;
 use crate::migration::command;
@@ -65,9 +65,6 @@ pub(crate) fn run(context: Context<'_>, verb: &XenMigrateVerb) -> CommandResult<
         XenMigrateVerb::Forget(args) => lifecycle::forget::run(context, args),
         XenMigrateVerb::History(args) => history::run(context, args, run),
         XenMigrateVerb::Init(args) => init::run(context, args),
-        XenMigrateVerb::Maintenance(args) if args.cluster => {
-            setup::cluster::maintenance::run(context, args)
-        }
         XenMigrateVerb::Maintenance(args) => maintenance::run(context, args),
         XenMigrateVerb::Rebalance(args) => rebalance::run(context, args),
         XenMigrateVerb::Failover(args) => failover::run(context, args),

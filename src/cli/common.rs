@@ -5,11 +5,11 @@ use crate::core::config::settings::LONGEST_TIME;
 use crate::core::memory_stream::options::{Compression, Rate, WireOptions};
 use crate::core::report::exit::{Exit, Failure};
 use crate::core::report::message::Message;
+use crate::core::report::names::is_made_of;
 use crate::core::report::names::{BadName, DomuName, HostName};
 use crate::core::report::xen::Toolstack;
 use crate::msg;
 use clap::Args;
-use clap::Parser;
 use std::num::NonZeroU8;
 use std::path::Path;
 use std::str::FromStr;
@@ -164,4 +164,16 @@ pub(crate) fn applet_name(argv0: &str) -> String {
         }
     }
     name.into_owned()
+}
+
+/// Parses the value of `--program`. The path is written into `command="…"` in authorized_keys
+/// without quotes, and a shell reads it, so it may have plain characters only.
+pub(crate) fn program(word: &str) -> Result<String, BadValue> {
+    if word.starts_with('/') && is_made_of(word, "/._+-") {
+        Ok(word.to_string())
+    } else {
+        Err(BadValue(msg!(
+            "the full path of a program is expected, of letters, digits and / . _ + -"
+        )))
+    }
 }

@@ -1,7 +1,7 @@
 //! The command line of `xen-migrate disk`.
 
+use crate::cli::common::program;
 use crate::cli::common::{BadValue, domu, expected, host};
-use crate::cli::xen_migrate::program;
 use crate::core::report::names::{BadName, DomuName, HostName, ResourceName, is_made_of};
 use crate::core::report::size::Size;
 use crate::core::storage::image_format::ImageFormat;

@@ -1,8 +1,8 @@
 //! The arguments of `create`, `edit` and `remove`.
 
+use crate::cli::common::program;
 use crate::cli::common::{BadValue, domu, expected, host};
 use crate::cli::disk::{DiskConsent, ImageContent, ReplicaPlace, absolute_path};
-use crate::cli::xen_migrate::program;
 use crate::core::report::names::{DomuName, HostName, is_made_of};
 use crate::core::report::size::Size;
 use crate::core::stored::guest_snapshot::Label;

@@ -4,6 +4,7 @@
 //! clap prints the doc comments of the verbs and options as their help. A constant `…_HELP` is the
 //! text below the options of one verb.
 
+use super::common::program;
 use crate::cli::common::{
     BadValue, GlobalOptions, Verbosity, check_all_or_names, domu, host, reason, time,
 };
@@ -20,7 +21,7 @@ use crate::cli::snapshot::{ROLLBACK_HELP, RollbackArgs, SNAPSHOT_HELP, SnapshotA
 use crate::cli::status::{CHECK_HELP, CheckArgs, STATUS_HELP, StatusArgs, WHERE_HELP, WhereArgs};
 use crate::core::command_forwarding::GuestVerb;
 use crate::core::report::exit::Failure;
-use crate::core::report::names::{DomuName, HostName, is_made_of};
+use crate::core::report::names::{DomuName, HostName};
 use crate::msg;
 use clap::{Args, Parser, Subcommand};
 use std::time::Duration;
@@ -544,18 +545,6 @@ fn addresses(list: &str) -> Result<String, BadValue> {
         addresses.push(address.to_string());
     }
     Ok(addresses.join(","))
-}
-
-/// Parses the value of `--program`. The path is written into `command="…"` in authorized_keys
-/// without quotes, and a shell reads it, so it may have plain characters only.
-pub(crate) fn program(word: &str) -> Result<String, BadValue> {
-    if word.starts_with('/') && is_made_of(word, "/._+-") {
-        Ok(word.to_string())
-    } else {
-        Err(BadValue(msg!(
-            "the full path of a program is expected, of letters, digits and / . _ + -"
-        )))
-    }
 }
 
 #[cfg(test)]

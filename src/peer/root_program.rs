@@ -1,7 +1,7 @@
 //! Runs `xen-migrate` on another host over root's own ssh, for `setup ALL` and `disk`. The step to
 //! do is JSON on standard input, and so is the report on standard output.
 
-use crate::cli::xen_migrate;
+use crate::cli::common;
 use crate::core::report::advice::Note;
 use crate::core::report::message::{Message, ToMessage};
 use crate::core::report::names::{HostName, unique};
@@ -170,5 +170,5 @@ fn link_beside_executable() -> Option<String> {
         return None;
     }
     // The path must pass the same check as a value of `--program`.
-    xen_migrate::program(link.to_str()?).ok()
+    common::program(link.to_str()?).ok()
 }

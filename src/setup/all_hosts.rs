@@ -37,7 +37,7 @@ const MAX_HOSTS: usize = 100;
 const MAX_PARALLEL_HOSTS: usize = 6;
 
 /// A host that has described itself.
-pub(super) struct FoundHost<'a> {
+pub(crate) struct FoundHost<'a> {
     /// The name that it gives itself.
     host: HostName,
     /// All names by which some host calls it.
@@ -50,7 +50,7 @@ pub(super) struct FoundHost<'a> {
     pub description: StepReport,
 }
 
-pub(super) struct FleetSetup<'a> {
+pub(crate) struct FleetSetup<'a> {
     pub context: Context<'a>,
     pub hosts: Vec<FoundHost<'a>>,
     /// The hosts that have given up replicas, and that no host names any more.
@@ -151,7 +151,7 @@ pub(super) fn added_hosts(args: &SetupArgs) -> String {
 }
 
 impl<'a> FleetSetup<'a> {
-    pub(super) fn without_hosts(context: Context<'a>) -> Self {
+    pub(crate) fn without_hosts(context: Context<'a>) -> Self {
         FleetSetup {
             context,
             hosts: Vec::new(),
@@ -162,7 +162,7 @@ impl<'a> FleetSetup<'a> {
         }
     }
 
-    pub(super) fn host_names(&self) -> Vec<HostName> {
+    pub(crate) fn host_names(&self) -> Vec<HostName> {
         self.hosts.iter().map(|found| found.host.clone()).collect()
     }
 
@@ -171,7 +171,7 @@ impl<'a> FleetSetup<'a> {
     }
 
     /// Leaves all other hosts out of the next steps.
-    pub(super) fn keep_only(&mut self, hosts: &[HostName]) {
+    pub(crate) fn keep_only(&mut self, hosts: &[HostName]) {
         self.hosts.retain(|found| hosts.contains(&found.host));
     }
 
@@ -182,7 +182,7 @@ impl<'a> FleetSetup<'a> {
     /// Asks this host for its peers and the members of its fleet, then those for theirs, and so on.
     /// `program`: where `xen-migrate` is on all hosts, if that was said. `also`: hosts that no
     /// other need name. `except`: hosts that are not asked.
-    pub(super) fn find_hosts(
+    pub(crate) fn find_hosts(
         &mut self,
         program: Option<&String>,
         also: &[HostName],
@@ -495,7 +495,7 @@ impl<'a> FleetSetup<'a> {
         report
     }
 
-    pub(super) fn cluster_step(&mut self, step: ClusterStep) -> Vec<StepReport> {
+    pub(crate) fn cluster_step(&mut self, step: ClusterStep) -> Vec<StepReport> {
         self.on_each_host(|_| SetupStep::Cluster(step.clone()))
     }
 

@@ -9,8 +9,8 @@
 //! `setup ALL` is in [`all_hosts`], and its `--cluster` in [`cluster`].
 
 mod admit;
-mod all_hosts;
-pub(super) mod cluster;
+pub(crate) mod all_hosts;
+pub(crate) mod cluster;
 mod defaults;
 mod harden;
 pub(crate) mod init;

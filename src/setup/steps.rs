@@ -5,8 +5,8 @@ use super::cluster::steps::ClusterStep;
 use super::defaults::DefaultChange;
 use super::way_back::obstacle_of_own_sshd;
 use super::{cluster, defaults, harden, key, resources, retired};
+use crate::cli::common;
 use crate::cli::common::{BadValue, Verbosity};
-use crate::cli::xen_migrate;
 use crate::core::cluster::plan::MemberFacts;
 use crate::host::observe::inspect::{DrbdState, parse_drbd_conf};
 use crate::host::observe::{hostname, readiness};
@@ -87,7 +87,7 @@ impl RootStep for SetupStep {
 /// What the steps find. Each fills in its own fields.
 #[derive(Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub(super) struct StepReport {
+pub(crate) struct StepReport {
     pub host: Option<HostName>,
     pub peers: Vec<HostName>,
     /// The hosts whose keys `setup ALL` has installed here.
@@ -178,7 +178,7 @@ fn try_step(
         }
         SetupStep::Prepare { key_type, hosts } => prepare(context, &us, key_type, hosts, report)?,
         SetupStep::Admit { program, hosts } => {
-            let program = xen_migrate::program(program).map_err(|BadValue(why)| why)?;
+            let program = common::program(program).map_err(|BadValue(why)| why)?;
             for host in hosts {
                 let admitted = admit(system, &us, &program, host);
                 report.problems.extend(admitted.err());

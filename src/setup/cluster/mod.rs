@@ -4,7 +4,6 @@
 //! That cluster runs no domU, so it is simply restarted on all hosts when its members change. It
 //! gets its fence device only once all hosts have joined.
 
-pub(crate) mod maintenance;
 mod qdevice;
 mod qnetd;
 pub(crate) mod steps;
@@ -185,7 +184,7 @@ fn inspect(setup: &mut FleetSetup<'_>) -> CommandResult<ClusterFacts> {
     }
 }
 
-fn refusal(obstacles: Vec<Note>) -> Failure {
+pub(crate) fn refusal(obstacles: Vec<Note>) -> Failure {
     let lines = obstacles.iter().map(Note::to_message);
     Failure::new(
         Exit::Refused,

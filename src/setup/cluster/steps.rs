@@ -39,7 +39,7 @@ const CIB_FOLDER: &str = "/var/lib/pacemaker/cib";
 /// The steps, in their order. Each can be repeated.
 #[derive(Clone, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub(in crate::setup) enum ClusterStep {
+pub(crate) enum ClusterStep {
     /// Report the facts, with the routes to these hosts.
     Inspect(Vec<HostName>),
     /// Report only the facts about the cluster itself.

@@ -1,8 +1,6 @@
 //! `xen-migrate maintenance --cluster`. Like the set-up, it uses root's own ssh: no migration key
 //! may turn off the fencing.
 
-use super::refusal;
-use super::steps::ClusterStep;
 use crate::cli::xen_migrate::MaintenanceArgs;
 use crate::core::cluster::daemons::CorosyncView;
 use crate::core::cluster::plan::ClusterFacts;
@@ -12,6 +10,8 @@ use crate::host::context::Context;
 use crate::host::observe::{cluster_daemons, cluster_status};
 use crate::host::store::cluster_maintenance;
 use crate::setup::all_hosts::FleetSetup;
+use crate::setup::cluster::refusal;
+use crate::setup::cluster::steps::ClusterStep;
 use crate::system::System;
 use crate::{fleet, msg};
 

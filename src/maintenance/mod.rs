@@ -1,5 +1,7 @@
 //! `xen-migrate maintenance`: until it ends, this host accepts and starts no domUs.
 
+pub(crate) mod cluster;
+
 use crate::cli::xen_migrate::MaintenanceArgs;
 use crate::core::report::exit::{CommandResult, Exit, failed};
 use crate::core::stored::state_file::Moment;
@@ -10,6 +12,9 @@ use crate::msg;
 
 /// Begins or ends the maintenance, or says whether there is one.
 pub(crate) fn run(context: Context<'_>, args: &MaintenanceArgs) -> CommandResult {
+    if args.cluster {
+        return cluster::run(context, args);
+    }
     let system = context.system;
     let us = hostname::host(system)?;
     if let (Some(time), Some(reason)) = (args.time, &args.reason) {
