@@ -8,12 +8,12 @@
 #![warn(unreachable_pub)]
 #![warn(clippy::match_bool)]
 
+mod admin;
 pub mod applets;
 pub mod autostart;
 pub(crate) mod check;
 pub mod cli;
 pub mod core;
-mod disk;
 pub mod drbd;
 mod failover;
 mod fleet;

@@ -1,22 +1,19 @@
 //! The entry point of `xen-migrate`: passes each verb to the module that carries it out.
 
+use crate::admin::{self, guest, snapshot};
 use crate::autostart;
 use crate::check;
-use crate::cli::migrate::MigrateArgs;
 use crate::cli::status::{CheckFormat, StatusFormat};
-use crate::cli::xen_migrate::{RecoverArgs, XenMigrateVerb};
-use crate::core::config::settings::SettingsFile;
+use crate::cli::xen_migrate::XenMigrateVerb;
 use crate::core::report::exit::{CommandResult, Exit};
 use crate::forward::every_host;
 use crate::history;
 use crate::host::context::Context;
-use crate::host::store::settings;
 use crate::host::write_hold;
 use crate::lifecycle;
 use crate::lifecycle::console;
 use crate::maintenance;
 use crate::migrate2;
-use crate::migration::batch;
 use crate::migration::command;
 use crate::migration::rebalance;
 use crate::migration::{recover, replicas};
@@ -24,7 +21,7 @@ use crate::setup::{self, init, ping};
 use crate::status::hosts;
 use crate::status::nagios::{self, PluginOutput};
 use crate::status::where_is;
-use crate::{disk, failover, power, standby, status};
+use crate::{failover, power, standby, status};
 
 /// Runs a verb, and returns the exit code of the process. If the verb may have changed this host's
 /// list of domUs, the standbys are brought up to date afterwards.
@@ -55,7 +52,7 @@ pub(crate) fn run(context: Context<'_>, verb: &XenMigrateVerb) -> CommandResult<
         XenMigrateVerb::Hosts(args) => hosts::run(context, args),
         XenMigrateVerb::Console(args) => console::run(context, args),
         XenMigrateVerb::Migrate(args) if args.make_home => {
-            disk::guests::make_home::run(context, args, run)
+            guest::make_home::run(context, args, run)
         }
         XenMigrateVerb::Migrate(args) => command::migrate(context, args),
         XenMigrateVerb::Reverse(args) => command::reverse(context, args),
@@ -70,12 +67,12 @@ pub(crate) fn run(context: Context<'_>, verb: &XenMigrateVerb) -> CommandResult<
         XenMigrateVerb::Failover(args) => failover::run(context, args),
         XenMigrateVerb::Power(args) => power::command::run(context, args),
         XenMigrateVerb::Recover(args) => recover::command::run(context, args),
-        XenMigrateVerb::Disk(args) => disk::run(context, args),
-        XenMigrateVerb::Create(args) => disk::guests::create::run(context, args),
-        XenMigrateVerb::Edit(args) => disk::guests::edit::run(context, args),
-        XenMigrateVerb::Remove(args) => disk::guests::remove::run(context, args),
-        XenMigrateVerb::Snapshot(args) => disk::snapshots::run(context, args),
-        XenMigrateVerb::Rollback(args) => disk::snapshots::rollback(context, args),
+        XenMigrateVerb::Disk(args) => admin::run_disk(context, args),
+        XenMigrateVerb::Create(args) => guest::create::run(context, args),
+        XenMigrateVerb::Edit(args) => guest::edit::run(context, args),
+        XenMigrateVerb::Remove(args) => guest::remove::run(context, args),
+        XenMigrateVerb::Snapshot(args) => snapshot::run(context, args),
+        XenMigrateVerb::Rollback(args) => snapshot::rollback(context, args),
         XenMigrateVerb::Ping { host } => ping::run(context, host),
         XenMigrateVerb::Setup(args) => setup::run(context, args),
         XenMigrateVerb::Migrate2(args) => return Ok(migrate2::serve(context, args, run)),

@@ -123,7 +123,6 @@ pub mod batch;
 pub mod cluster;
 pub mod command_forwarding;
 pub mod config;
-pub(crate) mod disk;
 pub mod domu_config;
 pub mod drbd;
 pub mod failover;

@@ -6,13 +6,11 @@
 //!
 //! In the arguments, `which` selects the domUs, and `how` has the options of each migration.
 
-use crate::cli::disk::DiskConsent;
 use crate::cli::migrate::{DomuArgument, MigrateArgs, ReverseArgs};
 use crate::core::config::settings::SettingsFile;
-use crate::core::report::exit::{CommandResult, Exit, Failure};
+use crate::core::report::exit::CommandResult;
 use crate::core::report::names::HostName;
 use crate::core::report::similar::most_similar;
-use crate::disk;
 use crate::host::context::Context;
 use crate::host::observe::{hostname, inspect};
 use crate::host::store::{remembered_fleet, settings, shutdown_mark, state_file};

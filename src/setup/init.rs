@@ -5,6 +5,7 @@
 //! its standbys still know. Every other domU on DRBD gets a new entry if it runs here and nothing
 //! points to another home. Files are only written with `--write`.
 
+use crate::admin::engine::serve::kept::kept_generations;
 use crate::cli::xen_migrate::InitArgs;
 use crate::core::command_forwarding::future_home;
 use crate::core::config::migrate_tab;
@@ -17,7 +18,6 @@ use crate::core::report::exit::{CommandResult, Exit, failed};
 use crate::core::report::message::{Message, ToMessage};
 use crate::core::report::names::{DomuName, HostName, add_missing, join, unique};
 use crate::core::stored::lost_replicas::LostReplicas;
-use crate::disk::kept::kept_generations;
 use crate::fleet::{self, FleetRequest, WithoutKey, own_inventory};
 use crate::host::act::add_lines::add_lines;
 use crate::host::context::Context;

@@ -1,5 +1,6 @@
 //! `xen-migrate hosts`: one line for each host, with its room and its versions.
 
+use crate::admin::engine::free_space::usable_groups;
 use crate::cli::hosts::HostsArgs;
 use crate::core::fleet::failover::HostRoom;
 use crate::core::fleet::model::Fleet;
@@ -9,7 +10,6 @@ use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, HostName, join, unique};
 use crate::core::report::size::{MIB, Size};
 use crate::core::report::table_cell::{Color, TableCell};
-use crate::disk::free_space::usable_groups;
 use crate::host::context::Context;
 use crate::system::To;
 use crate::{fleet, msg};

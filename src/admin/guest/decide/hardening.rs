@@ -1,0 +1,104 @@
+//! The settings that keep a guest and Dom0 apart, for a new config and for one that lacks them.
+
+use crate::admin::engine::decide::survey::host_disks::GRUB_LOADERS;
+use crate::core::config::plain_text::FileText;
+use crate::core::host_facts::exposure::Exposure;
+
+/// With these, pygrub enters a chroot with nothing but the guest's disk, and takes the number as
+/// its user and its group. 6 is Debian's group `disk`, without which it could not open that device.
+/// Xen's own `bootloader_restrict` is ignored without a word before Xen 4.18.
+const UNPRIVILEGED_PYGRUB: [&str; 2] = ["--runas=6", "--quiet"];
+
+/// The lines by which a new guest boots. `loaders` are those that all its hosts have.
+pub(super) fn boot_lines(guest_type: &str, loaders: &[&str]) -> String {
+    if guest_type == "hvm" {
+        // It boots the image's own loader, and logs to its serial port.
+        return "serial = \"pty\"\nvnc = 0".to_string();
+    }
+    let fits = |(of, path): &&(&str, &str)| *of == guest_type && loaders.contains(path);
+    match GRUB_LOADERS.iter().find(fits) {
+        Some((_, path)) => format!("kernel = \"{path}\""),
+        None => {
+            let pygrub = FileText("bootloader = \"pygrub\"".to_string());
+            with_unprivileged_pygrub(&pygrub).0.trim_end().to_string()
+        }
+    }
+}
+
+/// The config without these exposures.
+pub(crate) fn hardened(config: &FileText, exposures: &[Exposure]) -> FileText {
+    let mut config = config.clone();
+    for exposure in exposures {
+        config = match exposure {
+            Exposure::OpenVnc => without_vnc(&config),
+            Exposure::PygrubAsRoot => with_unprivileged_pygrub(&config),
+        };
+    }
+    config
+}
+
+fn without_vnc(config: &FileText) -> FileText {
+    let mut frame_buffers = Vec::new();
+    for frame_buffer in config.items("vfb") {
+        let mut options = Vec::from_iter(frame_buffer.split(',').map(str::trim));
+        options.retain(|it| !it.is_empty() && it.split('=').next().map(str::trim) != Some("vnc"));
+        options.push("vnc=0");
+        frame_buffers.push(options.join(","));
+    }
+    let config = config.with_setting("vnc", "0");
+    if frame_buffers.is_empty() {
+        return config;
+    }
+    config.with_items("vfb", &frame_buffers)
+}
+
+/// pygrub stays, because GRUB would not read the `menu.lst` that the guest may have.
+fn with_unprivileged_pygrub(config: &FileText) -> FileText {
+    const KEY: &str = "bootloader_args";
+    let mut words = config.items(KEY);
+    // xl also takes one string, which it splits at the blanks.
+    if config.setting(KEY).is_some_and(|it| !it.starts_with('[')) {
+        words = words.iter().flat_map(|it| it.split_whitespace()).collect();
+    }
+    words.extend(UNPRIVILEGED_PYGRUB);
+    let quoted = Vec::from_iter(words.iter().map(|it| format!("\"{it}\"")));
+    config.with_setting(KEY, &format!("[ {} ]", quoted.join(", ")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn without(exposure: Exposure, text: &str) -> String {
+        hardened(&FileText(text.to_string()), &[exposure]).0
+    }
+
+    #[test]
+    fn vnc_is_turned_off_wherever_it_was_on() {
+        assert_eq!(without(Exposure::OpenVnc, "vnc=1 # on\n"), "vnc=0 # on\n");
+        assert_eq!(
+            without(Exposure::OpenVnc, "vfb = ['vnc = 1,vncunused=1', '']"),
+            "vfb = ['vncunused=1,vnc=0', 'vnc=0']\nvnc = 0\n"
+        );
+    }
+
+    #[test]
+    fn pygrub_keeps_its_arguments() {
+        for before in ["['--entry=1', '-q']", "'--entry=1 -q'"] {
+            assert_eq!(
+                without(
+                    Exposure::PygrubAsRoot,
+                    &format!("bootloader_args = {before}")
+                ),
+                r#"bootloader_args = [ "--entry=1", "-q", "--runas=6", "--quiet" ]"#
+            );
+        }
+    }
+
+    #[test]
+    fn a_guest_gets_only_the_loader_for_its_type() {
+        let [(_, pvh), (_, pv)] = GRUB_LOADERS;
+        assert_eq!(boot_lines("pv", &[pvh, pv]), format!("kernel = \"{pv}\""));
+        assert!(boot_lines("pv", &[pvh]).contains("--runas="));
+    }
+}

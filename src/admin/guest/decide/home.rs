@@ -1,0 +1,103 @@
+//! `migrate --make-home`. The files change as when the home's replica moves away, but the former
+//! home stays a standby.
+
+use crate::admin::disk::decide::domus::tasks_before;
+use crate::admin::engine::decide::guest::SurveyedGuest;
+use crate::admin::engine::decide::job::DiskTask;
+use crate::admin::engine::decide::survey::Survey;
+use crate::core::lifecycle::events::replica_move::{DomuHost, DomuRecords, ReplicaMove};
+use crate::core::report::advice::Note;
+use crate::core::report::command::OwnCommand;
+use crate::core::report::names::{HostName, join};
+use crate::msg;
+
+/// The other host that is the home, or that an interrupted change still has traces of.
+fn former_home<'a>(guest: &SurveyedGuest<'a>, new: &HostName) -> Option<&'a HostName> {
+    let mut others = Vec::from_iter(guest.hosts.iter().filter(|it| it.name != new));
+    others.sort_by_key(|it| !it.is_home());
+    let is_home = |host: &&&DomuHost<'_>| {
+        let is_booted = host.records.starts_at_boot && host.records.takeover.is_none();
+        host.is_home()
+            || (is_booted && host.records.config.as_ref().is_some_and(|it| !it.is_copy()))
+    };
+    if let Some(home) = others.iter().find(is_home) {
+        return Some(home.name);
+    }
+    for host in &guest.hosts {
+        let (entry, takeover) = (&host.records.state_entry, &host.records.takeover);
+        let of_visit = entry.as_ref().map(|it| it.home_for(host.name));
+        let of_takeover = takeover.as_ref().and_then(|it| it.home.as_ref());
+        if let Some(home) = of_visit.or(of_takeover).filter(|it| *it != new) {
+            return Some(home);
+        }
+    }
+    None
+}
+
+/// The steps that make `new` the home. They are as they will be once the domU runs there, if it runs.
+pub(crate) fn tasks(
+    guest: &SurveyedGuest<'_>,
+    new: &HostName,
+    survey: &Survey,
+) -> Result<Vec<DiskTask>, Note> {
+    let (domu, names) = (guest.name, guest.replica_hosts());
+    if !names.contains(new) {
+        let what = msg!(
+            "{} lacks a disk of {}; these have all: {}",
+            new,
+            domu,
+            join(&names, ", ")
+        );
+        let advice = names.get(1).map(|from| {
+            let (name, to) = (domu.as_str(), Some(new));
+            OwnCommand::MoveDisk { name, from, to }.as_fix_if(msg!("{} is to be its standby", new))
+        });
+        return Err(Note::new(what, advice));
+    }
+    let Some(from) = former_home(guest, new) else {
+        if guest.hosts.iter().any(|it| it.name == new && it.is_home()) {
+            return Ok(Vec::new());
+        }
+        let what = msg!("{} has no home.", domu);
+        return Err(Note::new(
+            what,
+            [OwnCommand::InitWrite
+                .as_fix()
+                .on(guest.runner().unwrap_or(new))],
+        ));
+    };
+
+    // A host that misses this would come back as a second home, or with a wrong one.
+    let mut records: Vec<(&HostName, DomuRecords)> = Vec::new();
+    for name in &names {
+        let host = survey.host(name)?;
+        let mut own = host
+            .domu(domu)
+            .map(|it| it.records.clone())
+            .unwrap_or_default();
+        own.has_domain = host.host == *new && guest.runner().is_some();
+        records.push((&host.host, own));
+    }
+    let mut staying = Vec::from_iter(
+        records
+            .iter()
+            .map(|(name, records)| DomuHost { name, records }),
+    );
+    let former = staying.iter().copied().find(|it| it.name == from);
+    staying.retain(|it| it.name != from);
+    staying.sort_by_key(|it| it.name != new);
+    let event = ReplicaMove {
+        domu,
+        from,
+        former,
+        staying,
+        new: None,
+        is_cleanup: false,
+        is_given_up: false,
+    };
+    if former.is_none() || event.new_home().is_none_or(|it| it.name != new) {
+        let what = msg!("The hosts do not agree on the home of {}.", domu);
+        return Err(Note::new(what, [OwnCommand::Where(domu).as_see()]));
+    }
+    tasks_before(&event, survey)
+}

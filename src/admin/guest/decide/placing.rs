@@ -1,0 +1,112 @@
+//! Which hosts have the memory for a guest, now and after the death of any one host.
+
+use crate::admin::engine::decide::survey::Survey;
+use crate::core::fleet::failover::{HostRoom, MemoryUse, PlannedGuest};
+use crate::core::report::message::Message;
+use crate::core::report::names::{DomuName, HostName};
+use crate::msg;
+use std::collections::BTreeMap;
+
+/// The room of the hosts without a guest's change, to compare it with the room afterwards.
+pub(crate) struct Rooms {
+    memory: MemoryUse,
+    before: BTreeMap<HostName, HostRoom>,
+}
+
+/// How a guest would fit on some hosts.
+pub(crate) struct Fit {
+    /// Why it could not start.
+    pub lack: Option<Message>,
+    /// The deaths that the fleet would no longer survive.
+    pub risks: Vec<Message>,
+    /// What the fullest of its hosts has left after the worst death.
+    spare_mib: i64,
+}
+
+impl Rooms {
+    pub(crate) fn new(memory: MemoryUse) -> Rooms {
+        let before = memory.room(None);
+        Rooms { memory, before }
+    }
+
+    /// The guest runs on the first of `hosts`.
+    pub(crate) fn fit(&self, name: &DomuName, memory_mib: u64, hosts: &[HostName]) -> Fit {
+        let after = self.memory.room(Some(PlannedGuest {
+            name,
+            memory_mib,
+            host: &hosts[0],
+            standbys: &hosts[1..],
+        }));
+        let mut fit = Fit {
+            lack: None,
+            risks: Vec::new(),
+            spare_mib: i64::MAX,
+        };
+        for host in hosts {
+            match after.get(host) {
+                Some(room) => fit.spare_mib = fit.spare_mib.min(room.free_after_death_mib),
+                None => fit
+                    .risks
+                    .push(msg!("{} has not told its free memory", host)),
+            }
+        }
+        for (host, room) in &after {
+            let is_worse = room.free_after_death_mib < self.before[host].free_after_death_mib;
+            if *host == hosts[0] && room.free_mib < 0 {
+                fit.lack = Some(msg!("{} lacks {} MiB for it", host, -room.free_mib));
+            } else if let Some(dead) = &room.worst_death
+                && room.free_after_death_mib < 0
+                && (is_worse || hosts.contains(host))
+            {
+                let lacking = -room.free_after_death_mib;
+                fit.risks.push(msg!(
+                    "after the death of {}, {} would lack {} MiB",
+                    dead,
+                    host,
+                    lacking
+                ));
+            }
+        }
+        fit
+    }
+
+    /// Each home and standby among `hosts` of which one is a source, the roomiest pair first.
+    pub(crate) fn pairs(
+        &self,
+        name: &DomuName,
+        memory_mib: u64,
+        hosts: &[HostName],
+        sources: &[HostName],
+    ) -> Vec<(Vec<HostName>, Fit)> {
+        let mut pairs = Vec::new();
+        for home in hosts {
+            for standby in hosts.iter().filter(|it| *it != home) {
+                if sources.contains(home) || sources.contains(standby) {
+                    let pair = vec![home.clone(), standby.clone()];
+                    let fit = self.fit(name, memory_mib, &pair);
+                    pairs.push((pair, fit));
+                }
+            }
+        }
+        pairs.sort_by_key(|(pair, fit)| {
+            let free_at_home = self.before.get(&pair[0]).map_or(0, |it| it.free_mib);
+            (
+                fit.lack.is_some(),
+                !fit.risks.is_empty(),
+                -fit.spare_mib,
+                -free_at_home,
+                pair.clone(),
+            )
+        });
+        pairs
+    }
+}
+
+/// The silent host whose guests this one may have to take. They are missing from its room.
+pub(crate) fn silent_partner<'a>(host: &HostName, survey: &'a Survey) -> Option<&'a HostName> {
+    let disks = survey.find(host)?.own_layouts();
+    let mut partners = disks
+        .flat_map(|disk| disk.sites_with_disks())
+        .map(|site| &site.host);
+    partners.find(|it| survey.find(it).is_none() && !survey.counts_as_dead(it))
+}

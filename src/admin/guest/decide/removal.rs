@@ -1,0 +1,265 @@
+//! `remove`. The config is the only record of which disks are the guest's, so it goes last, and a
+//! second run finds what the first has left.
+
+use super::new_guest::{jobs_for, label_for};
+use crate::admin::disk::decide::cancel;
+use crate::admin::disk::decide::domus::task_for;
+use crate::admin::disk::decide::removal::{self, Removal};
+use crate::admin::engine::decide::guest::SurveyedGuest;
+use crate::admin::engine::decide::job::{DiskJob, DiskStep, DiskTask, DiskWork};
+use crate::admin::engine::decide::refusal::{refusal, unreachable};
+use crate::admin::engine::decide::snapshots;
+use crate::admin::engine::decide::snapshots::FoundSnapshot;
+use crate::admin::engine::decide::survey::Survey;
+use crate::core::domu_config::is_drbd_device;
+use crate::core::drbd::layout::ResourceLayout;
+use crate::core::lifecycle::events::replica_move::{MoveWrite, writes_to_stop_keeping};
+use crate::core::report::advice::Note;
+use crate::core::report::command::OwnCommand;
+use crate::core::report::exit::CommandResult;
+use crate::core::report::message::Message;
+use crate::core::report::names::{DomuName, HostName, ResourceName, add_missing, unique};
+use crate::msg;
+
+#[derive(Default)]
+pub(crate) struct GuestRemoval {
+    pub disks: Vec<Removal>,
+    /// What the hosts save while its disks go.
+    pub jobs: Vec<DiskJob>,
+    /// Why its other disks stay.
+    pub kept: Vec<Message>,
+    /// These remove its configs and its entries.
+    pub tasks: Vec<DiskTask>,
+    /// Its hosts that count as dead.
+    pub dead_hosts: Vec<HostName>,
+}
+
+impl GuestRemoval {
+    pub(crate) fn resources(&self) -> Vec<&ResourceName> {
+        self.disks.iter().map(|it| &it.job.resource).collect()
+    }
+}
+
+/// Whoever finishes it may not have seen the plan, so its command deletes no volume.
+fn job_to_save(domu: &DomuName, disk: &ResourceLayout, removal: &Removal) -> DiskJob {
+    DiskJob {
+        // Volumes with the id of a saved job do not count as left behind.
+        id: !removal.job.id,
+        command: OwnCommand::Remove(domu).to_string(),
+        sites: disk.sites.clone(),
+        domus: vec![domu.clone()],
+        work: DiskWork::Remove(domu.clone()),
+        ..removal.job.clone()
+    }
+}
+
+/// A host that was away may have the work on an earlier domU of the name. To end that must not take
+/// the present one, whose keeper knows nothing of it.
+fn check_work_is_its_own(guest: &SurveyedGuest<'_>) -> Result<(), Note> {
+    let (domu, survey) = (guest.name, guest.survey);
+    let Some((keeper, _)) = guest.keeper().filter(|_| !guest.disks().is_empty()) else {
+        return Ok(());
+    };
+    let own = &survey.host(keeper.name)?.jobs;
+    let mut jobs = saved_jobs(domu, survey);
+    jobs.retain(|job| !guest.disks().iter().any(|it| is_disk_of(job, it)));
+    let begun = jobs_for(domu, survey).into_iter();
+    jobs.extend(begun.filter(|it| survey.is_cancelled(it)).cloned());
+    match jobs
+        .iter()
+        .find(|job| own.iter().all(|it| it.name() != job.name()))
+    {
+        None => Ok(()),
+        Some(job) => Err(Note::new(
+            msg!(
+                "The unfinished work on the disk {} is that of an earlier domU {}.",
+                job.resource,
+                domu
+            ),
+            [OwnCommand::CancelDiskJob(&job.resource).as_fix()],
+        )),
+    }
+}
+
+fn is_disk_of(job: &DiskJob, disk: &ResourceLayout) -> bool {
+    disk.name == job.resource && job.has_sites_of(disk)
+}
+
+/// Those of a `remove` that has not ended.
+pub(crate) fn saved_jobs(domu: &DomuName, survey: &Survey) -> Vec<DiskJob> {
+    let jobs = survey.saved_jobs();
+    let own = jobs.filter(|it| matches!(&it.work, DiskWork::Remove(of) if of == domu));
+    own.cloned().collect()
+}
+
+/// Its own, those of its disks under an earlier name, and the one that an unfinished clone is made of.
+pub(crate) fn snapshots_of<'a>(
+    domu: &DomuName,
+    disks: &[DiskJob],
+    survey: &'a Survey,
+) -> Vec<FoundSnapshot<'a>> {
+    let mut own = Vec::new();
+    for found in snapshots::all(survey) {
+        let snapshot = found.saved;
+        // Other hosts may have a resource of the same name.
+        let is_its_disk = |name: &ResourceName| {
+            let sites = disks
+                .iter()
+                .filter(|it| it.resource == *name)
+                .flat_map(|it| &it.sites);
+            let mut held = survey.answering(sites).flat_map(|host| &host.snapshots);
+            held.any(|it| it.id == snapshot.id)
+        };
+        let is_of_its_disks = snapshot.disks.iter().all(|it| is_its_disk(&it.resource));
+        if found.domu == domu || is_of_its_disks || snapshot.label == label_for(domu) {
+            own.push(found);
+        }
+    }
+    own
+}
+
+/// The plan as it is to be once the guest has stopped. `run` is a random number.
+pub(crate) fn plan(
+    guest: &SurveyedGuest<'_>,
+    deletes_volumes: bool,
+    run: u32,
+) -> CommandResult<GuestRemoval> {
+    let (name, survey) = (guest.name, guest.survey);
+    check_work_is_its_own(guest).map_err(refusal)?;
+    let without_it = without_guest(guest);
+    let begun = jobs_for(name, survey);
+    let mut plan = GuestRemoval {
+        disks: cancel::plan(|job| begun.iter().any(|it| it.id == job.id), &without_it)
+            .map_err(refusal)?,
+        ..GuestRemoval::default()
+    };
+    let mut hosts = Vec::from_iter(begun.iter().flat_map(|job| job.hosts()));
+    let mut disks = guest.disks();
+    for job in saved_jobs(name, survey) {
+        survey
+            .check_answer_unless_dead(&job.sites)
+            .map_err(unreachable)?;
+        hosts.extend(job.hosts());
+        // A host that was dead may still have the disk, but no longer a config that names it.
+        add_missing(
+            &mut disks,
+            survey.disks().into_iter().filter(|it| is_disk_of(&job, it)),
+        );
+    }
+    for disk in disks {
+        hosts.extend(disk.hosts());
+        if begun.iter().any(|job| job.resource == disk.name) {
+            continue;
+        }
+        match why_it_stays(disk, name, survey) {
+            Some(why) => plan.kept.push(why),
+            None => {
+                let id = run.wrapping_add(plan.disks.len() as u32);
+                let removal = removal::plan(disk, &without_it, id)?;
+                plan.jobs.push(job_to_save(name, disk, &removal));
+                plan.disks.push(removal);
+            }
+        }
+    }
+    plan.kept.extend(unused_disks_beside(guest));
+    hosts.retain(|it| survey.find(it).is_none());
+    plan.dead_hosts = unique(hosts);
+    if deletes_volumes {
+        for disk in &mut plan.disks {
+            delete_volumes(disk, &begun, survey);
+        }
+    }
+    for host in &guest.hosts {
+        for write in writes_to_stop_keeping(host.records) {
+            // The host's list goes on naming the domU as removed, for a standby that is away.
+            if write == MoveWrite::StopKeeping {
+                continue;
+            }
+            plan.tasks
+                .push(task_for(name, (host.name.clone(), write), survey).map_err(refusal)?);
+        }
+    }
+    let local_disk = guest
+        .keeper()
+        .and_then(|(_, config)| config.local_disk.as_ref());
+    // A resource that is gone counts as one too, but has no path.
+    let local_disk = local_disk.filter(|it| it.starts_with('/') && !is_drbd_device(it));
+    plan.kept
+        .extend(local_disk.map(|disk| msg!("{} stays: it is not on DRBD.", disk)));
+    Ok(plan)
+}
+
+/// Nothing records whose disk it was that an edit or a rollback has taken out of a config.
+fn unused_disks_beside(guest: &SurveyedGuest<'_>) -> Vec<Message> {
+    let (own, survey) = (guest.disks(), guest.survey);
+    let mut lines = Vec::new();
+    for disk in survey.disks() {
+        if own.iter().any(|it| it.hosts() == disk.hosts())
+            && survey.configs_on(disk).is_empty()
+            && survey.domus_on(disk).iter().all(|it| it == guest.name)
+            && survey.jobs_on(&disk.name).next().is_none()
+        {
+            lines.push(msg!("{} stays: no config names it.", disk.name));
+        }
+    }
+    lines
+}
+
+fn why_it_stays(disk: &ResourceLayout, domu: &DomuName, survey: &Survey) -> Option<Message> {
+    if let Some(other) = survey.domus_on(disk).into_iter().find(|it| it != domu) {
+        return Some(msg!("{} stays: it is also a disk of {}.", disk.name, other));
+    }
+    for found in snapshots::with_resource(survey, &disk.name) {
+        let has_config = SurveyedGuest::of(found.domu, survey).keeper().is_some();
+        if found.domu != domu && has_config && found.needs_disk(disk) {
+            return Some(msg!(
+                "{} stays: a snapshot of {} has it.",
+                disk.name,
+                found.domu
+            ));
+        }
+    }
+    let configs = survey.configs_on(disk);
+    let is_only_read = configs.iter().any(|it| it.read_only.contains(&disk.name));
+    is_only_read.then(|| msg!("{} stays: {} only reads it.", disk.name, domu))
+}
+
+/// The hosts as if the guest had stopped and were gone, so that its disks count as unused.
+fn without_guest(guest: &SurveyedGuest<'_>) -> Survey {
+    let mut survey = guest.survey.clone();
+    for host in &mut survey.hosts {
+        if guest.runner() == Some(&host.host) {
+            host.left_promoted
+                .extend(guest.disks().iter().map(|it| it.name.clone()));
+        }
+        let half_written = host.half_written.iter().map(|(name, _)| name.clone());
+        host.left_promoted.extend(half_written);
+        host.jobs
+            .retain(|job| job.work != DiskWork::Remove(guest.name.clone()));
+        host.configs.retain(|config| config.domu != *guest.name);
+        if let Some(domus) = &mut host.domus {
+            domus.remove(guest.name);
+        }
+    }
+    survey
+}
+
+/// Only the volumes that are below its disks now, or that an unfinished job has begun for it.
+fn delete_volumes(disk: &mut Removal, begun: &[&DiskJob], survey: &Survey) {
+    for step in disk.steps.iter_mut().flat_map(|(_, steps)| steps) {
+        if let DiskStep::LeaveBehind(volume) = step {
+            *step = DiskStep::DeleteVolume(volume.clone());
+        }
+    }
+    if begun.iter().all(|job| job.id != disk.job.id) {
+        return;
+    }
+    for host in &survey.hosts {
+        for volume in &host.volumes {
+            if volume.is_incomplete() && volume.was_made_by(disk.job.id) {
+                let step = DiskStep::DeleteVolume(volume.name.clone());
+                disk.steps.push((host.host.clone(), vec![step]));
+            }
+        }
+    }
+}

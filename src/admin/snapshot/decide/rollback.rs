@@ -1,0 +1,226 @@
+//! Plans a rollback: which host writes each disk back, and what becomes of the config.
+
+use super::{check_have_no_job, present_config, runs, written_resources};
+use crate::admin::engine::decide::file_change::FileChange;
+use crate::admin::engine::decide::guest::{SurveyedGuest, text_of};
+use crate::admin::engine::decide::snapshots::DiskToWrite;
+use crate::admin::engine::decide::snapshots::{FoundSnapshot, SnapshotCopy, has_origin, of_domu};
+use crate::admin::engine::decide::survey::prefer;
+use crate::admin::engine::decide::survey::{HostDisks, Survey};
+use crate::core::report::advice::{Advice, Note};
+use crate::core::report::message::Message;
+use crate::core::report::names::{DomuName, HostName, ResourceName, unique};
+use crate::core::storage::lvm::Fullness;
+use crate::core::stored::guest_snapshot::{GuestSnapshot, half_written};
+use crate::msg;
+use std::collections::BTreeMap;
+
+/// A rollback writes DRBD's metadata too. A snapshot that overflows then leaves no whole disk.
+const TOO_FULL_PERCENT: u8 = 98;
+
+pub(crate) struct RollbackPlan {
+    pub snapshot: GuestSnapshot,
+    pub runs_on: Option<HostName>,
+    /// The host whose config counts.
+    pub keeper: HostName,
+    /// The replicas that must be Secondary before a writer can begin.
+    pub other_primaries: Vec<(HostName, ResourceName)>,
+    pub writers: BTreeMap<HostName, Vec<DiskToWrite>>,
+    /// The operator's files that get the text of the snapshot.
+    pub config_files: Vec<(HostName, FileChange)>,
+    /// The sound disks that the domU has got since the snapshot.
+    pub later_disks: Vec<ResourceName>,
+    pub warnings: Vec<Message>,
+}
+
+pub(crate) fn plan(found: &FoundSnapshot<'_>, survey: &Survey) -> Result<RollbackPlan, Note> {
+    let (snapshot, domu) = (&found.renamed(), found.domu);
+    let runner = survey.hosts.iter().find(|host| runs(host, domu));
+    let (keeper, config) = present_config(survey, domu)?;
+    let mut plan = RollbackPlan {
+        keeper: keeper.host.clone(),
+        snapshot: snapshot.clone(),
+        runs_on: runner.map(|it| it.host.clone()),
+        other_primaries: Vec::new(),
+        writers: BTreeMap::new(),
+        config_files: Vec::new(),
+        later_disks: Vec::new(),
+        warnings: Vec::new(),
+    };
+    let resources = unique(snapshot.disks.iter().map(|it| it.resource.clone()));
+    check_have_no_job(&resources, survey)?;
+    for name in resources {
+        let writer = choose_writer(found, &name)?;
+        check_has_no_other_user(survey, writer, &name, domu)?;
+        let dead_hosts = dead_hosts(survey, writer, &name)?;
+        for link in writer.links(&name).iter().filter(|it| it.is_primary()) {
+            if let Some(host) = link.host() {
+                let primary = survey.host(host)?.host.clone();
+                plan.other_primaries.push((primary, name.clone()));
+            }
+        }
+        let copies = found.copies_on(&writer.host);
+        for copy in copies.filter(|it| it.disk.resource == name) {
+            let disk = disk_to_write(copy, dead_hosts.clone())?;
+            let disks = plan.writers.entry(writer.host.clone()).or_default();
+            disks.push(disk);
+        }
+    }
+    if text_of(config) != snapshot.config {
+        match SurveyedGuest::of(domu, survey).config_changes(&snapshot.config) {
+            Ok(changes) => plan.config_files = changes,
+            Err(why) => {
+                check_config_has_the_disks(snapshot, keeper, why.to_note())?;
+                plan.warnings.push(msg!(
+                    "the config has changed since, and cannot be written back now. The earlier one is {}.",
+                    snapshot.config_path()
+                ));
+            }
+        }
+    }
+    let spoilt = spoilt_later_disks(snapshot, survey)?;
+    plan.warnings.extend(spoilt.iter().map(half_written));
+    plan.later_disks = written_resources(keeper, domu);
+    plan.later_disks
+        .retain(|it| !snapshot.has_resource(it) && !spoilt.contains(it));
+    Ok(plan)
+}
+
+fn check_has_no_other_user(
+    survey: &Survey,
+    writer: &HostDisks,
+    name: &ResourceName,
+    domu: &DomuName,
+) -> Result<(), Note> {
+    let layout = writer.own_layout(name);
+    let users = layout.map_or(Vec::new(), |it| survey.domus_on(it));
+    match users.iter().find(|it| *it != domu) {
+        Some(other) => Err(msg!("{} uses the disk {} too.", other, name).into()),
+        None => Ok(()),
+    }
+}
+
+/// For a config that cannot be written back. The earlier system must not boot without one of its disks.
+fn check_config_has_the_disks(
+    snapshot: &GuestSnapshot,
+    keeper: &HostDisks,
+    why_it_stays: Note,
+) -> Result<(), Note> {
+    let present = written_resources(keeper, &snapshot.domu);
+    let mut disks = snapshot.disks.iter();
+    let Some(lacking) = disks.find(|it| !present.contains(&it.resource)) else {
+        return Ok(());
+    };
+    let what = msg!(
+        "The config of {} lacks the disk {}, and cannot be written back:\n  {}",
+        snapshot.domu,
+        lacking.resource,
+        why_it_stays.what
+    );
+    let by_hand = msg!(
+        "Add the disk to the config on {} first. The earlier config is {}.",
+        keeper.host,
+        snapshot.config_path()
+    );
+    Err(Note::new(what, [Advice::Do(by_hand)]))
+}
+
+/// The disks outside the snapshot that another rollback has left half-written. If that rollback can
+/// still be ended, it has to come first.
+fn spoilt_later_disks(
+    snapshot: &GuestSnapshot,
+    survey: &Survey,
+) -> Result<Vec<ResourceName>, Note> {
+    let mut spoilt = Vec::new();
+    for other in of_domu(survey, &snapshot.domu) {
+        for (name, id) in survey.hosts.iter().flat_map(|host| &host.half_written) {
+            if *id != other.saved.id || snapshot.has_resource(name) {
+                continue;
+            }
+            if other.is_usable() && choose_writer(&other, name).is_ok() {
+                return Err(other.unfinished_rollback());
+            }
+            spoilt.push(name.clone());
+        }
+    }
+    Ok(unique(spoilt))
+}
+
+/// A host that has the snapshot of each volume of the resource, and a replica to write to.
+fn choose_writer<'a>(
+    found: &FoundSnapshot<'a>,
+    name: &ResourceName,
+) -> Result<&'a HostDisks, Note> {
+    let mut hosts = Vec::from_iter(found.copies.iter().map(|copy| copy.host));
+    for disk in found.saved.disks.iter().filter(|it| it.resource == *name) {
+        hosts.retain(|host| found.copies_of(disk).any(|it| it.host.host == host.host));
+    }
+    hosts.retain(|host| has_origin(host, found.saved, name));
+    prefer(&mut hosts, |host| host.is_up_to_date(name));
+    prefer(&mut hosts, |host| {
+        let mut copies = found.copies_on(&host.host);
+        copies.all(|copy| too_full(copy).is_none())
+    });
+    prefer(&mut hosts, |host| host.is_primary(name));
+    match hosts.first() {
+        Some(host) if host.is_up_to_date(name) => Ok(host),
+        Some(host) => Err(host.state_as_obstacle(name)),
+        None => Err(msg!(
+            "No host has both a replica of {} and the snapshot {}.",
+            name,
+            found.saved.label
+        )
+        .into()),
+    }
+}
+
+fn too_full(copy: &SnapshotCopy<'_>) -> Option<Fullness> {
+    let fullness = copy.volume.fullness(&copy.host.volumes);
+    fullness.filter(|it| it.percent >= TOO_FULL_PERCENT)
+}
+
+/// A host that DRBD does not reach may run the domU, unless it counts as dead.
+pub(crate) fn dead_hosts(
+    survey: &Survey,
+    writer: &HostDisks,
+    name: &ResourceName,
+) -> Result<Vec<HostName>, Note> {
+    let mut dead = Vec::new();
+    for link in writer.links(name) {
+        match link.host() {
+            _ if link.is_connected() => {}
+            Some(host) if survey.counts_as_dead(host) => dead.push(host.clone()),
+            Some(host) if survey.find(host).is_none() => {
+                let advice = survey.advice_if_dead(host);
+                return Err(Note::new(writer.state_as_obstacle(name).what, [advice]));
+            }
+            _ => return Err(writer.state_as_obstacle(name)),
+        }
+    }
+    Ok(dead)
+}
+
+fn disk_to_write(copy: &SnapshotCopy<'_>, dead_hosts: Vec<HostName>) -> Result<DiskToWrite, Note> {
+    let (host, disk) = (copy.host, copy.disk);
+    if let Some(fullness) = too_full(copy) {
+        let what = msg!(
+            "{} on {} is {}% full, and could overflow during the rollback.",
+            fullness.volume,
+            host.host,
+            fullness.percent
+        );
+        return Err(Note::new(what, [fullness.advice().on(&host.host)]));
+    }
+    let configured = host.config_of(&disk.resource);
+    let mut volumes = configured.iter().flat_map(|it| &it.volumes);
+    let volume = volumes.find(|it| it.number == disk.volume);
+    let volume = volume.filter(|it| host.device_sizes.get(&it.minor) >= Some(&disk.size));
+    let volume =
+        volume.ok_or_else(|| msg!("The disk {} is smaller than its snapshot.", disk.resource))?;
+    Ok(DiskToWrite {
+        disk: disk.clone(),
+        source: copy.volume.name.clone(),
+        minor: volume.minor,
+        dead_hosts,
+    })
+}
