@@ -181,4 +181,22 @@ mod tests {
         replica.peers[0].volumes[0].out_of_sync_kib = Some(0);
         assert!(!has_lone_writes(&replica, |_| true));
     }
+
+    #[test]
+    fn one_bad_volume_does_not_give_up_the_writes_on_another() {
+        for bad in [Disk::Inconsistent, Disk::Diskless] {
+            let mut replica = third(Disk::UpToDate);
+            replica.peers[0].connection = Connection::StandAlone;
+            replica.peers[0].volumes[0].out_of_sync_kib = Some(4);
+            let mut second = replica.volumes[0].clone();
+            (second.number, second.disk) = (1, bad.clone());
+            replica.volumes.push(second);
+            assert!(has_lone_writes(&replica, |_| true), "{bad:?}");
+            assert!(!is_given_up(&replica), "{bad:?}");
+
+            replica.volumes[0].disk = Disk::Inconsistent;
+            assert!(!has_lone_writes(&replica, |_| true), "{bad:?}");
+            assert!(is_given_up(&replica), "{bad:?}");
+        }
+    }
 }
