@@ -1,7 +1,7 @@
 //! The data of snapshots, and what is written to a DRBD device from Dom0.
 //!
 //! The data of a disk is the last heartbeat of each guest. A text in its first block is one more key
-//! among those, so that it reaches the same replicas.
+//! among those, so that it reaches the same replicas. So is the place where a rollback has left off.
 
 use crate::model::{Fleet, Millis};
 use std::collections::BTreeMap;
@@ -10,6 +10,10 @@ use std::ops::Range;
 use xen_drbd::core::drbd::Role;
 
 const FIRST_BLOCK: &str = "first block: ";
+const FIRST_BLOCK_BYTES: u64 = 4096;
+
+/// Its value is the first byte that a rollback has not written back, or has passed over.
+const NOT_WRITTEN_BACK: &str = "not written back from byte";
 
 /// What a heartbeat changes on a disk.
 const BEAT_BYTES: u64 = 4096;
@@ -91,6 +95,7 @@ impl Fleet {
         })?;
         if text.is_empty() {
             let mut beats = self.beats_at(host, device).unwrap_or_default();
+            beats.remove(NOT_WRITTEN_BACK);
             // A guest that has got its name since the snapshot has no heartbeat in it.
             if let Some((resource, _)) = self.volume_at(host, device) {
                 for (name, guest) in &self.guests {
@@ -108,6 +113,7 @@ impl Fleet {
     }
 
     /// The heartbeats lie at the end of a disk. Until the copy has got there, the disk has none.
+    /// It equals the snapshot only if the parts leave no gap behind the first block.
     pub fn copy_from_snapshot(
         &mut self,
         host: &str,
@@ -122,7 +128,14 @@ impl Fleet {
         }
         let is_last = part.end >= snapshot.device_bytes;
         self.write_from_dom0(host, device, |beats| {
+            let mut reached = *beats.get(NOT_WRITTEN_BACK).unwrap_or(&FIRST_BLOCK_BYTES);
+            if part.start <= reached {
+                reached = part.end;
+            }
             beats.retain(|key, _| key.starts_with(FIRST_BLOCK));
+            if reached < snapshot.device_bytes {
+                beats.insert(NOT_WRITTEN_BACK.to_string(), reached);
+            }
             if is_last {
                 beats.extend(snapshot.beats.clone());
             }
