@@ -10,6 +10,7 @@ mod migrations;
 mod old_versions;
 mod output;
 mod replay;
+mod resync_source;
 mod system;
 mod three_replicas;
 

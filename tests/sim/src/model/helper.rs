@@ -13,6 +13,10 @@ use xen_drbd::core::drbd::{Connection, Replication};
 pub const PARAMETER: &str = "/sys/module/drbd/parameters/usermode_helper";
 pub const OUR_HELPER: &str = "/usr/local/lib/xen-drbd/drbd-helper";
 
+/// The exit code of a `drbdadm` that does not know the handler. DRBD ignores it, but only from
+/// `before-resync-source` (`drbd_start_resync`).
+const UNKNOWN_HANDLER: i32 = 3;
+
 impl Fleet {
     fn has_our_helper(&self, host: &str) -> bool {
         let host = self.host(host);
@@ -116,33 +120,64 @@ impl Fleet {
     /// A resync by an `invalidate` or a resize. DRBD asks about that too, with the disk given up already.
     pub fn begin_ordered_sync(&mut self, resource: &str, source: &str, target: &str) {
         self.begin_sync(resource, source, target);
-        self.call_helper("before-resync-source", source, resource, target);
-        if self.call_helper("before-resync-target", target, resource, source) != 0 {
+        if self.source_refuses(resource, source, target) {
+            self.drop_connection(source, resource, target);
+        } else if self.target_refuses(resource, source, target) {
             self.drop_connection(target, resource, source);
         }
     }
 
-    /// Tells the source of a resync, and asks its target. After a refusal it is Outdated and StandAlone, and each side has
-    /// the marks of both.
+    /// Asks the source of a resync, and then its target. The one that refuses is StandAlone.
     pub(super) fn may_begin_sync(&mut self, resource: &str, source: &str, target: &str) -> bool {
-        let link = self.link_mut(source, resource, target).expect("a peer");
-        let before = std::mem::replace(&mut link.replication, Replication::BitMapSource);
-        self.call_helper("before-resync-source", source, resource, target);
-        self.link_mut(source, resource, target)
-            .expect("a peer")
-            .replication = before;
-        let link = self.link_mut(target, resource, source).expect("a peer");
-        let before = std::mem::replace(&mut link.replication, Replication::BitMapTarget);
-        let code = self.call_helper("before-resync-target", target, resource, source);
-        self.link_mut(target, resource, source)
-            .expect("a peer")
-            .replication = before;
-        if code == 0 {
-            return true;
+        let before = self.swap_replication(source, resource, target, Replication::BitMapSource);
+        let is_refused = self.source_refuses(resource, source, target);
+        self.swap_replication(source, resource, target, before);
+        if is_refused {
+            self.log(format!(
+                "{source}: {resource} refuses the resync to {target}"
+            ));
+            self.leave_bitmaps_exchanged(resource, source, target);
+            self.drop_connection(source, resource, target);
+            return false;
         }
-        self.log(format!(
-            "{target}: {resource} refuses the resync from {source}"
-        ));
+
+        let before = self.swap_replication(target, resource, source, Replication::BitMapTarget);
+        let is_refused = self.target_refuses(resource, source, target);
+        self.swap_replication(target, resource, source, before);
+        if is_refused {
+            self.log(format!(
+                "{target}: {resource} refuses the resync from {source}"
+            ));
+            self.leave_bitmaps_exchanged(resource, source, target);
+            self.drop_connection(target, resource, source);
+        }
+        !is_refused
+    }
+
+    fn source_refuses(&mut self, resource: &str, source: &str, target: &str) -> bool {
+        let code = self.call_helper("before-resync-source", source, resource, target);
+        code != 0 && code != UNKNOWN_HANDLER
+    }
+
+    fn target_refuses(&mut self, resource: &str, source: &str, target: &str) -> bool {
+        self.call_helper("before-resync-target", target, resource, source) != 0
+    }
+
+    /// Returns the state that the link had.
+    fn swap_replication(
+        &mut self,
+        host: &str,
+        resource: &str,
+        peer: &str,
+        state: Replication,
+    ) -> Replication {
+        let link = self.link_mut(host, resource, peer).expect("a peer");
+        std::mem::replace(&mut link.replication, state)
+    }
+
+    /// DRBD asks its handlers only after it has exchanged the bitmaps. So a refused resync leaves
+    /// each side with the marks of both, and the target Outdated.
+    fn leave_bitmaps_exchanged(&mut self, resource: &str, source: &str, target: &str) {
         let pair = [(source, target), (target, source)];
         let marks =
             pair.map(|(host, peer)| self.link_mut(host, resource, peer).expect("a peer").written);
@@ -153,7 +188,5 @@ impl Fleet {
         self.replica_mut(target, resource)
             .expect("a replica")
             .outdate();
-        self.drop_connection(target, resource, source);
-        false
     }
 }
