@@ -13,6 +13,7 @@ mod replay;
 mod resync_source;
 mod system;
 mod three_replicas;
+mod xl_settings;
 
 use sim::{DiskForm, Lab, Ran};
 use xen_drbd::core::drbd::DrbdVersion;

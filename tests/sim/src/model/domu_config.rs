@@ -11,6 +11,9 @@ use std::collections::BTreeMap;
 pub struct DomuConfig {
     pub name: String,
     pub memory: u64,
+    /// `maxmem`, if the file has it.
+    #[serde(default)]
+    pub max_memory: Option<u64>,
     pub vcpus: u32,
     /// `uuid`, if the file has one.
     pub uuid: Option<String>,
@@ -26,6 +29,12 @@ pub struct DomuConfig {
     /// The `mac=` of each card.
     #[serde(default)]
     pub macs: Vec<Option<String>>,
+    /// The `script=` of each card.
+    #[serde(default)]
+    pub vif_scripts: Vec<Option<String>>,
+    /// The `vlan=` of each card.
+    #[serde(default)]
+    pub vlans: Vec<Option<String>>,
     pub disks: Vec<DomDisk>,
     #[serde(default)]
     pub bootloader: Option<String>,
@@ -72,6 +81,7 @@ pub fn parse(text: &str) -> Result<DomuConfig, String> {
     let mut file = DomuConfig {
         name: one("name").unwrap_or_default(),
         memory: one("memory").and_then(|m| m.parse().ok()).unwrap_or(128),
+        max_memory: one("maxmem").and_then(|m| m.parse().ok()),
         vcpus: one("vcpus").and_then(|m| m.parse().ok()).unwrap_or(1),
         uuid: one("uuid"),
         on_crash: one("on_crash"),
@@ -106,6 +116,8 @@ pub fn parse(text: &str) -> Result<DomuConfig, String> {
         let bridge = value("bridge=").unwrap_or_default();
         file.bridges.push(bridge.to_string());
         file.macs.push(value("mac=").map(str::to_string));
+        file.vif_scripts.push(value("script=").map(str::to_string));
+        file.vlans.push(value("vlan=").map(str::to_string));
     }
     for disk in values.get("disk").into_iter().flatten() {
         file.disks.push(parse_disk(disk)?);

@@ -11,6 +11,9 @@ use serde_json::{Map, Value, json};
 /// Exit codes and options changed in this version.
 const V47: Version = Version::new(4, 7);
 
+/// The first version that knows the `vlan=` of a card.
+pub const WITH_VLANS: Version = Version::new(4, 19);
+
 pub fn run(ctx: &Ctx<'_>, version: Version, args: &[&str]) -> Printed {
     // Global options precede the subcommand.
     let args: Vec<&str> = args
@@ -39,7 +42,7 @@ pub fn run(ctx: &Ctx<'_>, version: Version, args: &[&str]) -> Printed {
         "block-list" => one(args, 1, "block-list").unwrap_or_else(|name| block_list(ctx, version, name)),
         "cpupool-list" => Printed::ok("Name               CPUs   Sched     Active   Domain count\nPool-0               4   credit2       y          1\n"),
         "uptime" => Printed::ok(ctx.lab.with(|f| uptime(f, ctx.host))),
-        "create" => xl_create::create(ctx, args),
+        "create" => xl_create::create(ctx, version, args),
         "destroy" => destroy(ctx, version, args),
         "pause" => on_domain(ctx, version, args, "pause", |f, host, id| set_paused(f, host, id, true)),
         "unpause" => on_domain(ctx, version, args, "unpause", |f, host, id| set_paused(f, host, id, false)),
@@ -416,7 +419,7 @@ fn domain_json(domain: &Domain, version: Version) -> Value {
             "b_info": { "max_vcpus": domain.config.vcpus, "avail_vcpus": [0], "max_memkb": kib, "target_memkb": kib, "video_memkb": 0,
                 "claim_mode": "True" },
             "disks": disks_json(&domain.disks, true),
-            "nics": nics_json(&domain.config, Some(&domain.uuid)),
+            "nics": nics_json(&domain.config, version, Some(&domain.uuid)),
             "on_reboot": "restart",
             "on_soft_reset": "soft_reset",
         }
@@ -427,6 +430,12 @@ fn domain_json(domain: &Domain, version: Version) -> Value {
 
 /// Adds what libxl prints only if the config has it.
 fn add_settings(json: &mut Value, config: &DomuConfig) {
+    if let Some(mib) = config.max_memory {
+        json["b_info"]["max_memkb"] = json!(mib * 1024);
+    }
+    if let Some(action) = config.on_crash.as_deref().filter(|it| *it != "destroy") {
+        json["on_crash"] = json!(action_in_libxl(action));
+    }
     if let Some(kernel) = &config.kernel {
         json["b_info"]["kernel"] = json!(kernel);
     }
@@ -451,6 +460,14 @@ fn add_settings(json: &mut Value, config: &DomuConfig) {
     }
     if !config.pci.is_empty() {
         json["pcidevs"] = config.pci.iter().map(|it| pci_json(it)).collect();
+    }
+}
+
+/// libxl's name for an action of the config file (`libxl_action_on_shutdown`).
+fn action_in_libxl(action: &str) -> String {
+    match action {
+        "rename-restart" => "restart_rename".to_string(),
+        _ => action.replace('-', "_"),
     }
 }
 
@@ -527,13 +544,13 @@ pub fn disks_json(disks: &[DomDisk], stored: bool) -> Value {
 }
 
 /// The output of `xl create -n`.
-pub fn config_json(config: &DomuConfig) -> String {
+pub fn config_json(config: &DomuConfig, version: Version) -> String {
     let kib = config.memory * 1024;
     let mut json = json!({
         "c_info": { "type": config.kind, "name": config.name, "uuid": "00000000-0000-4000-8000-000000000000", "run_hotplug_scripts": "True" },
         "b_info": { "max_memkb": kib, "target_memkb": kib, "claim_mode": "True" },
         "disks": disks_json(&config.disks, false),
-        "nics": nics_json(config, None),
+        "nics": nics_json(config, version, None),
         "on_reboot": "restart",
         "on_soft_reset": "soft_reset",
     });
@@ -543,12 +560,19 @@ pub fn config_json(config: &DomuConfig) -> String {
     four_blanks(&serde_json::to_string_pretty(&json).unwrap_or_default()) + "\n"
 }
 
-/// `uuid`: that of a running domain, for which `xl` has drawn the addresses that its config lacks.
-fn nics_json(config: &DomuConfig, uuid: Option<&str>) -> Value {
+/// `uuid`: that of a running domain, for which libxl has filled in the addresses and the scripts
+/// that its config lacks (`libxl__device_nic_setdefault`).
+fn nics_json(config: &DomuConfig, version: Version, uuid: Option<&str>) -> Value {
     let mut nics = Vec::new();
     for (n, bridge) in config.bridges.iter().enumerate() {
-        let mut nic =
-            json!({ "devid": n, "script": "/etc/xen/scripts/vif-bridge", "nictype": "vif" });
+        let mut nic = json!({ "devid": n, "nictype": "vif" });
+        let script = config.vif_scripts.get(n).and_then(Option::as_deref);
+        if let Some(script) = script.or(uuid.and(Some("/etc/xen/scripts/vif-bridge"))) {
+            nic["script"] = json!(script);
+        }
+        if let Some(Some(vlan)) = config.vlans.get(n).filter(|_| version >= WITH_VLANS) {
+            nic["vlan"] = json!(vlan);
+        }
         let configured = config.macs.get(n).cloned().flatten();
         if let Some(mac) = configured.or_else(|| Some(mac_from(&format!("{}{n}", uuid?)))) {
             nic["mac"] = json!(mac);

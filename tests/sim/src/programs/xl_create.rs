@@ -1,12 +1,13 @@
 //! `xl create`, with the texts of Xen 4.17.
 
+use crate::model::Version;
 use crate::model::domu_config::{self, DomuConfig};
 use crate::model::xen::{AttachError, CreateError};
 use crate::programs::{Ctx, Printed, xl};
 
 pub const NO_SUCH_CPU: &str = "libxl: error: libxl_sched.c:62:libxl__set_vcpuaffinity: Setting vcpu affinity: Invalid argument";
 
-pub fn create(ctx: &Ctx<'_>, args: &[&str]) -> Printed {
+pub fn create(ctx: &Ctx<'_>, version: Version, args: &[&str]) -> Printed {
     let (mut path, mut assignments, mut paused, mut dry, mut quiet) =
         (None, Vec::new(), false, false, false);
     let mut args = args.iter().copied();
@@ -76,9 +77,15 @@ pub fn create(ctx: &Ctx<'_>, args: &[&str]) -> Printed {
             err += &format!("{path}:{number}: warning: parameter `memory' is not a valid number\n");
         }
     }
+    // An older xl goes on without the VLAN (`parse_nic_config`).
+    if version < xl::WITH_VLANS {
+        for vlan in config.vlans.iter().flatten() {
+            err += &format!("unrecognized argument `vlan={vlan}'\n");
+        }
+    }
     if dry {
         return Printed {
-            out: xl::config_json(&config),
+            out: xl::config_json(&config, version),
             err,
             ..Printed::default()
         };
