@@ -20,8 +20,8 @@ use xen_drbd::core::drbd::{
 };
 use xen_drbd::core::inventory::{ConfigSummary, Inventory};
 use xen_drbd::core::report::xen::{Domain, DomainState, Toolstack};
-use xen_drbd::core::snapshot::PROTOCOL;
 use xen_drbd::core::stored::state_file::Moment;
+use xen_drbd::core::view::PROTOCOL;
 use xen_drbd::peer::Answer;
 
 const DOMUS: usize = 100;

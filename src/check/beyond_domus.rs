@@ -9,7 +9,7 @@ use crate::host::observe::readiness;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-use super::snapshots::snapshots_in;
+use super::views::views_in;
 use crate::core::batch::planner::PlanRules;
 use crate::core::fleet::diagnosis::{Dependent, failed_disk_problem};
 use crate::core::fleet::model::Fleet;
@@ -33,7 +33,7 @@ pub(super) fn check(
     whole_fleet: Option<&Fleet>,
     findings: &mut Findings,
 ) {
-    let checked = snapshots_in(facts.here);
+    let checked = views_in(facts.here);
     // Whether a resource belongs to no checked domU, as on a standby.
     let is_unchecked =
         |name: &ResourceName| checked.iter().all(|it| it.any_replica(name).is_none());

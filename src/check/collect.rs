@@ -1,7 +1,7 @@
 //! Gathers the facts for `check`, from this host and from its peers, and has
 //! [`crate::check::decide`] turn them into findings.
 
-use super::{beyond_domus, domus, peers, snapshots};
+use super::{beyond_domus, domus, peers, views};
 use crate::check::decide::{self, HostFacts, Key, KeyState};
 use crate::cli::status::CheckArgs;
 use crate::core::batch::deadline;
@@ -46,12 +46,12 @@ pub(crate) fn run_checks(
     let mut here = own_inventory::from_host_state(context, host_state.clone(), &scope)?;
     let time_before = Moment::from(context.system.now()).0;
     let mut answers = peers::ask(context, &host_state, &here, &domus, args, checks_all);
-    snapshots::add_disks_of_peers(context, &host_state, &mut here, &answers)?;
+    views::add_disks_of_peers(context, &host_state, &mut here, &answers)?;
     if args.sync {
-        snapshots::sync_configs_and_marks(context, &mut here, &mut answers);
-        snapshots::send_lists(context, args, &domus);
+        views::sync_configs_and_marks(context, &mut here, &mut answers);
+        views::send_lists(context, args, &domus);
     }
-    snapshots::add_details(context, &mut here, &mut answers);
+    views::add_details(context, &mut here, &mut answers);
     let table_faults = fleet::table_faults(context.system, &host_state, limited_to);
     let time_after = Moment::from(context.system.now()).0;
 

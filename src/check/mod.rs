@@ -7,7 +7,7 @@
 //! * [`collect`]: gathers the facts and has them judged, also for Nagios. It uses the next four.
 //! * [`domus`]: which domUs are checked.
 //! * [`peers`]: which hosts are asked, and for what.
-//! * [`snapshots`]: completes the answers, and does `--sync`.
+//! * [`views`]: completes the answers, and does `--sync`.
 //! * [`beyond_domus`]: the further findings of a check of all domUs.
 //! * [`text`]: shows the findings to a person.
 
@@ -17,8 +17,8 @@ pub(crate) mod decide;
 mod domus;
 pub(crate) mod nagios;
 mod peers;
-mod snapshots;
 mod text;
+mod views;
 
 pub(super) use collect::run_checks;
 

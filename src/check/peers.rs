@@ -1,7 +1,7 @@
 //! Chooses the hosts that `check` asks, and asks them in parallel about the checked domUs.
 
 use super::domus::host_of_state_entry;
-use super::snapshots::snapshots_in;
+use super::views::views_in;
 use crate::check::decide::CheckedDomu;
 use crate::cli::status::CheckArgs;
 use crate::core::fleet::model::HostAnswer;
@@ -36,7 +36,7 @@ pub(super) fn ask(
     // A third replica need not be in the table, nor accept the key. But its drbd.conf must agree.
     let mut optional = Vec::new();
     if checks_all {
-        for replica in snapshots_in(here).iter().flat_map(|it| &it.replicas) {
+        for replica in views_in(here).iter().flat_map(|it| &it.replicas) {
             for link in replica.links() {
                 optional.extend(link.connected_host_with_disk().cloned());
             }
@@ -84,11 +84,11 @@ fn hosts_to_ask(
 fn request_scopes(here: &Inventory) -> Vec<InventoryScope> {
     let mut parts: Vec<Vec<(DomuName, Vec<ResourceName>)>> = vec![vec![]];
     let mut length = 0;
-    for snapshot in snapshots_in(here) {
-        let resources: Vec<ResourceName> = snapshot.resources().cloned().collect();
-        let word_length = scope_word(&snapshot.domu, &resources).len() + 1;
+    for view in views_in(here) {
+        let resources: Vec<ResourceName> = view.resources().cloned().collect();
+        let word_length = scope_word(&view.domu, &resources).len() + 1;
         length += word_length;
-        let domu = (snapshot.domu.clone(), resources);
+        let domu = (view.domu.clone(), resources);
         match parts.last_mut() {
             Some(part) if length <= MAX_NAMES_LENGTH => part.push(domu),
             _ => {

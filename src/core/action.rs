@@ -6,8 +6,8 @@
 
 use crate::core::report::message::Message;
 use crate::core::report::names::{HostName, ResourceName, join};
-use crate::core::snapshot::DomainNameKind;
 use crate::core::stored::state_file::{MigrationState, StateEntry};
+use crate::core::view::DomainNameKind;
 use crate::msg;
 use std::fmt;
 

@@ -74,7 +74,7 @@ pub enum DataState {
     Newer,
     /// The data is neither newer nor bad. The other host's data may be as good.
     Good,
-    /// The host is blank, and has the resource down. Its snapshot shows that, so this is never sent.
+    /// The host is blank, and has the resource down. Its view shows that, so this is never sent.
     Blank {
         may_have_volumes: bool,
     },

@@ -4,7 +4,7 @@
 //!
 //! # Hosts
 //!
-//! * **here**, **there**: this host and the other one, or their snapshots. **us**: this host's
+//! * **here**, **there**: this host and the other one, or their views. **us**: this host's
 //!   name.
 //! * **same host**: `==` of `HostName` ignores case, and lets `alpha` match `alpha.example.org`.
 //! * A host **answers** if it sends the reply that was asked for. It **responds** if anything comes
@@ -41,7 +41,7 @@
 //!
 //! # Disks
 //!
-//! * **disk**: a block device of a domU (`DiskSnapshot`), or, said of a host, its replica.
+//! * **disk**: a block device of a domU (`DiskView`), or, said of a host, its replica.
 //!   **resource**: what DRBD mirrors; a domU's disk may be one, lie on one, or have none
 //!   (`DiskKind`). **own resource**: one that is itself the domU's disk, unlike a shared resource,
 //!   whose roles and options this program never changes.
@@ -92,20 +92,20 @@
 //!
 //! Between hosts (`RequestKind`):
 //!
-//! * **snapshot**: what one host shows of one domU (`DomuSnapshot`). Its kinds differ in what is
+//! * **view**: what one host shows of one domU (`DomuView`). Its kinds differ in what is
 //!   read:
-//!   * **full**: everything (`SnapshotPurpose::General`). What could not be read is named in
+//!   * **full**: everything (`ViewPurpose::General`). What could not be read is named in
 //!     `read_errors`, and never counts as permission.
 //!   * for **sending**: without the free memory and the block devices. For an **arrival**: only
 //!     what it takes to check the domains and replicas.
 //!   * **minimal**: no disks, config or DRBD options, and only the replicas that the caller or the
-//!     state entry names (`minimal_snapshot`).
+//!     state entry names (`minimal_view`).
 //!   * **short**: a peer's answer before a `reverse`. For a running visitor from the host that
-//!     asks, it may leave out DRBD, config and memory (`RequestKind::ShortSnapshot`).
+//!     asks, it may leave out DRBD, config and memory (`RequestKind::ShortView`).
 //! * An **empty field** can thus mean "not read". A field of type `IfRequested` tells
 //!   `NotRequested` from known to be empty; a plain one, such as `free_memory` or
 //!   `shared_replicas`, does not.
-//! * **inquiry**: a request for what a snapshot leaves out because it is seldom needed, such as the
+//! * **inquiry**: a request for what a view leaves out because it is seldom needed, such as the
 //!   CPUID (`Inquiry`). **details**: the answer (`Details`).
 //! * **inventory**: what one host shows of all its domUs, or of those asked for (`Inventory`).
 //!   **survey**: the request for it. A `Fleet` is this host's inventory with the others' answers.
@@ -144,8 +144,8 @@ pub(crate) mod property;
 pub mod protocol;
 pub(crate) mod replication;
 pub mod report;
-pub mod snapshot;
 pub mod standby;
 pub mod start;
 pub mod storage;
 pub mod stored;
+pub mod view;

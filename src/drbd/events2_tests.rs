@@ -4,7 +4,7 @@ use super::*;
 use crate::core::drbd::{Connection, Disk, Replication};
 use crate::drbd::testing::{all_recorded, recorded, replica, roles};
 
-fn snapshot(name: &str) -> Events2State {
+fn view(name: &str) -> Events2State {
     let state = Events2State::parse(&recorded(name));
     assert!(state.is_complete(), "{name}: {:?}", state.not_understood());
     state
@@ -12,18 +12,18 @@ fn snapshot(name: &str) -> Events2State {
 
 /// The resource of a recording, which must be complete.
 fn replica_in(recording: &str, name: &str) -> Replica {
-    replica(&snapshot(recording), name)
+    replica(&view(recording), name)
 }
 
 #[test]
 fn no_resource_up_is_a_complete_picture() {
-    let state = snapshot("drbdsetup-8.4-events2-none-up.txt");
+    let state = view("drbdsetup-8.4-events2-none-up.txt");
     assert!(state.replicas().is_empty());
 }
 
 #[test]
 fn an_84_connection_that_stands_alone_has_no_name() {
-    let state = snapshot("drbdsetup-8.4-events2-standalone-without-conn-name.txt");
+    let state = view("drbdsetup-8.4-events2-standalone-without-conn-name.txt");
     let (r0, r1) = (replica(&state, "r0"), replica(&state, "r1"));
     assert_eq!(r0.peers[0].connection, Connection::Connecting);
     assert_eq!(r1.peers.len(), 1);
@@ -129,7 +129,7 @@ fn may_promote_says_yes_while_standing_alone() {
 
 #[test]
 fn a_change_line_may_come_before_the_end_of_the_dump() {
-    let state = snapshot("drbdsetup-9.34-events2-change-before-the-end.txt");
+    let state = view("drbdsetup-9.34-events2-change-before-the-end.txt");
     let web = replica(&state, "web");
     assert_eq!((&web.role, web.may_promote), (&Role::Primary, Some(false)));
     assert!(web.peers.is_empty());
@@ -137,7 +137,7 @@ fn a_change_line_may_come_before_the_end_of_the_dump() {
 
 #[test]
 fn skipped_lines_are_harmless() {
-    let state = snapshot("drbdsetup-9.2-events2-timestamps-skipped.txt");
+    let state = view("drbdsetup-9.2-events2-timestamps-skipped.txt");
     assert!(state.is_complete());
     let r0 = replica(&state, "r0");
     assert_eq!(
@@ -180,7 +180,7 @@ fn a_split_brain_ends_standing_alone_and_the_role_is_known_all_along() {
 #[test]
 fn destroy_takes_a_resource_out_of_the_picture() {
     let text = recorded("drbdsetup-9.34-events2-down.txt");
-    let state = snapshot("drbdsetup-9.34-events2-down.txt");
+    let state = view("drbdsetup-9.34-events2-down.txt");
     assert!(state.replicas().is_empty());
     let lines: Vec<&str> = text.lines().collect();
     let state = Events2State::parse(&lines[..lines.len() - 3].join("\n"));

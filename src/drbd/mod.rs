@@ -45,7 +45,7 @@ use crate::core::drbd::{
 use crate::core::replication::connect::ConnectPermit;
 use crate::core::report::command::OwnCommand;
 use crate::core::report::names::ResourceName;
-use crate::core::snapshot::OptionChange;
+use crate::core::view::OptionChange;
 use crate::drbd::argv::{CHANGE_TIMEOUT, QUERY_TIMEOUT, ROLE_CHANGE_TIMEOUT};
 use crate::system::{Call, CallError, CallResult, Output, System};
 use std::collections::BTreeMap;

@@ -63,7 +63,7 @@ fn confirm_and_start(context: Context<'_>, job: &Job, domu: &DomuName) -> Comman
 /// Compares the disks with those of connected hosts, and sees to the other domUs that the same death,
 /// or the failed disks of the same host, concern.
 fn finish(context: Context<'_>, job: &Job, start: &Start) -> Exit {
-    let (domu, us) = (&start.snapshot.domu, &start.snapshot.host);
+    let (domu, us) = (&start.view.domu, &start.view.host);
     let mut lost = start.dead_hosts.clone();
     if lost.is_empty() {
         let mut hosts = start.fleet.domu(domu).hosts.into_iter();
@@ -79,7 +79,7 @@ fn finish(context: Context<'_>, job: &Job, start: &Start) -> Exit {
         extend_declaration(context, fleet, domu, &start.dead_hosts);
     }
     let mut exit = Exit::Done;
-    if !start.snapshot.hosts_to_compare_with().is_empty() {
+    if !start.view.hosts_to_compare_with().is_empty() {
         exit = replicas::repair(context, us, domu, RepairScope::Generations);
     }
     if let Some(fleet) = &now {

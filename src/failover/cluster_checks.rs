@@ -12,8 +12,8 @@ use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::{CommandResult, Exit, Failure};
 use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, HostName, ResourceName};
-use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::{DiskDoubt, StartCause};
+use crate::core::view::DomuView;
 use crate::failover::job::Job;
 use crate::host::context::Context;
 use crate::host::observe::cluster_status::{self, own_cluster};
@@ -164,13 +164,13 @@ pub(super) fn check_start(
     system: &dyn System,
     job: &Job,
     drbd: &DrbdState,
-    snapshot: &DomuSnapshot,
+    view: &DomuView,
     plan: &mut FailoverPlan,
 ) -> Result<Option<Message>, Note> {
     // This host may have been fenced itself, and a third replica could start the domU too.
-    let standbys = before_joining::connected_hosts(drbd, &Vec::from_iter(snapshot.resources()));
+    let standbys = before_joining::connected_hosts(drbd, &Vec::from_iter(view.resources()));
     if !standbys.is_empty()
-        && let Some(host) = before_joining::end_own_fence(system, &snapshot.host, &standbys)
+        && let Some(host) = before_joining::end_own_fence(system, &view.host, &standbys)
     {
         let see = OwnCommand::Ping(host.as_str()).as_see();
         return Err(Note::new(DiskDoubt::FenceMayStand(host).describe(), [see]));
@@ -184,12 +184,12 @@ pub(super) fn check_start(
     {
         return Err(note);
     }
-    let mut shared = snapshot.shared_replicas.iter();
+    let mut shared = view.shared_replicas.iter();
     let disks = DisksWithoutPeers {
         has_shared_resource: shared.any(|it| resources.contains(&it.replica.resource)),
         ..disks_without(drbd, resources, &plan.dead_hosts)
     };
-    let (us, domu) = (&snapshot.host, &snapshot.domu);
+    let (us, domu) = (&view.host, &view.domu);
     match ask(system, us, domu, &disks, job.is_unattended()) {
         ClusterVerdict::NoObjection => Ok(None),
         ClusterVerdict::NotAsked(why) => Ok(Some(msg!(

@@ -13,9 +13,9 @@ use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::{CommandResult, Exit, Failure};
 use crate::core::report::message::Message;
 use crate::core::report::names::HostName;
-use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::core::start::{DiskDoubt, StartCause};
 use crate::core::storage::all_resources_of;
+use crate::core::view::{DomuView, ResourceView};
 use crate::failover::job::{FencedBy, Job};
 use crate::fleet::{self, FleetRequest, WithoutKey, own_inventory};
 use crate::host::context::Context;
@@ -34,7 +34,7 @@ pub(super) struct CheckedFailover<'a> {
     /// What the gate has said, and the state of this host that it has judged.
     pub gate: StartCheck<'a>,
     /// The domU on this host, with the disks of the config that will boot.
-    pub snapshot: DomuSnapshot,
+    pub view: DomuView,
     /// The answers of the other hosts.
     pub fleet: Fleet,
     /// What was decided from all that.
@@ -53,7 +53,7 @@ impl CheckedFailover<'_> {
 
     /// The domU as all hosts have shown it.
     pub(super) fn domu_in_fleet(&self) -> Domu<'_> {
-        self.fleet.domu(&self.snapshot.domu)
+        self.fleet.domu(&self.view.domu)
     }
 
     /// Whether a resource may be used only because its absent hosts are said to be dead. That is
@@ -105,9 +105,7 @@ impl CheckedFailover<'_> {
     pub(super) fn lost_notes(&self) -> Vec<DiskDoubt> {
         let in_fleet = self.domu_in_fleet();
         let others = in_fleet.on_other_answering_hosts().iter();
-        Vec::from_iter(DiskDoubt::by_lost_notes(
-            others.filter_map(|it| it.snapshot),
-        ))
+        Vec::from_iter(DiskDoubt::by_lost_notes(others.filter_map(|it| it.view)))
     }
 }
 
@@ -128,8 +126,8 @@ pub(super) fn check_failover<'a>(
         &mut PeerQuery::new(system, host_state).skipping_absent_hosts(planned, &job.silent);
     let boot_state = autostart_files::boot_state(system, context.console);
     let mut gate = procedure::check(wanted, &boot_state, inquiry)?;
-    let snapshot = gate.snapshot(system);
-    let mut fleet = ask_hosts(context, &gate, &snapshot, job)?;
+    let view = gate.view(system);
+    let mut fleet = ask_hosts(context, &gate, &view, job)?;
     // The answers may have told of old data, which the gate has to judge.
     let known = gate.host_state.left_behind(system);
     let differs =
@@ -141,11 +139,11 @@ pub(super) fn check_failover<'a>(
     }
     let mut plan = make_plan(system, &gate, &mut fleet, job)?;
     let drbd = &gate.host_state.drbd;
-    let cluster_warning = cluster_checks::check_start(system, job, drbd, &snapshot, &mut plan)
+    let cluster_warning = cluster_checks::check_start(system, job, drbd, &view, &mut plan)
         .map_err(|why| refusal(&planned.domu, why))?;
     let mut checked = CheckedFailover {
         gate,
-        snapshot,
+        view,
         fleet,
         plan,
         cluster_warning,
@@ -219,11 +217,11 @@ fn make_plan(
     }
 }
 
-/// Notes in the snapshot of this host which of its disks are ahead of the blank hosts.
+/// Notes in the view of this host which of its disks are ahead of the blank hosts.
 fn add_blank_hosts_left_behind(system: &dyn System, gate: &StartCheck<'_>, fleet: &mut Fleet) {
     let drbd = &gate.host_state.drbd;
     for there in fleet.others.iter().flat_map(|other| &other.answer) {
-        for here in &mut fleet.here.snapshots {
+        for here in &mut fleet.here.views {
             let lost = &there.lost_replicas;
             let resources = Vec::from_iter(here.all_replicas().map(|it| &it.replica.resource));
             let blank = drbd.blank_peers(system, &there.host, lost, &resources);
@@ -259,18 +257,18 @@ fn check_is_not_retired(system: &dyn System, fleet: &Fleet) -> Result<(), Note> 
 fn ask_hosts(
     context: Context<'_>,
     gate: &StartCheck<'_>,
-    snapshot: &DomuSnapshot,
+    view: &DomuView,
     job: &Job,
 ) -> CommandResult<Fleet> {
     let mut resources = gate.wanted.own_resources();
-    for resource in &snapshot.shared_replicas {
+    for resource in &view.shared_replicas {
         resources.push(resource.replica.resource.clone());
     }
     let mut here = own_inventory::for_start(context, gate.host_state.clone(), &resources)?;
-    here.snapshots = vec![snapshot.clone()];
+    here.views = vec![view.clone()];
     let request = FleetRequest {
         scopes: vec![InventoryScope {
-            domus: vec![(snapshot.domu.clone(), resources)],
+            domus: vec![(view.domu.clone(), resources)],
             includes_health: false,
         }],
         // Even a login that is refused shows that a host is not dead.
@@ -279,7 +277,7 @@ fn ask_hosts(
         said_to_be_dead: job.hosts_to_probe(),
     };
     let mut to_ask = job.dead.clone();
-    for link in snapshot.all_replicas().flat_map(ResourceSnapshot::links) {
+    for link in view.all_replicas().flat_map(ResourceView::links) {
         // A tiebreaker is a host without a disk, which only counts for the quorum. It need not
         // answer: it may have no xen-drbd, and DRBD shows that it does not run the domU.
         let is_tiebreaker = link.is_diskless && link.is_secondary();
@@ -292,8 +290,8 @@ fn ask_hosts(
     // promotion and so lacks that protection. So all of its hosts, including the tiebreakers, are
     // asked too, and can then be witnesses of whether beta is up. Being in this list does not
     // oblige a host to answer, as being in `to_ask` does.
-    let shared = snapshot.shared_replicas.iter();
-    let links = shared.flat_map(ResourceSnapshot::links);
+    let shared = view.shared_replicas.iter();
+    let links = shared.flat_map(ResourceView::links);
     let possible_witnesses: Vec<_> = links.flat_map(|link| link.hosts).collect();
     Ok(fleet::ask_with_optional_hosts(
         context.system,

@@ -11,7 +11,7 @@ use crate::core::report::advice::Advice;
 use crate::core::report::exit::{CommandResult, Exit, Failure};
 use crate::core::report::names::{DomuName, HostName, ResourceName};
 use crate::host::context::Context;
-use crate::host::observe::inspect::{HostState, SnapshotPurpose};
+use crate::host::observe::inspect::{HostState, ViewPurpose};
 use crate::host::store::history;
 use crate::peer::{PeerError, RemoteHost};
 use crate::system::System;
@@ -94,10 +94,10 @@ pub(crate) fn other_host_of_domu(
     // show where one domU runs.
     let namesake: Option<ResourceName> = domu.as_str().parse().ok();
     let namesake = namesake.filter(|name| !host_state.has_guest_on_top(system, name));
-    let snapshot = host_state
-        .snapshot(system, domu, namesake.as_slice(), SnapshotPurpose::General)
+    let view = host_state
+        .view(system, domu, namesake.as_slice(), ViewPurpose::General)
         .ok()?;
-    let seen_from_here = Domu::of(&snapshot);
+    let seen_from_here = Domu::of(&view);
     // The host is the one that `status` would show, so there is none if it could only be guessed.
     let host = *seen_from_here.host_column().first()?;
     (*host != host_state.host).then(|| host.clone())

@@ -14,8 +14,8 @@ mod unknown_names;
 pub(crate) mod witness;
 
 pub(crate) use ask::{
-    FleetRequest, WithoutKey, ask, ask_about_dead, ask_all, ask_all_except_failed,
-    ask_for_snapshots, ask_transitively, ask_with_optional_hosts, ask_witnesses, locate,
+    FleetRequest, WithoutKey, ask, ask_about_dead, ask_all, ask_all_except_failed, ask_for_views,
+    ask_transitively, ask_with_optional_hosts, ask_witnesses, locate,
 };
 pub(crate) use dependents::{dependency_facts, dependents};
 pub(crate) use elsewhere::{

@@ -7,9 +7,9 @@ use crate::core::fencing::DataState;
 use crate::core::replication::unreplicated_writes::{self, CONSENT_PREFIX, consent_path};
 use crate::core::report::message::Message;
 use crate::core::report::names::{HostName, ResourceName};
-use crate::core::snapshot::ResourceSnapshot;
 use crate::core::stored::stale_generations::{Entry, EntryCause};
 use crate::core::stored::state_file::Moment;
+use crate::core::view::ResourceView;
 use crate::drbd::{PeerConnection, get_gi, replica_of};
 use crate::host::act::services::{delete, write};
 use crate::host::context::Context;
@@ -45,7 +45,7 @@ pub(super) struct EventLink<'a> {
 struct Inspected {
     us: HostName,
     drbd: DrbdState,
-    resource: ResourceSnapshot,
+    resource: ResourceView,
 }
 
 /// What a split brain at the handshake means for the resync that may follow it.

@@ -3,7 +3,7 @@
 
 use crate::core::drbd::{DrbdVersion, Replica, ResourceConfig};
 use crate::core::report::message::Message;
-use crate::core::snapshot::DomuSnapshot;
+use crate::core::view::DomuView;
 use crate::drbd::{PeerConnection, loaded_version};
 use crate::host::act::connections::joined_sides::peers_to_resync;
 use crate::host::observe::hostname;
@@ -28,7 +28,7 @@ pub(crate) fn before_demotion<'a>(
 }
 
 /// The same before a guest ends. With `auto-promote`, DRBD then demotes its disks by itself.
-pub(crate) fn before_end_of_guest(system: &dyn System, here: &DomuSnapshot) {
+pub(crate) fn before_end_of_guest(system: &dyn System, here: &DomuView) {
     let replicas = here.replicas.iter();
     before_demotion(system, replicas.map(|it| (&it.replica, &it.configured)));
 }

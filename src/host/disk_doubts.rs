@@ -8,10 +8,10 @@
 use crate::core::drbd::links::{DrbdLink, links};
 use crate::core::report::message::Message;
 use crate::core::report::names::{HostName, ResourceName};
-use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::{DiskDoubt, PeerAnswers};
-use crate::core::storage::{DiskKind, DiskSnapshot, MappingFault, all_resources_of};
+use crate::core::storage::{DiskKind, DiskView, MappingFault, all_resources_of};
 use crate::core::stored::stale_generations::{OldGeneration, StaleGenerations};
+use crate::core::view::DomuView;
 use crate::host::observe::inspect::{DrbdState, HostState};
 use crate::host::observe::lvm::MappingCheck;
 use crate::host::old_copies;
@@ -27,7 +27,7 @@ use crate::system::System;
 pub(super) fn stale_mappings(
     system: &dyn System,
     host_state: &HostState,
-    disks: &[DiskSnapshot],
+    disks: &[DiskView],
 ) -> Vec<DiskDoubt> {
     let mut check = MappingCheck::new(system);
     let mut found = Vec::new();
@@ -76,7 +76,7 @@ pub(crate) fn old_data_doubt(
 pub(crate) fn filled_peers(
     system: &dyn System,
     names: &[&ResourceName],
-    answers: &[DomuSnapshot],
+    answers: &[DomuView],
 ) -> Vec<DiskDoubt> {
     let mut doubts = Vec::new();
     for (name, host) in &record::known(system).filled_peers {
@@ -92,7 +92,7 @@ pub(super) fn newer_config(
     system: &dyn System,
     host_state: &HostState,
     planned: &PlannedStart,
-    others: &[DomuSnapshot],
+    others: &[DomuView],
 ) -> Option<DiskDoubt> {
     others.iter().find_map(|there| {
         let own = host_state.own_list(system).domus.get(&planned.domu);
@@ -120,10 +120,10 @@ pub(super) fn outlived_disks(
             if noted.is_empty() || (link.is_connected() && !link.has_lost_its_disk()) {
                 continue;
             }
-            let tells_its_record = |it: &DomuSnapshot| link.leads_only_to(&it.host);
+            let tells_its_record = |it: &DomuView| link.leads_only_to(&it.host);
             // The preview has no answers. It assumes the best, so that the start goes on to ask.
             let is_heard =
-                may_ask && (!answers.were_asked || answers.snapshots.iter().any(tells_its_record));
+                may_ask && (!answers.were_asked || answers.views.iter().any(tells_its_record));
             // A resync from a survivor rewrites the bitmap UUIDs here, but keeps what the host lacks.
             let has_marks = link.peer.is_some_and(|it| it.out_of_sync_kib() > 0);
             if !(is_heard && has_survivor && has_marks) {
@@ -170,7 +170,7 @@ pub(crate) fn unverified_disks(
     us: &HostName,
     drbd: &DrbdState,
     names: &[&ResourceName],
-    others: &[DomuSnapshot],
+    others: &[DomuView],
 ) -> Vec<DiskDoubt> {
     let mut doubts = Vec::new();
     for here in names

@@ -11,12 +11,12 @@ use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;
 use crate::core::report::names::{DomuName, ResourceName};
 use crate::core::report::xen::Domain;
-use crate::core::snapshot::{DomuSnapshot, domain_name_kind};
 use crate::core::start::forecast;
 use crate::core::start::{self, Decision, DiskDoubt, PeerAnswers, Permit, StartCause, StartFacts};
 use crate::core::storage::{all_resources_of, own_resources_of, shared_resources_of, volumes};
 use crate::core::stored::dead_host::DeadHost;
 use crate::core::stored::domu_list::volume_missing_from_config;
+use crate::core::view::{DomuView, domain_name_kind};
 use crate::host::disk_doubts;
 use crate::host::observe::inspect::HostState;
 use crate::host::peers::{before_joining, signs_of_life};
@@ -115,7 +115,7 @@ impl<'a> WantedStart<'a> {
         ask_gate: impl FnOnce(&StartFacts<'_>) -> T,
     ) -> T {
         let (planned, domu) = (self.planned, &self.planned.domu);
-        let (others, shared) = (&answers.snapshots, shared_resources_of(&planned.disks));
+        let (others, shared) = (&answers.views, shared_resources_of(&planned.disks));
         // A failover destroys the domain that an interrupted migration has left, but only when all
         // checks have passed. So the gate is shown this host as if that domain were gone already.
         let without_leftover_domain = leftover_migration_domain(host_state, domu)
@@ -337,7 +337,7 @@ impl<'a> WantedStart<'a> {
 pub(crate) fn foreseen_refusal(
     system: &dyn System,
     host_state: &HostState,
-    here: &DomuSnapshot,
+    here: &DomuView,
 ) -> Option<Note> {
     let config = here.config.found()?;
     if config.read_error.is_some() || config.has_foreign_disk || !here.may_be_down() {

@@ -57,7 +57,7 @@ impl<'a> LockedResource<'a> {
         };
         drbd.check_was_read()?;
         owed_resyncs::forget_spent(system, drbd.kernel_replica(name));
-        let Some(snapshot) = drbd.resource_without_options(name) else {
+        let Some(view) = drbd.resource_without_options(name) else {
             let used = DrbdUse::Resource(name.clone());
             return Err(
                 match domu_config::find_unusable_resource(&used, &drbd.conf.unusable_resources) {
@@ -69,8 +69,8 @@ impl<'a> LockedResource<'a> {
         Ok(LockedResource {
             system,
             drbd,
-            configured: snapshot.configured,
-            replica: snapshot.replica,
+            configured: view.configured,
+            replica: view.replica,
             _lock: lock,
         })
     }

@@ -40,7 +40,7 @@ fn has_sound_config_at_home(context: Context<'_>, domu: &Domu<'_>) -> bool {
     let Some(home) = domu.home().and_then(|home| domu.on(home)) else {
         return false;
     };
-    let config = home.snapshot.and_then(|it| it.config.found());
+    let config = home.view.and_then(|it| it.config.found());
     let requirements = config.and_then(|it| it.requirements.as_ref());
     // Only an answer about all domUs has the problems of a host.
     let is_restored = |fleet: Fleet| {

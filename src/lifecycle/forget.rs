@@ -16,9 +16,9 @@ use crate::core::report::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::report::message::{Message, ToMessage};
 use crate::core::report::names::{DomuName, HostName, ResourceName};
 use crate::core::report::similar::did_you_mean;
-use crate::core::snapshot::{ConfigSnapshot, DomuSnapshot};
 use crate::core::stored::domu_record::DomuRecord;
 use crate::core::stored::history::Operation;
+use crate::core::view::{ConfigView, DomuView};
 use crate::host::context::Context;
 use crate::host::store::history::HistoryRecorder;
 use crate::host::store::record;
@@ -40,7 +40,7 @@ fn forget(context: Context<'_>, args: &ForgetArgs) -> CommandResult {
     let locked = LockedDomu::lock(context, domu, "forget")?;
     fleet::refuse_host_as_domu(context, &locked.host_state, domu)?;
     let here = &locked.here;
-    let mut fleet = fleet::ask_for_snapshots(context, &locked.host_state, here)?;
+    let mut fleet = fleet::ask_for_views(context, &locked.host_state, here)?;
     check_dead_hosts_are_known(&fleet, args)?;
     check_no_witness_reaches_dead_hosts(context, &mut fleet, args)?;
     let domu_in_fleet = fleet.domu(domu);
@@ -49,45 +49,45 @@ fn forget(context: Context<'_>, args: &ForgetArgs) -> CommandResult {
     check_not_running_elsewhere(&domu_in_fleet, args)?;
     migration::fail_if_cancelled(context)?;
 
-    let snapshots = Vec::from_iter(domu_in_fleet.hosts.iter().filter_map(|it| it.snapshot));
+    let views = Vec::from_iter(domu_in_fleet.hosts.iter().filter_map(|it| it.view));
     // If all its hosts are dead, the domU is only remembered.
     let is_remembered = fleet.here.remembered.host_with(domu.as_str()).is_some();
     let was_in_use = record::known(context.system)
         .last_primaries
         .keys()
         .any(|name| is_disk_of(here, name));
-    let exit =
-        if is_remembered || was_in_use || snapshots.iter().copied().any(has_something_to_forget) {
-            forget_everywhere(context, &fleet, here, &snapshots, args)?
-        } else {
-            context.out(msg!("Nothing to forget of {}.", domu));
-            let known = fleet::known_domus(context, &locked.host_state);
-            if !known.contains(domu)
-                && let Some(advice) = did_you_mean(domu.as_str(), &known)
-            {
-                context.out(advice.to_message());
-            }
-            Exit::Done
-        };
-    for snapshot in snapshots {
-        print_operator_files(context, snapshot);
+    let exit = if is_remembered || was_in_use || views.iter().copied().any(has_something_to_forget)
+    {
+        forget_everywhere(context, &fleet, here, &views, args)?
+    } else {
+        context.out(msg!("Nothing to forget of {}.", domu));
+        let known = fleet::known_domus(context, &locked.host_state);
+        if !known.contains(domu)
+            && let Some(advice) = did_you_mean(domu.as_str(), &known)
+        {
+            context.out(advice.to_message());
+        }
+        Exit::Done
+    };
+    for view in views {
+        print_operator_files(context, view);
     }
     Ok(exit)
 }
 
-/// Forgets the domU on the peers, and then here, even if a peer has failed. `snapshots` are those
+/// Forgets the domU on the peers, and then here, even if a peer has failed. `views` are those
 /// of all hosts that have answered, this host first.
 fn forget_everywhere(
     context: Context<'_>,
     fleet: &Fleet,
-    here: &DomuSnapshot,
-    snapshots: &[&DomuSnapshot],
+    here: &DomuView,
+    views: &[&DomuView],
     args: &ForgetArgs,
 ) -> CommandResult {
     let (system, domu) = (context.system, &args.domu);
     let recording = HistoryRecorder::begin(context, Operation::Forget, domu);
     let mut exit = Exit::Done;
-    for there in snapshots.iter().skip(1) {
+    for there in views.iter().skip(1) {
         if !has_something_to_forget(there) && !is_in_list_of_dead_host(fleet, there, args) {
             continue;
         }
@@ -169,14 +169,14 @@ fn not_forgotten(domu: &DomuName, exit: Exit, why: Message) -> Failure {
 fn check_answering_hosts_are_idle(domu: &Domu<'_>) -> Result<(), Failure> {
     let name = &domu.name;
     for on_host in &domu.hosts {
-        let Some(snapshot) = on_host.snapshot else {
+        let Some(view) = on_host.view else {
             continue;
         };
         if !on_host.domains.is_empty() || on_host.is_rebooting() {
             let why = if on_host.is_rebooting() {
                 msg!("it is rebooting on {}", on_host.host)
             } else {
-                msg!("{}: {}", on_host.host, snapshot.describe_domains())
+                msg!("{}: {}", on_host.host, view.describe_domains())
             };
             let stop = OwnCommand::Stop(name).as_fix_if(msg!("it is no longer needed"));
             let stop = stop.on(on_host.host).as_seen_from(domu.here().host);
@@ -184,12 +184,12 @@ fn check_answering_hosts_are_idle(domu: &Domu<'_>) -> Result<(), Failure> {
         }
         refuse_if_busy(on_host)?;
         if let Some(entry) = on_host.state_entry
-            && needs_recovery(snapshot)
+            && needs_recovery(view)
         {
             return Err(unfinished_migration(domu, entry));
         }
-        if !snapshot.read_errors.is_empty() {
-            let why = msg!("{}: {}", on_host.host, snapshot.read_errors.join("; "));
+        if !view.read_errors.is_empty() {
+            let why = msg!("{}: {}", on_host.host, view.read_errors.join("; "));
             return Err(not_forgotten(name, Exit::Refused, why));
         }
     }
@@ -239,36 +239,36 @@ fn command_with_dead_host(args: &ForgetArgs, host: &HostName) -> String {
 
 /// Whether an unfinished migration may have left DRBD options changed. Only the state file
 /// remembers those.
-fn needs_recovery(snapshot: &DomuSnapshot) -> bool {
-    let entry = snapshot.state_entry.as_ref();
-    let mut replicas = snapshot.replicas.iter();
+fn needs_recovery(view: &DomuView) -> bool {
+    let entry = view.state_entry.as_ref();
+    let mut replicas = view.replicas.iter();
     entry.is_some_and(|entry| entry.is_unfinished())
         && replicas.any(|resource| resource.replica.is_up() && resource.has_changed_options())
 }
 
 /// The config that the operator has written on that host, as opposed to a copy.
-fn operator_config(snapshot: &DomuSnapshot) -> Option<&ConfigSnapshot> {
-    snapshot.config.found().filter(|config| !config.is_copy())
+fn operator_config(view: &DomuView) -> Option<&ConfigView> {
+    view.config.found().filter(|config| !config.is_copy())
 }
 
 /// The notes that outlast a `forget`. A `stop` stays if the operator's config would start the domU
 /// again at the next boot, or if a host that was called dead may return with its config.
-fn notes_to_keep(snapshot: &DomuSnapshot, has_dead_hosts: bool) -> DomuRecord {
-    let has_config_left = has_dead_hosts || operator_config(snapshot).is_some();
-    let is_needed = snapshot.is_kept_off() && has_config_left;
+fn notes_to_keep(view: &DomuView, has_dead_hosts: bool) -> DomuRecord {
+    let has_config_left = has_dead_hosts || operator_config(view).is_some();
+    let is_needed = view.is_kept_off() && has_config_left;
     DomuRecord {
-        mark: snapshot.mark().filter(|_| is_needed).cloned(),
+        mark: view.mark().filter(|_| is_needed).cloned(),
         ..DomuRecord::default()
     }
 }
 
 /// A guest that no config names is known by the name of its disk.
-fn is_disk_of(here: &DomuSnapshot, resource: &ResourceName) -> bool {
+fn is_disk_of(here: &DomuView, resource: &ResourceName) -> bool {
     resource.as_str() == here.domu.as_str() || here.resources().any(|own| own == resource)
 }
 
 /// A dead host sends no further list that would take the domU out.
-fn is_in_list_of_dead_host(fleet: &Fleet, there: &DomuSnapshot, args: &ForgetArgs) -> bool {
+fn is_in_list_of_dead_host(fleet: &Fleet, there: &DomuView, args: &ForgetArgs) -> bool {
     let inventory = fleet.inventory_of(&there.host);
     let mut lists = inventory.into_iter().flat_map(|it| &it.received_lists);
     lists.any(|(sender, list)| {
@@ -276,19 +276,19 @@ fn is_in_list_of_dead_host(fleet: &Fleet, there: &DomuSnapshot, args: &ForgetArg
     })
 }
 
-fn has_something_to_forget(snapshot: &DomuSnapshot) -> bool {
+fn has_something_to_forget(view: &DomuView) -> bool {
     let has_dead_hosts = false;
-    snapshot.state_entry.is_some()
-        || !snapshot.listed_homes.is_empty()
-        || snapshot.config.found().is_some_and(ConfigSnapshot::is_copy)
-        || snapshot.notes != notes_to_keep(snapshot, has_dead_hosts)
+    view.state_entry.is_some()
+        || !view.listed_homes.is_empty()
+        || view.config.found().is_some_and(ConfigView::is_copy)
+        || view.notes != notes_to_keep(view, has_dead_hosts)
 }
 
 /// Removes what this host keeps of a domU. The caller holds the domU's lock, and has seen that it
 /// is not on this host.
 pub(super) fn forget_here(
     system: &dyn System,
-    here: &DomuSnapshot,
+    here: &DomuView,
     has_dead_hosts: bool,
 ) -> Result<(), Message> {
     let domu = &here.domu;
@@ -312,19 +312,19 @@ pub(super) fn forget_here(
 }
 
 /// Names what the operator has written on that host, which `forget` does not remove.
-fn print_operator_files(context: Context<'_>, snapshot: &DomuSnapshot) {
-    if snapshot.table_hosts.is_some() {
+fn print_operator_files(context: Context<'_>, view: &DomuView) {
+    if view.table_hosts.is_some() {
         let path = migrate_tab::PATH;
         context.warn(msg!(
             "Left for you to remove on {}: its entry in {}",
-            snapshot.host,
+            view.host,
             path
         ));
     }
-    if let Some(config) = operator_config(snapshot) {
+    if let Some(config) = operator_config(view) {
         context.warn(msg!(
             "Left for you to remove on {}: {}",
-            snapshot.host,
+            view.host,
             config.path
         ));
     }

@@ -41,9 +41,7 @@ pub(super) fn warn_of_unnotified(
         warn(host, no_answer.describe_with_host(host), retry_later(host));
     }
     for FailedPlacementWrite { host, error, .. } in failed_writes {
-        let lost_notes = domu
-            .on(host)
-            .and_then(|it| it.snapshot?.lost_notes.as_ref());
+        let lost_notes = domu.on(host).and_then(|it| it.view?.lost_notes.as_ref());
         let advice = match error {
             // `init --write` there also takes back the mark.
             _ if let Some(fix) = lost_notes.and_then(|it| it.to_note().advice.pop()) => {
@@ -65,9 +63,7 @@ pub(super) fn warn_of_unnotified(
 
 /// False if the host is seen to have no config, or none of the domU's present disks.
 fn could_start_on(domu: &Domu<'_>, host: &HostName) -> bool {
-    let config = domu
-        .on(host)
-        .and_then(|there| there.snapshot?.config.known());
+    let config = domu.on(host).and_then(|there| there.view?.config.known());
     let disks = &domu.here().disks;
     !config.is_some_and(Option::is_none)
         && (disks.is_empty() || disks.iter().any(|disk| disk.may_be_on(host)))

@@ -17,11 +17,11 @@ use crate::cli::common::Verbosity;
 use crate::core::fleet::model::{Domu, DomuOnHost, Fleet};
 use crate::core::report::exit::{CommandResult, Exit, Failure, combined_exit};
 use crate::core::report::names::{DomuName, HostName, unique};
-use crate::core::snapshot::DomuSnapshot;
 use crate::core::stored::state_file::StateEntry;
+use crate::core::view::DomuView;
 use crate::host::context::Context;
 use crate::host::observe::conflicts;
-use crate::host::observe::inspect::{HostState, SnapshotPurpose};
+use crate::host::observe::inspect::{HostState, ViewPurpose};
 use crate::host::remember::inspect_host;
 use crate::migration::{session, verbosity};
 use crate::peer::RemoteHost;
@@ -31,7 +31,7 @@ use crate::{fleet, msg};
 /// A domU on this host, which no other command can change.
 struct LockedDomu {
     host_state: HostState,
-    here: DomuSnapshot,
+    here: DomuView,
     _lock: Box<dyn LockGuard>,
 }
 
@@ -52,7 +52,7 @@ impl LockedDomu {
         let purpose = format!("xen-migrate {verb} {domu}");
         let lock = session::lock_domu(context, domu, &purpose)?;
         let host_state = inspect_host(context)?;
-        let mut here = host_state.snapshot(context.system, domu, &[], SnapshotPurpose::General)?;
+        let mut here = host_state.view(context.system, domu, &[], ViewPurpose::General)?;
         // The holder of the lock is this process.
         here.domu_lock_holder = None;
         if let Some(failure) = session::failure_if_being_received(&here) {
@@ -81,7 +81,7 @@ impl LockedDomu {
         if let Some(entry) = here.state_entry.as_ref().filter(|it| needs_recover(it)) {
             return Err(session::unfinished_migration_failure(entry, Some(here)));
         }
-        let fleet = fleet::ask_for_snapshots(context, host_state, here)?;
+        let fleet = fleet::ask_for_views(context, host_state, here)?;
         Ok((locked, fleet))
     }
 }
@@ -109,9 +109,9 @@ fn for_each_domu(
 
 /// Inspects the domU on this host again, after a change. Nothing is sent, but the purpose
 /// `Sending` fits: it does not report the holder of the lock, which is the caller.
-fn inspect(context: Context<'_>, domu: &DomuName) -> CommandResult<DomuSnapshot> {
+fn inspect(context: Context<'_>, domu: &DomuName) -> CommandResult<DomuView> {
     let host_state = inspect_host(context)?;
-    Ok(host_state.snapshot(context.system, domu, &[], SnapshotPurpose::Sending)?)
+    Ok(host_state.view(context.system, domu, &[], ViewPurpose::Sending)?)
 }
 
 /// The connection to a host that has answered.
@@ -123,16 +123,16 @@ fn peer<'a>(context: Context<'a>, fleet: &'a Fleet, host: &'a HostName) -> Remot
 /// The refusal because of an unfinished migration, of which a host that has answered has this entry.
 fn unfinished_migration(domu: &Domu<'_>, entry: &StateEntry) -> Failure {
     let is_other_end_silent = domu.on(&entry.host).is_none();
-    let here = domu.here().snapshot.filter(|_| is_other_end_silent);
+    let here = domu.here().view.filter(|_| is_other_end_silent);
     session::unfinished_migration_failure(entry, here)
 }
 
 /// Refuses while a process holds a lock of the domU on that host.
 fn refuse_if_busy(on_host: &DomuOnHost<'_>) -> Result<(), Failure> {
-    if let Some(snapshot) = on_host.snapshot
-        && let Some(holder) = snapshot.lock_holder()
+    if let Some(view) = on_host.view
+        && let Some(holder) = view.lock_holder()
     {
-        return Err(session::locked_failure(&snapshot.domu, holder));
+        return Err(session::locked_failure(&view.domu, holder));
     }
     Ok(())
 }

@@ -10,8 +10,8 @@ use crate::core::protocol::lifecycle::LifecycleRequest;
 use crate::core::report::exit::{Exit, Failure};
 use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, HostName};
-use crate::core::snapshot::DomuSnapshot;
 use crate::core::stored::history::Operation;
+use crate::core::view::DomuView;
 use crate::host::act::shutdown::{OnSignal, shut_down};
 use crate::host::context::Context;
 use crate::host::placement;
@@ -86,7 +86,7 @@ pub(crate) fn answer(
 
 /// Whether this host has anything from which it could start the domU. If not, it needs no mark to
 /// keep it from doing so, and none is saved.
-fn could_start(here: &DomuSnapshot) -> bool {
+fn could_start(here: &DomuView) -> bool {
     here.config.found().is_some()
         || here.state_entry.is_some()
         || here.mark().is_some()
@@ -96,7 +96,7 @@ fn could_start(here: &DomuSnapshot) -> bool {
 /// Begins the entry in `xen-migrate history`, for the requests that get one.
 fn begin_history_entry<'a>(
     context: Context<'a>,
-    here: &DomuSnapshot,
+    here: &DomuView,
     peer: &HostName,
     request: &LifecycleRequest,
 ) -> Option<HistoryRecorder<'a>> {
@@ -121,7 +121,7 @@ fn begin_history_entry<'a>(
 /// Carries out a request that was permitted.
 fn act(
     context: Context<'_>,
-    here: &DomuSnapshot,
+    here: &DomuView,
     peer: &HostName,
     request: &LifecycleRequest,
 ) -> Result<(), Message> {

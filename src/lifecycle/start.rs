@@ -170,7 +170,7 @@ fn with_next_step(context: Context<'_>, name: &DomuName, failure: Failure) -> Fa
     {
         return failure.with_cause(why);
     }
-    let disks = here.snapshot.map(|it| it.disks.iter().as_slice());
+    let disks = here.view.map(|it| it.disks.iter().as_slice());
     // A bare `xl create` on a shared resource would go past the lock across the hosts.
     let is_unmanaged = disks.is_some_and(|disks| {
         why_unmanaged(disks).is_some() && disks.iter().all(|it| it.stack.is_none())

@@ -17,11 +17,11 @@ use crate::core::report::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, HostName};
 use crate::core::report::xen::ShutdownReason;
-use crate::core::snapshot::{DomainNameKind, DomuSnapshot};
 use crate::core::start::{Decision, StartCause};
 use crate::core::storage::why_unmanaged;
 use crate::core::stored::history::Operation;
 use crate::core::stored::state_file::StateEntry;
+use crate::core::view::{DomainNameKind, DomuView};
 use crate::host::act::shutdown::{OnSignal, shut_down, wait_for_memory};
 use crate::host::context::Context;
 use crate::host::observe::inspect::host_state;
@@ -123,7 +123,7 @@ fn stop(context: Context<'_>, name: &DomuName, timeout: Duration) -> CommandResu
 /// Why `start` would be refused or fail on this host, now that the domU is down.
 fn obstacle_to_next_start(context: Context<'_>, domu: &Domu<'_>) -> Option<Note> {
     let system = context.system;
-    let config = domu.here().snapshot?.config.found()?;
+    let config = domu.here().view?.config.found()?;
     if let Some(why) = &config.read_error {
         return Some(Message::plain(why).into());
     }
@@ -164,7 +164,7 @@ fn save_stop_mark(
     Ok(())
 }
 
-fn why_only_xl_starts(here: &DomuSnapshot) -> Option<Message> {
+fn why_only_xl_starts(here: &DomuView) -> Option<Message> {
     let disks = here.disks.iter().as_slice();
     match disks.iter().find(|it| it.is_local() && it.is_on_drbd()) {
         Some(on_one_host) => Some(on_one_host.why_unusable_elsewhere()),
@@ -227,8 +227,8 @@ fn check_runner(domu: &Domu<'_>, runner: &DomuOnHost<'_>) -> Result<(), Failure>
     let (name, host) = (&domu.name, runner.host);
     // A guest that is paused, suspended or has crashed cannot react to a shutdown request. One that
     // is rebooting or ending does not execute either, but `shut_down` waits for that to pass.
-    if let Some(snapshot) = runner.snapshot.filter(|snapshot| !snapshot.is_rebooting)
-        && let Some(domain) = snapshot.domain_named(DomainNameKind::Plain)
+    if let Some(view) = runner.view.filter(|view| !view.is_rebooting)
+        && let Some(domain) = view.domain_named(DomainNameKind::Plain)
     {
         let state = &domain.domain.state;
         let is_ending = matches!(
@@ -236,7 +236,7 @@ fn check_runner(domu: &Domu<'_>, runner: &DomuOnHost<'_>) -> Result<(), Failure>
             Some(ShutdownReason::Poweroff | ShutdownReason::Reboot)
         );
         if !state.is_executing() && !is_ending && !state.dying {
-            let advice = advice_to_unpause_or_destroy(snapshot, domain);
+            let advice = advice_to_unpause_or_destroy(view, domain);
             let mut failure = refused(domu, domain.domain.describe(), advice);
             if state.shutdown.is_none() {
                 let commands = stop_after(runner, "unpause", name);
@@ -303,15 +303,15 @@ fn refused(domu: &Domu<'_>, why: Message, advice: Advice) -> Failure {
     Failure::new(Exit::Refused, text).with_advice(advice.as_seen_from(domu.here().host))
 }
 
-/// Whether the snapshot proves that its host has no domain of the domU, and is not creating one.
-pub(super) fn has_ended(snapshot: &DomuSnapshot) -> bool {
-    snapshot.domains.is_empty() && !snapshot.is_rebooting && snapshot.read_errors.is_empty()
+/// Whether the view proves that its host has no domain of the domU, and is not creating one.
+pub(super) fn has_ended(view: &DomuView) -> bool {
+    view.domains.is_empty() && !view.is_rebooting && view.read_errors.is_empty()
 }
 
 /// The failure if the guest has ended, and has left a resource Primary on the host that ran it.
 fn failure_to_release_disks(
     domu: &Domu<'_>,
-    runner_now: &DomuSnapshot,
+    runner_now: &DomuView,
     why: &Message,
 ) -> Option<Failure> {
     if !has_ended(runner_now) {
@@ -362,7 +362,7 @@ fn record_back_home(context: Context<'_>, before: &Domu<'_>) {
     if let Ok(here) = inspect(context, &before.name) {
         placement::record(
             context,
-            &before.with_local_snapshot(&here),
+            &before.with_local_view(&here),
             PlacementEvent::Ended,
         );
     }

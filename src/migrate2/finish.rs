@@ -1,18 +1,18 @@
 //! Cleans up on this host when the source of a migration reports that the domU has arrived here.
 //!
-//! This is a shortcut that takes a single request. The answer is a snapshot, from which the source
+//! This is a shortcut that takes a single request. The answer is a view, from which the source
 //! sees what is still to be done. So it does no harm if a step is left out or fails.
 
-use super::snapshots::full_snapshot;
 use super::steps::{add_arrival_to_history, log_action};
+use super::views::full_view;
 use crate::core::action::Action;
 use crate::core::migration::{arrival, authorize::permit};
 use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, HostName, ResourceName};
-use crate::core::snapshot::DomuSnapshot;
+use crate::core::view::DomuView;
 use crate::host::act::actions::ActionContext;
 use crate::host::context::Context;
-use crate::host::observe::inspect::{self, SnapshotPurpose};
+use crate::host::observe::inspect::{self, ViewPurpose};
 use crate::host::store::domu_lock::receive_lock_name;
 use crate::host::store::state_file;
 use crate::system::System;
@@ -24,44 +24,43 @@ use std::time::Duration;
 const RECEIVER_EXIT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Restores DRBD's options and records the arrival, as far as `arrival::cleanup_steps` finds that
-/// safe. Returns the snapshot of the domU afterwards.
+/// safe. Returns the view of the domU afterwards.
 pub(super) fn finish_arrival(
     context: Context<'_>,
     peer: &HostName,
     domu: &DomuName,
     resources: &[ResourceName],
-) -> Result<DomuSnapshot, Message> {
+) -> Result<DomuView, Message> {
     let system = context.system;
     // It is safe to go on even if the receiver has not ended: `cleanup_steps` has steps only for a
     // domU that runs here in its only domain.
     wait_for_receiver(system, domu);
     let host_state = inspect::host_state(system, context.toolstack)?;
-    let mut snapshot = host_state.snapshot(system, domu, resources, SnapshotPurpose::Arrival)?;
-    for action in arrival::cleanup_steps(&snapshot, peer) {
+    let mut view = host_state.view(system, domu, resources, ViewPurpose::Arrival)?;
+    for action in arrival::cleanup_steps(&view, peer) {
         let action_context = ActionContext {
             drbd: Some(host_state.drbd.clone()),
-            replicas: snapshot.replicas.clone(),
+            replicas: view.replicas.clone(),
             ..ActionContext::new(context, domu, peer)
         };
-        let result =
-            permit(&action, &snapshot, peer).and_then(|()| action_context.perform(&action));
+        let result = permit(&action, &view, peer).and_then(|()| action_context.perform(&action));
         log_action(&action_context, &action, &result);
         if result.is_err() {
-            // The rest is left to the source, which gets a new snapshot to decide from.
-            return full_snapshot(context, domu, resources);
+            // The rest is left to the source, which gets a new view to decide from.
+            return full_view(context, domu, resources);
         }
         if action == Action::RecordArrival {
-            add_arrival_to_history(context, &snapshot.host, snapshot.state_entry.as_ref());
+            add_arrival_to_history(context, &view.host, view.state_entry.as_ref());
         }
-        // Bring the snapshot up to date, without inspecting the host again.
+        // Bring the view up to date, without inspecting the host again.
         if let Action::RestoreOptions(name) = &action {
-            note_restored_options(&mut snapshot, name);
+            note_restored_options(&mut view, name);
         }
-        snapshot.state_entry = state_file::read(system, &snapshot.host)?
+        view.state_entry = state_file::read(system, &view.host)?
             .state_entry(domu)
             .cloned();
     }
-    Ok(snapshot)
+    Ok(view)
 }
 
 /// Waits until the process that received the memory has ended, or the time for that is over.
@@ -70,10 +69,10 @@ fn wait_for_receiver(system: &dyn System, domu: &DomuName) {
     poll.wait_while(|| system.lock_holder(&receive_lock_name(domu)).is_some());
 }
 
-/// Puts the options of drbd.conf into the snapshot of this resource. `RestoreOptions` has just
+/// Puts the options of drbd.conf into the view of this resource. `RestoreOptions` has just
 /// checked that they are in force.
-fn note_restored_options(snapshot: &mut DomuSnapshot, name: &ResourceName) {
-    let mut replicas = snapshot.replicas.iter_mut();
+fn note_restored_options(view: &mut DomuView, name: &ResourceName) {
+    let mut replicas = view.replicas.iter_mut();
     if let Some(resource) = replicas.find(|r| r.replica.resource == *name) {
         resource.options = Some(resource.configured.options.clone());
         // These are the options of each single connection, as they were before the action.

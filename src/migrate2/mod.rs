@@ -7,7 +7,7 @@
 //! [`answer`] has one arm for each kind of request. The longer ones are carried out at the end of
 //! this file, and in these modules:
 //!
-//! * [`snapshots`] shows domUs to the peer.
+//! * [`views`] shows domUs to the peer.
 //! * [`steps`] does the steps of a migration that the peer controls.
 //! * [`finish`] cleans up after a migration to this host.
 //! * [`passed_command`] runs a command that was typed on the peer.
@@ -18,12 +18,11 @@
 mod finish;
 mod identify;
 mod passed_command;
-mod snapshots;
 mod steps;
+mod views;
 
 use self::finish::finish_arrival;
 use self::identify::{identify_peer, peer_address};
-use self::snapshots::{full_snapshot, inspect_several, snapshot_before_reverse};
 use self::steps::run_actions;
 use crate::cli::xen_migrate::Migrate2Args;
 use crate::core::fencing::DataState;
@@ -34,7 +33,7 @@ use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::{CommandResult, Exit};
 use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, HostName};
-use crate::core::snapshot::may_fetch_by_files;
+use crate::core::view::may_fetch_by_files;
 use crate::fleet;
 use crate::forward::RunVerb;
 use crate::host::act::connections::joined_sides;
@@ -52,6 +51,7 @@ use crate::peer::{Answer, Pong, lines, reason};
 use crate::standby;
 use crate::system::console::RedirectedConsole;
 use crate::system::{Console, To};
+use views::{full_view, inspect_several, view_before_reverse};
 
 /// Answers one request. Returns the exit code.
 pub(crate) fn serve(context: Context<'_>, args: &Migrate2Args, run_verb: RunVerb) -> i32 {
@@ -148,9 +148,9 @@ fn log_request(context: Context<'_>, who: &str, request: &protocol::Request) {
     match request.kind {
         // These only read, and a host that waits for something repeats them.
         RequestKind::Ping
-        | RequestKind::Snapshot(..)
-        | RequestKind::ShortSnapshot(..)
-        | RequestKind::Snapshots(..)
+        | RequestKind::View(..)
+        | RequestKind::ShortView(..)
+        | RequestKind::Views(..)
         | RequestKind::Details(_)
         | RequestKind::RunningOn(..)
         | RequestKind::Inventory(_) => {}
@@ -191,18 +191,16 @@ fn answer(
         )),
         (_, None) => return Err(msg!("the request does not say who asks")),
         (RequestKind::Ping, Some(peer)) => pong(context, peer.clone())?,
-        (RequestKind::Snapshot(domu, resources), Some(_)) => {
-            Answer::Snapshot(Box::new(full_snapshot(context, &domu, &resources)?))
+        (RequestKind::View(domu, resources), Some(_)) => {
+            Answer::View(Box::new(full_view(context, &domu, &resources)?))
         }
-        (RequestKind::ShortSnapshot(domu), Some(peer)) => {
-            Answer::Snapshot(Box::new(snapshot_before_reverse(context, peer, &domu)?))
+        (RequestKind::ShortView(domu), Some(peer)) => {
+            Answer::View(Box::new(view_before_reverse(context, peer, &domu)?))
         }
         (RequestKind::FinishMigration(domu, resources), Some(peer)) => {
-            Answer::Snapshot(Box::new(finish_arrival(context, peer, &domu, &resources)?))
+            Answer::View(Box::new(finish_arrival(context, peer, &domu, &resources)?))
         }
-        (RequestKind::Snapshots(domus), Some(_)) => {
-            Answer::Snapshots(inspect_several(context, &domus)?)
-        }
+        (RequestKind::Views(domus), Some(_)) => Answer::Views(inspect_several(context, &domus)?),
         (RequestKind::Details(inquiry), Some(peer)) => {
             Answer::Details(details::answer_inquiry(system, &inquiry, peer))
         }
@@ -332,8 +330,8 @@ fn send_to_peer(
     let may_fetch = match may_fetch_by_files(table_hosts, state_entry, peer) {
         Some(may_fetch) => may_fetch,
         // Neither file has an entry for the domU, as after a failover. Then a peer that has all
-        // its disks may be its home, and may fetch it. Only the snapshot shows that.
-        None => full_snapshot(context, domu, &[])?.may_be_fetched_by(peer),
+        // its disks may be its home, and may fetch it. Only the view shows that.
+        None => full_view(context, domu, &[])?.may_be_fetched_by(peer),
     };
     if !may_fetch {
         // The peer reads this, so "its" is this host's.

@@ -15,7 +15,7 @@ use crate::core::stored::state_file::StateEntry;
 use crate::host::act::actions::ActionContext;
 use crate::host::context::Context;
 use crate::host::observe::hostname;
-use crate::host::observe::inspect::{self, HostState, SnapshotPurpose};
+use crate::host::observe::inspect::{self, HostState, ViewPurpose};
 use crate::host::store::domu_lock::lock_name;
 use crate::host::store::history::HistoryRecorder;
 use crate::host::store::{maintenance, state_file};
@@ -118,21 +118,21 @@ fn host_state_if_permitted(
     };
     let resources = resources_of_action(action);
     let entry = host_state.state_file.state_entry(domu);
-    let snapshot = if minimal_snapshot_suffices(action, &resources, entry) {
-        host_state.minimal_snapshot(system, domu, &resources)
+    let view = if minimal_view_suffices(action, &resources, entry) {
+        host_state.minimal_view(system, domu, &resources)
     } else {
-        host_state.snapshot(system, domu, &resources, SnapshotPurpose::General)?
+        host_state.view(system, domu, &resources, ViewPurpose::General)?
     };
-    permit(action, &snapshot, context.partner)?;
+    permit(action, &view, context.partner)?;
     Ok(host_state)
 }
 
-/// Whether [`permit`] can judge an action on these resources from a minimal snapshot, which lacks
+/// Whether [`permit`] can judge an action on these resources from a minimal view, which lacks
 /// the domU's disks and DRBD's options. `entry` is the domU's entry in the state file.
 ///
 /// The options are needed only for a promotion. The disks are needed only to tell whether a
 /// resource belongs to the migration that the entry records.
-fn minimal_snapshot_suffices(
+fn minimal_view_suffices(
     action: &Action,
     resources: &[ResourceName],
     entry: Option<&StateEntry>,

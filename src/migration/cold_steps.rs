@@ -20,9 +20,9 @@ use crate::core::action::Action;
 use crate::core::migration::{Migration, Transfer};
 use crate::core::report::message::{Message, ToMessage};
 use crate::core::report::names::{DomuName, HostName, ResourceName, unique};
-use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::StartCause;
 use crate::core::stored::state_file::{MigrationState, Moment, StateEntry};
+use crate::core::view::DomuView;
 use crate::host::act::actions::act;
 use crate::host::act::shutdown::{OnSignal, shut_down};
 use crate::host::context::Context;
@@ -41,7 +41,7 @@ use std::time::Duration;
 /// disconnects the third hosts of `resources_to_disconnect`, and shuts the guest down.
 pub(crate) fn shut_down_for_move(
     context: Context<'_>,
-    here: &DomuSnapshot,
+    here: &DomuView,
     to: &HostName,
     timeout: Duration,
     resources_to_disconnect: &[ResourceName],

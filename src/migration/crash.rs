@@ -4,7 +4,7 @@
 use crate::core::migration::arrival::has_crashed;
 use crate::core::report::advice::Advice;
 use crate::core::report::event::Event;
-use crate::core::snapshot::{DomuSnapshot, known_to_differ_in_cpu};
+use crate::core::view::{DomuView, known_to_differ_in_cpu};
 use crate::host::context::Context;
 use crate::msg;
 use std::time::Duration;
@@ -20,10 +20,10 @@ pub(crate) const RESTART_TIME: Duration = Duration::from_secs(5);
 /// [`WATCHING_TIME`] and looks again. `source` is the source before the migration.
 pub(super) fn has_crashed_on_arrival(
     context: Context<'_>,
-    source: &DomuSnapshot,
-    target_before: &DomuSnapshot,
-    target_after: &DomuSnapshot,
-    inspect_target: impl FnOnce() -> Option<DomuSnapshot>,
+    source: &DomuView,
+    target_before: &DomuView,
+    target_after: &DomuView,
+    inspect_target: impl FnOnce() -> Option<DomuView>,
 ) -> bool {
     if has_crashed(target_before, target_after) {
         return true;
@@ -36,7 +36,7 @@ pub(super) fn has_crashed_on_arrival(
 }
 
 /// Reports the crash to a `migrate ALL` at once, so that it sends no more domUs there.
-pub(crate) fn tell_batch_of_crash(context: Context<'_>, target: &DomuSnapshot) {
+pub(crate) fn tell_batch_of_crash(context: Context<'_>, target: &DomuView) {
     context.emit(Event::Crashed {
         domu: target.domu.clone(),
         to: target.host.clone(),
@@ -44,7 +44,7 @@ pub(crate) fn tell_batch_of_crash(context: Context<'_>, target: &DomuSnapshot) {
 }
 
 /// Prints the crash, with advice for a person on this host.
-pub(super) fn report(context: Context<'_>, target: &DomuSnapshot, here: &DomuSnapshot) {
+pub(super) fn report(context: Context<'_>, target: &DomuView, here: &DomuView) {
     let (domu, to) = (&target.domu, &target.host);
     let see = Advice::See(format!("{} dmesg", target.toolstack)).on(to);
     context.err(msg!(

@@ -6,8 +6,8 @@
 //! xl also prints nothing during that time, so [`silence_limit_while_freeing`] allows for it.
 
 use crate::core::report::names::ResourceName;
-use crate::core::snapshot::DomuSnapshot;
 use crate::core::storage::{Promoter, own_resources_of};
+use crate::core::view::DomuView;
 use crate::drbd;
 use crate::system::{ProgramEvent, SilenceLimitAfterLine, System};
 use crate::xen;
@@ -23,7 +23,7 @@ pub(super) struct EarlyDemotion {
 }
 
 impl EarlyDemotion {
-    pub(super) fn new(here: &DomuSnapshot) -> EarlyDemotion {
+    pub(super) fn new(here: &DomuView) -> EarlyDemotion {
         // The hotplug script demotes its own disks when xl closes them.
         let without_script = here
             .disks
@@ -57,7 +57,7 @@ impl EarlyDemotion {
 /// `usual` limit, plus the time for freeing the memory. After a failure it is the target that frees
 /// it, and only then does it permit the source to resume the guest.
 pub(super) fn silence_limit_while_freeing(
-    here: &DomuSnapshot,
+    here: &DomuView,
     usual: Duration,
 ) -> SilenceLimitAfterLine {
     SilenceLimitAfterLine {

@@ -6,13 +6,13 @@ use crate::core::migration::precheck::Objection;
 use crate::core::report::event::{Event, FailedCheck, PlannedMove, RefusedDomu};
 use crate::core::report::message::ToMessage;
 use crate::core::report::names::{DomuName, HostName};
-use crate::core::snapshot::DomuSnapshot;
+use crate::core::view::DomuView;
 use crate::host::context::Context;
 
 /// Reports the plan for one domU: its move, or its refusal if there are objections.
 pub(crate) fn emit_plan(
     context: Context<'_>,
-    source: &DomuSnapshot,
+    source: &DomuView,
     to: &HostName,
     objections: &[Objection],
 ) {
@@ -51,7 +51,7 @@ fn emit_plan_event(context: Context<'_>, moves: Vec<PlannedMove>, refused: Vec<R
 }
 
 /// Reports that the migration of one domU begins.
-pub(crate) fn emit_begin(context: Context<'_>, source: &DomuSnapshot, to: &HostName) {
+pub(crate) fn emit_begin(context: Context<'_>, source: &DomuView, to: &HostName) {
     let (domu, from) = (source.domu.clone(), source.host.clone());
     let to = to.clone();
     context.emit(Event::Begin { domu, from, to });

@@ -8,7 +8,7 @@ use crate::core::report::event::Event;
 use crate::core::report::exit::{Failure, failed};
 use crate::core::report::message::Message;
 use crate::core::report::names::DomuName;
-use crate::core::snapshot::DomuSnapshot;
+use crate::core::view::DomuView;
 use crate::host::act::cap;
 use crate::host::context::Context;
 use crate::migration::progress::Progress;
@@ -29,11 +29,7 @@ pub(super) struct TransportPauseLimit {
 
 impl TransportPauseLimit {
     /// `None` for `--max-pause 0`, which means no limit, or if the domU has no running domain.
-    pub(super) fn new(
-        context: Context<'_>,
-        here: &DomuSnapshot,
-        max_pause: MaxPause,
-    ) -> Option<Self> {
+    pub(super) fn new(context: Context<'_>, here: &DomuView, max_pause: MaxPause) -> Option<Self> {
         let domain = &here.running_domain()?.domain;
         max_pause.limit().map(|_| TransportPauseLimit {
             max_pause,
@@ -59,7 +55,7 @@ impl TransportPauseLimit {
 /// Follows the log of `xl migrate`, to measure the pause and to print the transport's notes.
 pub(super) struct PauseWatch<'a, 'p> {
     context: Context<'a>,
-    here: &'p DomuSnapshot,
+    here: &'p DomuView,
     /// When the guest's pause began, by `System::clock`.
     suspended_at: Option<Duration>,
     /// The time from the suspend until the guest runs on the target.
@@ -70,7 +66,7 @@ pub(super) struct PauseWatch<'a, 'p> {
 }
 
 impl<'a, 'p> PauseWatch<'a, 'p> {
-    pub(super) fn new(context: Context<'a>, here: &'p DomuSnapshot) -> Self {
+    pub(super) fn new(context: Context<'a>, here: &'p DomuView) -> Self {
         PauseWatch {
             context,
             here,
@@ -152,7 +148,7 @@ pub(super) fn format_seconds(milliseconds: u32) -> Message {
 }
 
 /// Reports the pause to `--json`, and to the peer whose `reverse` has asked for the migration.
-pub(super) fn report_pause(context: Context<'_>, here: &DomuSnapshot, pause: Duration) {
+pub(super) fn report_pause(context: Context<'_>, here: &DomuView, pause: Duration) {
     let pause_ms = millis(pause);
     if context.asked_by.is_some() {
         let text = msg!("  {}: paused {}", here.host, format_seconds(pause_ms));
@@ -178,7 +174,7 @@ pub(super) fn lift_leftover_cap(context: Context<'_>, domu: &DomuName) -> Result
 
 /// The `--max-pause` in the domU's table entry on `host`. An invalid value is ignored, with a
 /// warning that reaches the operator even if a peer's `reverse` has asked for the migration.
-pub(super) fn max_pause_in_entry(context: Context<'_>, host: &DomuSnapshot) -> Option<MaxPause> {
+pub(super) fn max_pause_in_entry(context: Context<'_>, host: &DomuView) -> Option<MaxPause> {
     let limit = host.max_pause.as_ref()?.parse().ok();
     if limit.is_none() {
         context.warn_asker(msg!(

@@ -10,7 +10,7 @@ use crate::core::pause::MaxPause;
 use crate::core::report::check::Check;
 use crate::core::report::names::DomuName;
 use crate::core::report::xen::Toolstack;
-use crate::core::snapshot::DomuSnapshot;
+use crate::core::view::DomuView;
 use crate::host::context::Context;
 use crate::host::observe::inspect::HostState;
 use crate::msg;
@@ -37,7 +37,7 @@ fn of_request(max_pause: Option<MaxPause>, ignore: &[Check], wire: WireOptions) 
 pub(super) fn write(
     context: Context<'_>,
     host_state: &HostState,
-    here: &DomuSnapshot,
+    here: &DomuView,
     ignored: &[Check],
 ) -> Vec<String> {
     let typed = context.migrate_flags;

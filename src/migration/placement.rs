@@ -12,8 +12,8 @@ use crate::core::migration::Migration;
 use crate::core::migration::outcome::Outcome;
 use crate::core::report::exit::CommandResult;
 use crate::core::report::names::{DomuName, HostName};
-use crate::core::snapshot::DomuSnapshot;
 use crate::core::stored::state_file::{MigrationState, StateEntry};
+use crate::core::view::DomuView;
 use crate::host::context::Context;
 use crate::host::observe::placement::ask_files;
 use crate::host::placement::{
@@ -45,8 +45,8 @@ pub(crate) fn fallback_hosts(
 pub(super) fn record_outcome(
     session: &Session<'_>,
     outcome: &Outcome,
-    here: &DomuSnapshot,
-    there: &DomuSnapshot,
+    here: &DomuView,
+    there: &DomuView,
 ) -> bool {
     let host = match outcome {
         Outcome::Arrived(_) => &there.host,
@@ -58,10 +58,10 @@ pub(super) fn record_outcome(
     }
     if here.takeover().is_some() || there.takeover().is_some() {
         // The takeover ends if the domU has reached its home, and the config on a host is part of
-        // the proof that it is the home. The snapshot after an arrival lacks the config, so a full
+        // the proof that it is the home. The view after an arrival lacks the config, so a full
         // one is asked for.
-        let full_snapshot = session.inspect_peer().and_then(Result::ok);
-        let domu = Domu::from_snapshots(here, [full_snapshot.as_ref().unwrap_or(there)]);
+        let full_view = session.inspect_peer().and_then(Result::ok);
+        let domu = Domu::from_views(here, [full_view.as_ref().unwrap_or(there)]);
         let event = PlacementEvent::RunsOn {
             host,
             // A migration gives no host up. So an existing takeover moves, but none begins.

@@ -5,8 +5,8 @@ use crate::core::pause::millis;
 use crate::core::report::event::Event;
 use crate::core::report::message::Message;
 use crate::core::report::names::DomuName;
-use crate::core::snapshot::DomuSnapshot;
 use crate::core::stored::history::MemoryCopy;
+use crate::core::view::DomuView;
 use crate::host::context::Context;
 use crate::host::store::last_migration;
 use crate::migration::pause;
@@ -58,7 +58,7 @@ impl<'a> Progress<'a> {
 
     /// Shows that this host has sent `sent_bytes` so far: on the bar, or else with a line for each
     /// tenth of the memory.
-    pub(super) fn show_sent(&mut self, here: &DomuSnapshot, sent_bytes: u64) {
+    pub(super) fn show_sent(&mut self, here: &DomuView, sent_bytes: u64) {
         let (context, domu, memory_bytes) = (self.context, &here.domu, here.memory() << 20);
         if memory_bytes == 0 {
             return;

@@ -14,14 +14,14 @@ use crate::core::replication::mismatch::ReplicaMismatch;
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::report::names::{DomuName, HostName, ResourceName, unique};
-use crate::core::snapshot::DomuSnapshot;
 use crate::core::storage::all_resources_of;
+use crate::core::view::DomuView;
 use crate::drbd::loaded_version;
 use crate::fleet::{self, FleetRequest, WithoutKey, survivors};
 use crate::host::act::connections::stuck;
 use crate::host::context::Context;
 use crate::host::observe::hostname;
-use crate::host::observe::inspect::{self, HostState, SnapshotPurpose};
+use crate::host::observe::inspect::{self, HostState, ViewPurpose};
 use crate::host::peers::Peers;
 use crate::host::store::domu_lists;
 use crate::migration::session::{self, Session};
@@ -104,13 +104,13 @@ pub(crate) fn resync_missed_writes(context: Context<'_>) {
     let marked = drbd.replicas.iter().filter(|it| is_marked(it));
     for (domu, names) in domu_lists::domus_on(system, marked) {
         // This look takes no lock, so lasting marks of another kind hold up no command.
-        let Ok(snapshot) = inspect::host_state(system, context.toolstack)
-            .and_then(|here| here.snapshot(system, &domu, &names, SnapshotPurpose::General))
+        let Ok(view) = inspect::host_state(system, context.toolstack)
+            .and_then(|here| here.view(system, &domu, &names, ViewPurpose::General))
         else {
             continue;
         };
-        let others = inspect_on_hosts(system, &snapshot, &snapshot.hosts_to_compare_with());
-        let mismatches = Domu::from_snapshots(&snapshot, &others).mismatches();
+        let others = inspect_on_hosts(system, &view, &view.hosts_to_compare_with());
+        let mismatches = Domu::from_views(&view, &others).mismatches();
         if mismatches
             .iter()
             .any(|it| it.is_marked_only_on_source() || it.is_cancelled_towards_target())
@@ -202,7 +202,7 @@ fn try_repair(
         session.may_have_changed.set(true);
         let here = session.inspect_here()?;
         let others = inspect_on_hosts(context.system, &here, &here.hosts_to_compare_with());
-        let on_all_hosts = Domu::from_snapshots(&here, &others);
+        let on_all_hosts = Domu::from_views(&here, &others);
         let mut mismatches = on_all_hosts.mismatches();
         // Marked blocks that a resync of this command has left behind are repaired in its direction.
         for resync in &begun {
@@ -236,15 +236,15 @@ fn try_repair(
 /// that it has missed. Returns whether there were any, and fails if any are left.
 pub(super) fn resync_marked_blocks(
     session: &mut Session<'_>,
-    here: &DomuSnapshot,
-    target: &DomuSnapshot,
+    here: &DomuView,
+    target: &DomuView,
 ) -> CommandResult<bool> {
     if here.hosts_to_compare_with().is_empty() {
         return Ok(false);
     }
     let context = session.context;
     let deadline = context.system.clock() + LONGEST_RESYNC;
-    let mut mismatches = Domu::from_snapshots(here, std::slice::from_ref(target)).mismatches();
+    let mut mismatches = Domu::from_views(here, std::slice::from_ref(target)).mismatches();
     // On a shared resource, the disk there is in use already.
     mismatches.retain(|it| it.is_left_to_migration() && !it.target.is_primary());
     for mismatch in &mismatches {
@@ -257,7 +257,7 @@ pub(super) fn resync_marked_blocks(
         })?;
         let (now, target_now) = session.inspect_both()?;
         let others = Vec::from_iter(target_now.and_then(Result::ok));
-        let left = Domu::from_snapshots(&now, &others).mismatches();
+        let left = Domu::from_views(&now, &others).mismatches();
         if left.iter().any(|it| Resync::of(it) == resync) {
             return Err(Failure::of_note(Exit::Failed, mismatch.note(&here.domu)));
         }
@@ -289,15 +289,15 @@ fn begin_repair(
 }
 
 /// Whether [`repair`] would find something.
-pub(super) fn disagree(system: &dyn System, here: &DomuSnapshot) -> bool {
+pub(super) fn disagree(system: &dyn System, here: &DomuView) -> bool {
     let others = inspect_on_hosts(system, here, &here.hosts_to_compare_with());
-    !Domu::from_snapshots(here, &others).mismatches().is_empty()
+    !Domu::from_views(here, &others).mismatches().is_empty()
 }
 
 /// Renews the proofs that dead hosts have been absent from the domU's disks. Such a proof is the
 /// bitmap UUID that DRBD keeps for the dead host. A resync or a promotion can rewrite it, and the
 /// host would then stop counting as dead.
-pub(super) fn renew_absence_proofs(system: &dyn System, here: &DomuSnapshot) {
+pub(super) fn renew_absence_proofs(system: &dyn System, here: &DomuView) {
     let mut degraded = Vec::new();
     for resource in here.all_replicas() {
         let replica = &resource.replica;
@@ -311,12 +311,12 @@ pub(super) fn renew_absence_proofs(system: &dyn System, here: &DomuSnapshot) {
     }
 }
 
-/// The snapshots of the domU on those of these hosts that answer.
+/// The views of the domU on those of these hosts that answer.
 pub(super) fn inspect_on_hosts(
     system: &dyn System,
-    here: &DomuSnapshot,
+    here: &DomuView,
     hosts: &[HostName],
-) -> Vec<DomuSnapshot> {
+) -> Vec<DomuView> {
     if hosts.is_empty() {
         return Vec::new();
     }
@@ -338,7 +338,7 @@ impl Resync {
 /// short, or the clock reaches `deadline`.
 fn wait_for_resync(
     context: Context<'_>,
-    here: &DomuSnapshot,
+    here: &DomuView,
     resource: &ResourceName,
     deadline: Duration,
 ) -> CommandResult<()> {
@@ -400,7 +400,7 @@ fn report_uncompared(context: Context<'_>, domu: &Domu<'_>) -> Exit {
 /// Prints each mismatch with its advice. Any is a failure, unless it is left to the operator.
 fn report_mismatches(
     context: Context<'_>,
-    here: &DomuSnapshot,
+    here: &DomuView,
     mismatches: &[ReplicaMismatch<'_>],
 ) -> Exit {
     for mismatch in mismatches {

@@ -3,7 +3,7 @@
 
 use crate::core::fleet::model::DomuOnHost;
 use crate::core::report::exit::CommandResult;
-use crate::core::snapshot::DomuSnapshot;
+use crate::core::view::DomuView;
 use crate::host::observe::inspect::HostState;
 use crate::migration::session::Session;
 use crate::msg;
@@ -12,16 +12,16 @@ use crate::msg;
 /// That host cannot fetch the domU any more, and nothing else would end the visit. Returns whether
 /// it has done so, or would have without `is_dry_run`.
 ///
-/// `brief_snapshot` may lack the disks. A full one is taken only for a running visitor.
+/// `brief_view` may lack the disks. A full one is taken only for a running visitor.
 pub(super) fn adopt_visitor(
     session: &mut Session<'_>,
     host_state: &HostState,
-    brief_snapshot: &DomuSnapshot,
+    brief_view: &DomuView,
 ) -> CommandResult<bool> {
-    if !brief_snapshot.is_visiting() || brief_snapshot.running_domain().is_none() {
+    if !brief_view.is_visiting() || brief_view.running_domain().is_none() {
         return Ok(false);
     }
-    let here = session.snapshot_from(host_state)?;
+    let here = session.view_from(host_state)?;
     let domu_here = DomuOnHost::of(&here);
     let Some(former_home) = domu_here.retired_home() else {
         return Ok(false);

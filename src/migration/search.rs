@@ -5,8 +5,8 @@
 use crate::core::fleet::model::{Trail, TrailSources};
 use crate::core::report::exit::{CommandResult, Exit, Failure};
 use crate::core::report::names::{DomuName, HostName};
-use crate::core::snapshot::DomuSnapshot;
 use crate::core::stored::state_file::MigrationState;
+use crate::core::view::DomuView;
 use crate::host::context::Context;
 use crate::msg;
 use crate::peer::{PeerError, RemoteHost};
@@ -14,14 +14,14 @@ use crate::peer::{PeerError, RemoteHost};
 /// What a host has answered about the domU, and the connection to it.
 pub(crate) struct PeerInspection<'a> {
     peer: RemoteHost<'a>,
-    answer: Result<DomuSnapshot, PeerError>,
+    answer: Result<DomuView, PeerError>,
 }
 
-/// How much of a snapshot a search asks for.
+/// How much of a view a search asks for.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum SnapshotDepth {
+pub(crate) enum ViewDepth {
     Full,
-    /// A short snapshot, with only what `reverse` needs to have the domU sent here.
+    /// A short view, with only what `reverse` needs to have the domU sent here.
     Short,
 }
 
@@ -32,14 +32,14 @@ impl<'a> PeerInspection<'a> {
         us: &HostName,
         host: &HostName,
         domu: &DomuName,
-        depth: SnapshotDepth,
+        depth: ViewDepth,
         meanwhile: &mut dyn FnMut(),
     ) -> PeerInspection<'a> {
         let peer = RemoteHost::with_shared_connection(context.system, us, host);
         let extra_resources = &[];
         let answer = match depth {
-            SnapshotDepth::Full => peer.inspect_while(domu, extra_resources, meanwhile),
-            SnapshotDepth::Short => peer.inspect_briefly(domu, meanwhile),
+            ViewDepth::Full => peer.inspect_while(domu, extra_resources, meanwhile),
+            ViewDepth::Short => peer.inspect_briefly(domu, meanwhile),
         };
         PeerInspection { peer, answer }
     }
@@ -49,8 +49,8 @@ impl<'a> PeerInspection<'a> {
 pub(crate) struct DomuSearchResult<'a> {
     /// The host that has a domain of the domU. If none has, the first that has answered.
     pub peer: RemoteHost<'a>,
-    /// The snapshot of that host.
-    pub there: DomuSnapshot,
+    /// The view of that host.
+    pub there: DomuView,
     /// The hosts on the way that have a forwarding entry, and those that have not answered and so
     /// may have one. `reverse` clears these entries when it has fetched the domU.
     pub forwarding_hosts: Vec<HostName>,
@@ -66,7 +66,7 @@ pub(crate) struct DomuSearchResult<'a> {
 /// `early_answer` is the answer of a host that was asked already.
 pub(crate) fn find<'a>(
     context: Context<'a>,
-    here: &DomuSnapshot,
+    here: &DomuView,
     first_hosts: &[HostName],
     mut early_answer: Option<PeerInspection<'a>>,
 ) -> CommandResult<DomuSearchResult<'a>> {
@@ -77,7 +77,7 @@ pub(crate) fn find<'a>(
     let mut forwarding_hosts = Vec::new();
     let mut trail = Trail::new(here, first_hosts, TrailSources::StateFilesAndDrbd);
     while let Some(host) = trail.next_host() {
-        let ask = || PeerInspection::ask(context, us, &host, domu, SnapshotDepth::Full, &mut || ());
+        let ask = || PeerInspection::ask(context, us, &host, domu, ViewDepth::Full, &mut || ());
         let known_answer = early_answer.take_if(|early| early.peer.host == host);
         let PeerInspection { peer, answer } = known_answer.unwrap_or_else(ask);
         let there = match answer {

@@ -7,7 +7,7 @@
 use crate::core::report::exit::{CommandResult, failed};
 use crate::core::report::names::DomuName;
 use crate::core::report::xen::{Domain, ShutdownReason, Toolstack};
-use crate::core::snapshot::{DomainNameKind, domain_name_kind};
+use crate::core::view::{DomainNameKind, domain_name_kind};
 use crate::host::context::Context;
 use crate::host::store::domu_lock;
 use crate::pacemaker::AgentParameters;

@@ -8,11 +8,11 @@ use crate::core::drbd::Role;
 use crate::core::report::exit::{CommandResult, failed};
 use crate::core::report::names::{DomuName, ResourceName};
 use crate::core::report::xen::Domain;
-use crate::core::snapshot::{DomainNameKind, domain_name_kind};
+use crate::core::view::{DomainNameKind, domain_name_kind};
 use crate::host::act::actions;
 use crate::host::context::Context;
 use crate::host::demotion;
-use crate::host::observe::inspect::SnapshotPurpose;
+use crate::host::observe::inspect::ViewPurpose;
 use crate::host::observe::{hostname, inspect};
 use crate::host::store::{autostart_files, domu_lock, state_file};
 use crate::msg;
@@ -145,13 +145,13 @@ fn prepare_resources(context: Context<'_>, domu: &DomuName) -> Vec<ResourceName>
         .map(|boot_state| boot_state.resources_to_restore_for(domu))
         .unwrap_or_default();
     let host_state = inspect::host_state(system, context.toolstack);
-    let snapshot = host_state.and_then(|host_state| {
-        host_state.snapshot(system, domu, &from_boot_state, SnapshotPurpose::Sending)
+    let view = host_state.and_then(|host_state| {
+        host_state.view(system, domu, &from_boot_state, ViewPurpose::Sending)
     });
-    match snapshot {
-        Ok(snapshot) => {
-            demotion::before_end_of_guest(system, &snapshot);
-            snapshot.resources().cloned().collect()
+    match view {
+        Ok(view) => {
+            demotion::before_end_of_guest(system, &view);
+            view.resources().cloned().collect()
         }
         Err(why) => {
             system.log(&msg!("{}: {}", domu, why).english());

@@ -11,9 +11,9 @@ use crate::core::inventory::{Inventory, Reachability};
 use crate::core::report::message::Message;
 use crate::core::report::names::HostName;
 use crate::core::report::stored_note::StoredMessage;
-use crate::core::snapshot::{Details, DomuSnapshot, PROTOCOL};
 use crate::core::stored::absence::SurvivorView;
 use crate::core::stored::domu_list::{ListReceipt, ListTransfer};
+use crate::core::view::{Details, DomuView, PROTOCOL};
 use serde::{Deserialize, Serialize};
 
 /// The answer to a [`RequestKind`](crate::core::protocol::RequestKind), whose variants the comments
@@ -23,10 +23,10 @@ use serde::{Deserialize, Serialize};
 pub enum Answer {
     Pong(Pong),
     #[serde(rename = "look")]
-    Snapshot(Box<DomuSnapshot>),
-    /// The answer to `Snapshots`: a snapshot for each domU, in the order of the request.
+    View(Box<DomuView>),
+    /// The answer to `Views`: a view for each domU, in the order of the request.
     #[serde(rename = "looks")]
-    Snapshots(Vec<DomuSnapshot>),
+    Views(Vec<DomuView>),
     /// The answer to `Inventory`.
     Survey(Box<Inventory>),
     Details(Details),

@@ -12,9 +12,9 @@ use crate::core::protocol::RequestKind;
 use crate::core::protocol::lifecycle::LifecycleRequest;
 use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, HostName, ResourceName};
-use crate::core::snapshot::DomuSnapshot;
 use crate::core::stored::absence::SurvivorView;
 use crate::core::stored::former_replica::MoveNews;
+use crate::core::view::DomuView;
 use crate::msg;
 use crate::system::Console;
 
@@ -66,15 +66,15 @@ impl RemoteHost<'_> {
     }
 
     /// Asks the peer to clean up after a migration that `xl` calls successful, and calls `work`
-    /// meanwhile. Returns the peer's snapshot after the cleanup.
+    /// meanwhile. Returns the peer's view after the cleanup.
     pub fn finish_migration(
         &self,
         domu: &DomuName,
         resources: &[ResourceName],
         work: &mut dyn FnMut(),
-    ) -> Result<DomuSnapshot, PeerError> {
+    ) -> Result<DomuView, PeerError> {
         let kind = RequestKind::FinishMigration(domu.clone(), resources.to_vec());
-        self.snapshot(domu, kind, work)
+        self.view(domu, kind, work)
     }
 
     /// Marks the peer's data of a resource as outdated, and returns its state afterwards.

@@ -35,7 +35,7 @@ impl RemoteHost<'_> {
     /// Runs the call and returns its answer. `work` is called during the first attempt.
     ///
     /// If the connection is lost, this repeats the request for up to [`REPEAT_LIMIT`]. The peer may
-    /// thus get it twice, which is safe for snapshots and actions. Within each attempt, [`retry`]
+    /// thus get it twice, which is safe for views and actions. Within each attempt, [`retry`]
     /// deals with another case: an sshd that turns the connection away before the login.
     pub(super) fn ask_with_call(
         &self,

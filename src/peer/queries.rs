@@ -8,7 +8,7 @@ use crate::core::fleet::model::WitnessedGuests;
 use crate::core::inventory::{Inventory, InventoryScope, Reachability};
 use crate::core::protocol::{self, RequestKind};
 use crate::core::report::names::{DomuName, HostName, ResourceName};
-use crate::core::snapshot::{Details, DomuSnapshot, Inquiry};
+use crate::core::view::{Details, DomuView, Inquiry};
 use crate::system::{Call, CallResult};
 
 impl RemoteHost<'_> {
@@ -52,12 +52,12 @@ impl RemoteHost<'_> {
         }
     }
 
-    /// Asks for the peer's snapshot of a domU, which is to show these resources too.
+    /// Asks for the peer's view of a domU, which is to show these resources too.
     pub fn inspect(
         &self,
         domu: &DomuName,
         resources: &[ResourceName],
-    ) -> Result<DomuSnapshot, PeerError> {
+    ) -> Result<DomuView, PeerError> {
         self.inspect_while(domu, resources, &mut || ())
     }
 
@@ -67,57 +67,55 @@ impl RemoteHost<'_> {
         domu: &DomuName,
         resources: &[ResourceName],
         work: &mut dyn FnMut(),
-    ) -> Result<DomuSnapshot, PeerError> {
-        let kind = RequestKind::Snapshot(domu.clone(), resources.to_vec());
-        self.snapshot(domu, kind, work)
+    ) -> Result<DomuView, PeerError> {
+        let kind = RequestKind::View(domu.clone(), resources.to_vec());
+        self.view(domu, kind, work)
     }
 
-    /// Asks for a short snapshot, which is enough to begin a `reverse`, and calls `work` meanwhile.
+    /// Asks for a short view, which is enough to begin a `reverse`, and calls `work` meanwhile.
     pub(crate) fn inspect_briefly(
         &self,
         domu: &DomuName,
         work: &mut dyn FnMut(),
-    ) -> Result<DomuSnapshot, PeerError> {
-        self.snapshot(domu, RequestKind::ShortSnapshot(domu.clone()), work)
+    ) -> Result<DomuView, PeerError> {
+        self.view(domu, RequestKind::ShortView(domu.clone()), work)
     }
 
-    /// Sends a request whose answer is a snapshot of `domu`, and calls `work` meanwhile.
-    pub(super) fn snapshot(
+    /// Sends a request whose answer is a view of `domu`, and calls `work` meanwhile.
+    pub(super) fn view(
         &self,
         domu: &DomuName,
         kind: RequestKind,
         work: &mut dyn FnMut(),
-    ) -> Result<DomuSnapshot, PeerError> {
+    ) -> Result<DomuView, PeerError> {
         match self.ask_with_call(&self.build_call(kind, 90), work)? {
-            Answer::Snapshot(snapshot) if &snapshot.domu == domu => {
+            Answer::View(view) if &view.domu == domu => {
                 // In JSON, a field that the peer has not read is just empty. Mark it as
                 // `NotRequested`, so that nobody takes it for known to be empty.
-                Ok(snapshot.with_omitted_fields_marked())
+                Ok(view.with_omitted_fields_marked())
             }
             other => Err(self.unexpected(&other)),
         }
     }
 
-    /// The calls that ask for the snapshots of several domUs, each with the domUs that it asks for.
+    /// The calls that ask for the views of several domUs, each with the domUs that it asks for.
     /// There is only one, unless the names are too long for one request.
-    pub(crate) fn snapshot_calls<'d>(
+    pub(crate) fn view_calls<'d>(
         &self,
         domus: &'d [DomuAndResources],
     ) -> Vec<(Call, &'d [DomuAndResources])> {
-        self.calls_for(domus, RequestKind::Snapshots)
+        self.calls_for(domus, RequestKind::Views)
     }
 
-    /// Reads the output of one of [`RemoteHost::snapshot_calls`], which has asked for `domus`.
-    pub fn parse_snapshots(
+    /// Reads the output of one of [`RemoteHost::view_calls`], which has asked for `domus`.
+    pub fn parse_views(
         &self,
         domus: &[DomuAndResources],
         output: CallResult,
-    ) -> Result<Vec<DomuSnapshot>, PeerError> {
+    ) -> Result<Vec<DomuView>, PeerError> {
         let asked = domus.iter().map(|(domu, _)| domu);
         match self.read_answer(output)? {
-            Answer::Snapshots(snapshots) if snapshots.iter().map(|s| &s.domu).eq(asked) => {
-                Ok(snapshots)
-            }
+            Answer::Views(views) if views.iter().map(|s| &s.domu).eq(asked) => Ok(views),
             other => Err(self.unexpected(&other)),
         }
     }
@@ -152,7 +150,7 @@ impl RemoteHost<'_> {
 
     /// The state of the peer's data of a resource.
     pub(crate) fn data_state(&self, resource: &ResourceName) -> Result<DataState, PeerError> {
-        // A snapshot shows the resources that it is asked for, whichever domU it is of. So the name
+        // A view shows the resources that it is asked for, whichever domU it is of. So the name
         // of the resource serves as the name of the domU.
         let Ok(domu) = resource.as_str().parse() else {
             return Err(self.invalid(resource.as_str()));
@@ -163,12 +161,8 @@ impl RemoteHost<'_> {
             return Ok(DataState::Blank { may_have_volumes });
         }
         match there.replica(resource) {
-            Some(snapshot) => Ok(data_state(
-                &snapshot.replica,
-                Some(&snapshot.configured),
-                &self.us,
-            )),
-            // The snapshot lacks the resource that was asked for, so it is no valid answer.
+            Some(view) => Ok(data_state(&view.replica, Some(&view.configured), &self.us)),
+            // The view lacks the resource that was asked for, so it is no valid answer.
             None => Err(self.invalid(&there.host.to_string())),
         }
     }

@@ -6,7 +6,7 @@
 use super::text::make_printable;
 use crate::core::report::advice::Note;
 use crate::core::report::stored_note::{StoredMessage, StoredNote};
-use crate::core::snapshot::PROTOCOL;
+use crate::core::view::PROTOCOL;
 use serde::Deserialize;
 use serde_json::{Value, json};
 

@@ -6,7 +6,7 @@
 
 use crate::core::report::message::Message;
 use crate::core::report::names::HostName;
-use crate::core::snapshot::PROTOCOL;
+use crate::core::view::PROTOCOL;
 use crate::msg;
 use serde_json::Value;
 

@@ -21,7 +21,7 @@ use crate::core::stored::lost_replicas::LostReplicas;
 use crate::fleet::{self, FleetRequest, WithoutKey, own_inventory};
 use crate::host::act::add_lines::add_lines;
 use crate::host::context::Context;
-use crate::host::observe::inspect::{HostState, SnapshotPurpose};
+use crate::host::observe::inspect::{HostState, ViewPurpose};
 use crate::host::remember::inspect_host;
 use crate::host::store::{domu_lists, record};
 use crate::msg;
@@ -200,13 +200,13 @@ fn hosts_for_new_entry(
     domu: &DomuName,
 ) -> CommandResult<Option<Vec<HostName>>> {
     let system = context.system;
-    let snapshot = host_state.snapshot(system, domu, &[], SnapshotPurpose::General)?;
+    let view = host_state.view(system, domu, &[], ViewPurpose::General)?;
     // It has an entry already, or the state file knows it, as it does a visitor.
-    if snapshot.table_hosts.is_some() || snapshot.state_entry.is_some() {
+    if view.table_hosts.is_some() || view.state_entry.is_some() {
         return Ok(None);
     }
     // An entry needs a host that the domU can go to.
-    let hosts = snapshot.hosts_with_all_disks();
+    let hosts = view.hosts_with_all_disks();
     if hosts.is_empty() {
         return Ok(None);
     }
@@ -227,16 +227,16 @@ fn hosts_for_new_entry(
     }
     // A domU that is in use on another host is left to `init` there. DRBD shows that for the
     // domU's own resources, and the answers of the fleet for shared ones too.
-    let is_primary_on_peer = snapshot
+    let is_primary_on_peer = view
         .replicas
         .iter()
         .any(|resource| resource.replica.peer_is_primary());
     let is_elsewhere =
-        is_primary_on_peer || (snapshot.domains.is_empty() && in_fleet.current_host().is_some());
+        is_primary_on_peer || (view.domains.is_empty() && in_fleet.current_host().is_some());
     if is_elsewhere {
         return Ok(None);
     }
-    let runs_here = snapshot.running_domain().is_some();
+    let runs_here = view.running_domain().is_some();
     // A domU has only one home.
     if let Some(home) = fleet.other_host_with_own_entry(domu) {
         if runs_here {

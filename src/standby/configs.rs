@@ -13,10 +13,10 @@ use crate::core::lifecycle::permission::permit_config;
 use crate::core::protocol::lifecycle::LifecycleRequest;
 use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, HostName};
-use crate::core::snapshot::{ConfigSnapshot, DomuSnapshot};
 use crate::core::stored::domu_list::MAX_LIST_BYTES;
 use crate::core::stored::domu_record::ReceivedConfig;
 use crate::core::stored::state_file::Moment;
+use crate::core::view::{ConfigView, DomuView};
 use crate::host::context::Context;
 use crate::host::observe::inspect;
 use crate::host::placement;
@@ -44,7 +44,7 @@ pub(crate) fn store_from_stdin(
     let system = context.system;
     let host_state = inspect::host_state(system, context.toolstack)?;
     let (config_here, disks) = host_state.find_config(system, domu);
-    let here = host_state.minimal_snapshot_for_disks(system, domu, &disks);
+    let here = host_state.minimal_view_for_disks(system, domu, &disks);
     permit_config(&here, peer)?;
     if config_here.is_some_and(|config| !config.is_copy()) {
         config_copies::save_offer(system, peer, domu, bytes)
@@ -56,8 +56,8 @@ pub(crate) fn store_from_stdin(
 /// Sends the config to a peer if it needs a copy, and updates `there` to show that copy.
 pub(crate) fn send(
     system: &dyn System,
-    here: &DomuSnapshot,
-    there: &mut DomuSnapshot,
+    here: &DomuView,
+    there: &mut DomuView,
 ) -> Result<(), PeerError> {
     let address = there.host.clone();
     send_to(system, here, there, &address)
@@ -67,14 +67,14 @@ pub(crate) fn send(
 /// which may differ from the peer's own name in `there.host`.
 pub(crate) fn send_to(
     system: &dyn System,
-    here: &DomuSnapshot,
-    there: &mut DomuSnapshot,
+    here: &DomuView,
+    there: &mut DomuView,
     address: &HostName,
 ) -> Result<(), PeerError> {
     if here.should_send_config_to(there)
         && let Some(config_here) = transmit(system, here, address)?
     {
-        there.config = IfRequested::Known(Some(ConfigSnapshot {
+        there.config = IfRequested::Known(Some(ConfigView {
             path: config_copies::copy_path(&here.domu),
             rivals: None,
             has_foreign_disk: false,
@@ -84,13 +84,13 @@ pub(crate) fn send_to(
     Ok(())
 }
 
-/// Sends the config file, and returns what the snapshot has about it. `None`: nothing was sent,
+/// Sends the config file, and returns what the view has about it. `None`: nothing was sent,
 /// because this host has no config, or cannot read the file.
 fn transmit<'a>(
     system: &dyn System,
-    here: &'a DomuSnapshot,
+    here: &'a DomuView,
     address: &HostName,
-) -> Result<Option<&'a ConfigSnapshot>, PeerError> {
+) -> Result<Option<&'a ConfigView>, PeerError> {
     let Some(config_here) = here.config.found() else {
         return Ok(None);
     };
@@ -102,11 +102,11 @@ fn transmit<'a>(
 }
 
 /// Does `check --sync` for one domU and one peer: brings its config and its stop mark up to date.
-/// Both snapshots are updated to show the changes. `address` is as for [`send_to`].
+/// Both views are updated to show the changes. `address` is as for [`send_to`].
 pub(crate) fn sync(
     system: &dyn System,
-    here: &mut DomuSnapshot,
-    there: &mut DomuSnapshot,
+    here: &mut DomuView,
+    there: &mut DomuView,
     address: &HostName,
 ) -> Result<(), Message> {
     let peer = RemoteHost::new(system, &here.host, address);
@@ -118,8 +118,8 @@ pub(crate) fn sync(
 fn sync_config(
     system: &dyn System,
     peer: &RemoteHost<'_>,
-    here: &DomuSnapshot,
-    there: &mut DomuSnapshot,
+    here: &DomuView,
+    there: &mut DomuView,
 ) -> Result<(), PeerError> {
     match configs::needed_update(here, there) {
         // The peer has no config, or a copy that differs.
@@ -149,8 +149,8 @@ fn sync_config(
 fn sync_stop_mark(
     system: &dyn System,
     peer: &RemoteHost<'_>,
-    here: &mut DomuSnapshot,
-    there: &mut DomuSnapshot,
+    here: &mut DomuView,
+    there: &mut DomuView,
 ) -> Result<(), Message> {
     if let Some(mark) = there.mark().filter(|mark| mark.replaces(here.mark())) {
         placement::record_here(system, here, PlacementEvent::MarkReceived(mark))?;

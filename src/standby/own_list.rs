@@ -14,7 +14,7 @@ use crate::core::standby::describe::{
     FileLookup, FoundConfigFile, InOtherLists, ListFacts, Presence, derive_record,
 };
 use crate::core::storage::volumes::written_shared_volumes;
-use crate::core::storage::{DiskSnapshot, all_resources_of};
+use crate::core::storage::{DiskView, all_resources_of};
 use crate::core::stored::domu_list::{ConfigTexts, DomuList, ListedDomu, ListedEntry};
 use crate::host::observe::domu_configs::ConfigText;
 use crate::host::observe::inspect::HostState;
@@ -200,7 +200,7 @@ fn disks_of_domain<'a>(
     system: &dyn System,
     host_state: &'a HostState,
     domu: &DomuName,
-) -> Option<&'a [DiskSnapshot]> {
+) -> Option<&'a [DiskView]> {
     if !host_state.has_domain(domu) {
         return None;
     }

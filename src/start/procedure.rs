@@ -16,10 +16,10 @@ use crate::core::autostart::boot_state::{BootState, StartOutcome};
 use crate::core::report::exit::Failure;
 use crate::core::report::message::{Message, ToMessage};
 use crate::core::report::names::ResourceName;
-use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::{Decision, PeerAnswers, Permit};
 use crate::core::storage::start_needs_all_sharing_hosts;
 use crate::core::stored::state_file::Moment;
+use crate::core::view::DomuView;
 use crate::host::context::Context;
 use crate::host::observe::inspect::{HostState, InspectError};
 use crate::host::peers::roles;
@@ -40,10 +40,10 @@ pub(crate) struct StartCheck<'a> {
 
 impl StartCheck<'_> {
     /// The domU on this host, with the disks of the config that would boot.
-    pub(crate) fn snapshot(&self, system: &dyn System) -> DomuSnapshot {
+    pub(crate) fn view(&self, system: &dyn System) -> DomuView {
         let planned = self.wanted.planned;
         self.host_state
-            .minimal_snapshot_for_disks(system, &planned.domu, &planned.disks)
+            .minimal_view_for_disks(system, &planned.domu, &planned.disks)
     }
 }
 

@@ -16,12 +16,12 @@ use crate::core::report::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, HostName, add_missing};
 use crate::core::report::xen::Toolstack;
-use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::{Decision, StartCause};
 use crate::core::storage;
 use crate::core::storage::own_resources_of;
 use crate::core::stored::dead_host::DeadHost;
 use crate::core::stored::state_file::Moment;
+use crate::core::view::DomuView;
 use crate::fleet;
 use crate::host::context::Context;
 use crate::host::observe::inspect::{self, HostState};
@@ -117,7 +117,7 @@ fn start_with_answered_hosts(
     }
     // A start by Pacemaker records no takeover: it has its own rules for absent hosts.
     if is_started && !cause.is_for_cluster() {
-        record_start(context, &host_state, planned, &inquiry.last_snapshots);
+        record_start(context, &host_state, planned, &inquiry.last_views);
     }
     if let Some(why) = result.save_error {
         return Err(failed(why));
@@ -253,22 +253,22 @@ fn could_miss_reboot(host_state: &HostState, planned: &PlannedStart) -> bool {
 }
 
 /// Records that the domU runs here. If its home is among the `lost_hosts`, that begins a takeover.
-/// `host_state` and the snapshots of the `others` are from before the start.
+/// `host_state` and the views of the `others` are from before the start.
 fn record_start(
     context: Context<'_>,
     host_state: &HostState,
     planned: &PlannedStart,
-    others: &[DomuSnapshot],
+    others: &[DomuView],
 ) {
     let (system, domu) = (context.system, &planned.domu);
-    let mut here = host_state.minimal_snapshot_for_disks(system, domu, &planned.disks);
+    let mut here = host_state.minimal_view_for_disks(system, domu, &planned.disks);
     let (config, _) = host_state.find_config(system, domu);
     here.config = IfRequested::Known(config);
     let event = PlacementEvent::RunsOn {
         host: &here.host,
         lost_hosts: &absent_hosts_not_declared_dead(system, host_state, planned, others),
     };
-    placement::record(context, &Domu::from_snapshots(&here, others), event);
+    placement::record(context, &Domu::from_views(&here, others), event);
 }
 
 /// The hosts that have a disk of the domU, and are neither connected nor have answered.
@@ -280,7 +280,7 @@ fn absent_hosts_not_declared_dead(
     system: &dyn System,
     host_state: &HostState,
     planned: &PlannedStart,
-    others: &[DomuSnapshot],
+    others: &[DomuView],
 ) -> Vec<HostName> {
     let mut declared_dead = host_state.drbd.declared_dead_hosts(system);
     declared_dead.extend(others.iter().flat_map(|there| there.dead_hosts.clone()));

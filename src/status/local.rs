@@ -134,7 +134,7 @@ fn status_line<'a>(system: &dyn System, domu: &'a Domu<'a>) -> StatusLine<'a> {
     }
     // The saved progress is current only while the process that migrates the domU holds its lock.
     if here.has_state(MigrationState::Leaving)
-        && let Some(holder) = here.snapshot.and_then(|it| it.domu_lock_holder.as_ref())
+        && let Some(holder) = here.view.and_then(|it| it.domu_lock_holder.as_ref())
         && holder.state != LockHolderState::Exited
     {
         line.state.percent = last_migration::percent(&domu.name).known(system);

@@ -13,7 +13,7 @@
 //! ```
 
 use crate::core::report::xen::Domain;
-use crate::core::snapshot::Crash;
+use crate::core::view::Crash;
 use crate::system::System;
 
 /// Whether the monitor of a domU has ended. False if there is no log, and so no pid.
@@ -134,7 +134,7 @@ fn is_xl(system: &dyn System, pid: u32) -> bool {
 mod tests {
     use super::*;
     use crate::core::migration::testing::copy;
-    use crate::core::snapshot::DomainNameKind;
+    use crate::core::view::DomainNameKind;
     use crate::system::fake::FakeSystem;
 
     #[test]

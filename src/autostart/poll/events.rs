@@ -165,11 +165,11 @@ mod tests {
         while system.clock() < ms(100_000) {
             let began = system.clock();
             turns.push(began.as_millis());
-            let mut snapshot = Events2State::default();
+            let mut state = Events2State::default();
             let past = events.iter().filter(|(at, _)| *at <= began);
-            past.for_each(|(_, line)| snapshot.apply(line));
+            past.for_each(|(_, line)| state.apply(line));
             system.sleep(ms(30));
-            let seen = Some(snapshot.replicas());
+            let seen = Some(state.replicas());
             wait(&system, ms(100_000), &resources(&["r0"]), seen, &mut None);
             limit_turn_rate(&system, began);
         }

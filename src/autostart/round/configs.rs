@@ -157,7 +157,7 @@ impl<'a> ConfigChecker<'a> {
     /// Keeps the claim that has just been made, until its domU is created.
     fn add_claim(&mut self, claim: Claim<'a>) {
         // The claim has asked the other hosts about its domU, and the inquiry has kept the answers.
-        let mut answers = self.inquiry.last_snapshots.iter();
+        let mut answers = self.inquiry.last_views.iter();
         if let Some(there) = answers.find(|there| there.takeover().is_some()) {
             self.with_takeover_elsewhere.push(there.domu.clone());
         }

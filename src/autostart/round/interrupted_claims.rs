@@ -71,8 +71,8 @@ fn restore(
     resource: &ResourceName,
     domu: &DomuName,
 ) -> Result<(), Message> {
-    let snapshot = host_state.drbd.resource_without_options(resource);
-    let is_up = snapshot.is_some_and(|snapshot| snapshot.replica.is_up());
+    let view = host_state.drbd.resource_without_options(resource);
+    let is_up = view.is_some_and(|view| view.replica.is_up());
     // A resource that is down has no role, and gets the options of drbd.conf when it comes up.
     // After a read error it may only seem to be down.
     if !is_up && host_state.drbd.read_errors.is_empty() {

@@ -13,7 +13,7 @@ use crate::core::report::advice::{Advice, Note};
 use crate::core::report::message::Message;
 use crate::core::report::table_cell::TableCell;
 use crate::core::start::{Decision, PeerAnswers, StartCause};
-use crate::core::storage::{DiskSnapshot, is_shared_only};
+use crate::core::storage::{DiskView, is_shared_only};
 use crate::fleet::LocalStatus;
 use crate::host::context::Context;
 use crate::host::remember::inspect_host;
@@ -89,7 +89,7 @@ fn needs_other_hosts(planned: &PlannedStart, last: &DecisionEntry, alone: &Decis
             // its config here names. That is a `Fault`, which the disks here do not show.
             let was_fault = matches!(last.outcome, StartOutcome::Decided(Decision::Fault(_)));
             // If another host is the domU's home, a disk outside DRBD has its data there.
-            let has_local_disk = planned.disks.iter().any(DiskSnapshot::is_local);
+            let has_local_disk = planned.disks.iter().any(DiskView::is_local);
             was_fault || has_local_disk
         }
         Decision::Wait(_) | Decision::Migrated(_) | Decision::LeftAlone(_) | Decision::Fault(_) => {

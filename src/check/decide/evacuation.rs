@@ -53,13 +53,13 @@ impl HostFacts<'_> {
         let is_reverse = false;
         let mut planner = Planner::new(rules);
         for domu in &self.domus {
-            let here = self.snapshot_here(domu);
+            let here = self.view_here(domu);
             let Some(here) = here.filter(|here| here.running_domain().is_some()) else {
                 continue;
             };
             let mut targets = Vec::new();
             for host in &domu.route {
-                if let Some(there) = self.snapshot_on(host, domu) {
+                if let Some(there) = self.view_on(host, domu) {
                     let migration = Migration {
                         is_typed_migrate_all: refuses_emptied_target,
                         has_custom_transport: domu.has_custom_transport,

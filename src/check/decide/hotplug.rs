@@ -9,14 +9,14 @@ use crate::core::inventory::xendomains::{NoShutdownReason, SAVE_SETTING, clear_s
 use crate::core::report::command::OwnCommand;
 use crate::core::report::message::Message;
 use crate::core::report::names::{ResourceName, join};
-use crate::core::snapshot::DomuSnapshot;
 use crate::core::storage::Promoter;
+use crate::core::view::DomuView;
 use crate::msg;
 
 /// Checks `block-drbd` on a host on which a domU has a `drbd:` disk.
 pub(super) fn check_block_drbd(dom0: &CheckedHost<'_>, findings: &mut Findings) {
     let (host, health) = (dom0.host, dom0.health);
-    let users = Vec::from_iter(health.snapshots.iter().filter(|it| has_script_disk(it)));
+    let users = Vec::from_iter(health.views.iter().filter(|it| has_script_disk(it)));
     if users.is_empty() {
         return;
     }
@@ -24,7 +24,7 @@ pub(super) fn check_block_drbd(dom0: &CheckedHost<'_>, findings: &mut Findings) 
     if !health.block_drbd {
         let what = msg!(
             "/etc/xen/scripts/block-drbd is missing, {} cannot start",
-            join(users.iter().map(|snapshot| &snapshot.domu), ", ")
+            join(users.iter().map(|view| &view.domu), ", ")
         );
         findings.fault(host, "block-drbd", what, [fix]);
     } else if health.block_drbd_is_ours == Some(false) {
@@ -34,13 +34,13 @@ pub(super) fn check_block_drbd(dom0: &CheckedHost<'_>, findings: &mut Findings) 
     }
 }
 
-fn has_script_disk(snapshot: &DomuSnapshot) -> bool {
-    attached_by_script(snapshot).next().is_some()
+fn has_script_disk(view: &DomuView) -> bool {
+    attached_by_script(view).next().is_some()
 }
 
 /// The resources of the domU's `drbd:` disks, which `block-drbd` attaches.
-fn attached_by_script(snapshot: &DomuSnapshot) -> impl Iterator<Item = &ResourceName> {
-    let disks = snapshot
+fn attached_by_script(view: &DomuView) -> impl Iterator<Item = &ResourceName> {
+    let disks = view
         .disks
         .iter()
         .filter(|disk| disk.promoter == Promoter::HotplugScript);
@@ -49,10 +49,10 @@ fn attached_by_script(snapshot: &DomuSnapshot) -> impl Iterator<Item = &Resource
 
 /// What can go wrong with the `block-drbd` of drbd-utils. It promotes whenever DRBD lets it, and
 /// demotes at each reboot, so the risks depend on drbd.conf.
-fn risks_of_old_script(users: &[&DomuSnapshot]) -> Vec<Message> {
+fn risks_of_old_script(users: &[&DomuView]) -> Vec<Message> {
     let (mut stay_down, mut run_twice) = (Vec::new(), Vec::new());
-    for snapshot in users {
-        let replicas = attached_by_script(snapshot).filter_map(|name| snapshot.replica(name));
+    for view in users {
+        let replicas = attached_by_script(view).filter_map(|name| view.replica(name));
         let options: Vec<_> = replicas
             .map(|resource| &resource.configured.options)
             .collect();
@@ -61,7 +61,7 @@ fn risks_of_old_script(users: &[&DomuSnapshot]) -> Vec<Message> {
             .iter()
             .any(|options| options.fencing.prevents_lone_promotion())
         {
-            stay_down.push(&snapshot.domu);
+            stay_down.push(&view.domu);
         }
         // A second start succeeds if every disk allows two Primaries, or can be promoted while the
         // link is down.
@@ -69,7 +69,7 @@ fn risks_of_old_script(users: &[&DomuSnapshot]) -> Vec<Message> {
             .iter()
             .all(|options| options.two_primaries || !options.fencing.prevents_lone_promotion())
         {
-            run_twice.push(&snapshot.domu);
+            run_twice.push(&view.domu);
         }
     }
     let mut risks = Vec::new();
@@ -117,7 +117,7 @@ fn warn_of_starts_at_boot(dom0: &CheckedHost<'_>, findings: &mut Findings) {
             continue;
         };
         let domu = &config.domu;
-        let has_script = health.snapshot_of(domu).is_some_and(has_script_disk);
+        let has_script = health.view_of(domu).is_some_and(has_script_disk);
         // Our script refuses an unsafe start, but xendomains does not try again later.
         let what = if has_script && health.block_drbd_is_ours == Some(true) {
             msg!("xendomains does not start {} if a peer boots later", domu)

@@ -28,7 +28,7 @@ use crate::core::report::advice::{Advice, Note};
 use crate::core::report::finding::{Finding, Severity, Subject};
 use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, HostName};
-use crate::core::snapshot::DomuSnapshot;
+use crate::core::view::DomuView;
 use std::time::Duration;
 
 /// The code for a domain that xen-drbd does not manage. It is no warning, because a domU may be
@@ -269,11 +269,9 @@ impl<'a> HostFacts<'a> {
 }
 
 impl Health {
-    /// The snapshot of a domU on this host.
-    fn snapshot_of(&self, domu: &DomuName) -> Option<&DomuSnapshot> {
-        self.snapshots
-            .iter()
-            .find(|snapshot| &snapshot.domu == domu)
+    /// The view of a domU on this host.
+    fn view_of(&self, domu: &DomuName) -> Option<&DomuView> {
+        self.views.iter().find(|view| &view.domu == domu)
     }
 }
 

@@ -8,11 +8,11 @@ use crate::core::inventory::xendomains::AutoFolderFix;
 use crate::core::inventory::{AfterSplitBrain, Health};
 use crate::core::migration::testing;
 use crate::core::report::xen::Toolstack;
-use crate::core::snapshot::DomuSnapshot;
 use crate::core::stored::state_file::{MigrationState, Moment};
+use crate::core::view::DomuView;
 use crate::msg;
 
-fn health_of(end: DomuSnapshot) -> Health {
+fn health_of(end: DomuView) -> Health {
     let mut resources = end.replicas.clone();
     for resource in &mut resources {
         resource.configured.options.fencing = Fencing::ResourceOnly;
@@ -27,7 +27,7 @@ fn health_of(end: DomuSnapshot) -> Health {
         disable_sendpage: Some(true),
         resources,
         connection_terms: vec![],
-        snapshots: vec![end],
+        views: vec![end],
         ..Health::default()
     }
 }
@@ -40,7 +40,7 @@ fn no_answer(text: &str, advice: Option<&str>) -> NoAnswer {
     }
 }
 
-fn survey(end: DomuSnapshot) -> Inventory {
+fn survey(end: DomuView) -> Inventory {
     let host = inventory(end.host.as_str(), &[]);
     Inventory {
         version: "1".into(),
@@ -134,8 +134,8 @@ fn options_in_force(health: &mut Health) -> &mut Options {
     health.resources[0].options.as_mut().unwrap()
 }
 
-fn snapshots_of(inventory: &mut Inventory) -> &mut [DomuSnapshot] {
-    &mut inventory.health.as_mut().unwrap().snapshots
+fn views_of(inventory: &mut Inventory) -> &mut [DomuView] {
+    &mut inventory.health.as_mut().unwrap().views
 }
 
 /// The findings that have these words.
@@ -246,7 +246,7 @@ fn everything_that_can_be_wrong_is_reported() {
             f.health_there().drbd_module_version = Some("9.2.16".into());
         }),
         ("block-drbd is missing", Severity::Critical, |f| {
-            f.health_there().snapshots[0]
+            f.health_there().views[0]
                 .disks
                 .to_mut()
                 .push(testing::disk(Some("r0")))
@@ -318,13 +318,13 @@ fn everything_that_can_be_wrong_is_reported() {
                 .push(set("after-sb-0pri", "discard-zero-changes"))
         }),
         ("dom0-b has ", Severity::Critical, |f| {
-            f.health_there().snapshots[0].free_memory = 100
+            f.health_there().views[0].free_memory = 100
         }),
         ("has no bridge", Severity::Critical, |f| {
-            f.health_there().snapshots[0].interfaces.clear()
+            f.health_there().views[0].interfaces.clear()
         }),
         ("without its config", Severity::Warning, |f| {
-            f.health_there().snapshots[0].config = IfRequested::Known(None)
+            f.health_there().views[0].config = IfRequested::Known(None)
         }),
         ("interrupted migration", Severity::Critical, interrupted),
     ];
@@ -354,7 +354,7 @@ fn everything_that_can_be_wrong_is_reported() {
 fn an_entry_without_a_domu_is_a_typing_error() {
     let mut fixture = well();
     for health in [&mut fixture.here.health, &mut fixture.there.health] {
-        let end = &mut health.as_mut().unwrap().snapshots[0];
+        let end = &mut health.as_mut().unwrap().views[0];
         end.domains.clear();
         end.config = IfRequested::Known(None);
         end.state_entry = None;
@@ -382,7 +382,7 @@ fn started_by_xendomains(fixture: &mut Fixture) {
 
 fn interrupted(fixture: &mut Fixture) {
     let leaving = testing::state_entry(MigrationState::Leaving);
-    fixture.health_here().snapshots[0].state_entry = Some(leaving);
+    fixture.health_here().views[0].state_entry = Some(leaving);
 }
 
 fn unfenced(health: &mut Health) {
@@ -424,7 +424,7 @@ fn a_policy_that_discards_no_written_data_is_no_warning() {
 fn options_may_differ_while_a_migration_runs() {
     let mut fixture = well();
     options_in_force(fixture.health_there()).two_primaries = true;
-    fixture.health_there().snapshots[0].receive_lock_holder = Some(LockHolder::running("migrate2"));
+    fixture.health_there().views[0].receive_lock_holder = Some(LockHolder::running("migrate2"));
     let found = fixture.findings();
     assert!(
         saying(&found, "without a migration").is_empty(),
@@ -483,7 +483,7 @@ fn for_a_domu_that_is_away_its_return_is_checked() {
             .any(|f| f.subject.to_string() == "web <- dom0-b" && f.severity == Severity::Ok),
         "{found:#?}"
     );
-    fixture.health_here().snapshots[0].free_memory = 10;
+    fixture.health_here().views[0].free_memory = 10;
     let found = fixture.findings();
     let text = found.iter().find(|f| f.code == "memory").unwrap();
     assert_eq!(text.severity, Severity::Critical);
@@ -492,8 +492,8 @@ fn for_a_domu_that_is_away_its_return_is_checked() {
 
     // A domU that was started there by hand is sent to this host only if the state file or the
     // table there names it.
-    fixture.health_here().snapshots[0].free_memory = 4096;
-    fixture.health_there().snapshots[0].state_entry = None;
+    fixture.health_here().views[0].free_memory = 4096;
+    fixture.health_there().views[0].state_entry = None;
     let found = fixture.findings();
     let text = found.iter().find(|f| f.code == "way-back").unwrap();
     assert!(
@@ -501,7 +501,7 @@ fn for_a_domu_that_is_away_its_return_is_checked() {
             && text.note.what.english().contains("no entry for web"),
         "{text:#?}"
     );
-    fixture.health_there().snapshots[0].table_hosts = Some(vec!["dom0-a".parse().unwrap()]);
+    fixture.health_there().views[0].table_hosts = Some(vec!["dom0-a".parse().unwrap()]);
     assert!(!has_faults(&fixture.findings()));
 }
 
@@ -509,7 +509,7 @@ fn for_a_domu_that_is_away_its_return_is_checked() {
 fn third(fixture: &Fixture) -> Inventory {
     let mut third = fixture.there.clone();
     third.host = "dom0-c".parse().unwrap();
-    for end in snapshots_of(&mut third) {
+    for end in views_of(&mut third) {
         end.host = "dom0-c".parse().unwrap();
     }
     third
@@ -535,7 +535,7 @@ fn each_host_of_an_entry_is_checked_and_a_problem_here_is_reported_once() {
 
     // The second host of an entry is used when the first is dead.
     let mut spoilt = third(&fixture);
-    snapshots_of(&mut spoilt)[0].interfaces.clear();
+    views_of(&mut spoilt)[0].interfaces.clear();
     let found = fixture.check([Ok(fixture.there.clone()), Ok(spoilt)], &["web"]);
     assert_eq!(subjects_of_faults(&found), ["web -> dom0-c"], "{found:#?}");
     assert!(has_faults(&found));
@@ -562,7 +562,7 @@ fn problems_of_this_host_are_reported_if_no_peer_answers() {
     );
     // A replication link that is down together with its host has no finding of its own.
     let mut fixture = well();
-    fixture.health_here().snapshots[0].replicas[0].replica.peers[0].connection =
+    fixture.health_here().views[0].replicas[0].replica.peers[0].connection =
         crate::core::drbd::Connection::Connecting;
     assert!(!has_faults(&fixture.check([no(), no()], &["web"])));
 }
@@ -575,7 +575,7 @@ fn without_the_key_a_migration_is_checked_by_what_this_host_shows() {
     assert_eq!(subjects_of_faults(&found), ["key"], "{found:#?}");
     assert!(has_unreachable_peer(&found));
     // Nothing promotes a `phy:` disk on the peer then.
-    fixture.health_here().snapshots[0].disks.to_mut()[0].promoter =
+    fixture.health_here().views[0].disks.to_mut()[0].promoter =
         crate::core::storage::Promoter::Nobody;
     let found = fixture.asked(Err(no_answer("no key", None)));
     assert!(has_fault_saying(&found, "is phy:"), "{found:#?}");
@@ -585,15 +585,15 @@ fn without_the_key_a_migration_is_checked_by_what_this_host_shows() {
 fn all_domus_together_are_planned_as_by_migrate_all() {
     // Both fit on either host alone; together they need both hosts.
     let mut fixture = well();
-    let mut mail = fixture.health_here().snapshots[0].clone();
+    let mut mail = fixture.health_here().views[0].clone();
     mail.domu = "mail".parse().unwrap();
     mail.domains[0].domain.name = "mail".into();
-    fixture.health_here().snapshots.push(mail);
-    let mut mail_there = fixture.health_there().snapshots[0].clone();
+    fixture.health_here().views.push(mail);
+    let mut mail_there = fixture.health_there().views[0].clone();
     mail_there.domu = "mail".parse().unwrap();
-    fixture.health_there().snapshots.push(mail_there);
+    fixture.health_there().views.push(mail_there);
     let free = |survey: &mut Inventory, mib: u64| {
-        for end in snapshots_of(survey) {
+        for end in views_of(survey) {
             end.free_memory = mib;
         }
     };

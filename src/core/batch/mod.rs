@@ -5,7 +5,7 @@
 //! An *objection* rules such an option out, while a *drawback* only ranks it lower. In the plan,
 //! each domU is either a [`PlannedMigration`] or a [`BlockedDomu`].
 //!
-//! * [`planner`]: what the snapshots of the hosts mean for the plan.
+//! * [`planner`]: what the views of the hosts mean for the plan.
 //! * [`queue`]: in which order, and how many at a time.
 //! * [`deadline`]: which migrations will not end in time.
 //! * [`obstacle`]: which objections may end by themselves, so that a shutdown waits for that.

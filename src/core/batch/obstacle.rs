@@ -5,15 +5,11 @@ use crate::core::fleet::model::is_resyncing;
 use crate::core::migration::precheck::Objection;
 use crate::core::report::check::Check;
 use crate::core::report::xen::ShutdownReason;
-use crate::core::snapshot::{DomainNameKind, DomuSnapshot};
+use crate::core::view::{DomainNameKind, DomuView};
 
 /// Whether this objection to a migration from `source` to `target` may go away by itself.
-pub(crate) fn is_temporary(
-    objection: &Objection,
-    source: &DomuSnapshot,
-    target: &DomuSnapshot,
-) -> bool {
-    // Never wait for a target that shuts down or is in maintenance. The snapshot is asked
+pub(crate) fn is_temporary(objection: &Objection, source: &DomuView, target: &DomuView) -> bool {
+    // Never wait for a target that shuts down or is in maintenance. The view is asked
     // instead of the objection, because the checks report a lock or an interrupted migration first.
     if target.shutting_down || target.maintenance.is_some() {
         return false;
@@ -33,7 +29,7 @@ pub(crate) fn is_temporary(
 }
 
 /// Whether DRBD is trying to connect, or resyncs. A resource that is StandAlone stays so.
-fn drbd_recovers(source: &DomuSnapshot, target: &DomuSnapshot) -> bool {
+fn drbd_recovers(source: &DomuView, target: &DomuView) -> bool {
     let mut recovers = false;
     for resource in source.replicas.iter().chain(&target.replicas) {
         let replica = &resource.replica;
@@ -47,7 +43,7 @@ fn drbd_recovers(source: &DomuSnapshot, target: &DomuSnapshot) -> bool {
 
 /// Whether the guest has shut down for a reboot, and the `xl` process that will restart it is still
 /// there.
-fn is_rebooting(source: &DomuSnapshot) -> bool {
+fn is_rebooting(source: &DomuView) -> bool {
     source
         .domain_named(DomainNameKind::Plain)
         .is_some_and(|guest| {

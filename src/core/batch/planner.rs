@@ -1,4 +1,4 @@
-//! Makes a [`BatchPlan`] from the snapshots of domUs and of the hosts that they may migrate to.
+//! Makes a [`BatchPlan`] from the views of domUs and of the hosts that they may migrate to.
 //! Every command that chooses a target, or foresees a choice, does it here.
 //!
 //! For each domU, the caller gets one [`TargetOption`] for each possible host, from
@@ -12,7 +12,7 @@ use crate::core::migration::precheck::{self, Objection};
 use crate::core::migration::{Migration, Transfer, plan};
 use crate::core::report::check::Check;
 use crate::core::report::names::{DomuName, HostName};
-use crate::core::snapshot::{DomuSnapshot, ignored_checks};
+use crate::core::view::{DomuView, ignored_checks};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -48,8 +48,8 @@ impl Planner {
     /// Checks one migration, and notes the free memory of its target.
     pub(crate) fn check_target(
         &mut self,
-        source: &DomuSnapshot,
-        target: &DomuSnapshot,
+        source: &DomuView,
+        target: &DomuView,
         migration: &Migration,
     ) -> TargetOption {
         let ignored = &self.rules.ignored_checks;
@@ -97,10 +97,10 @@ impl Planner {
         }
     }
 
-    /// The option for a host that is ruled out without a snapshot of it, for the reason `why`.
+    /// The option for a host that is ruled out without a view of it, for the reason `why`.
     pub(crate) fn ruled_out_target(
         &mut self,
-        source: &DomuSnapshot,
+        source: &DomuView,
         host: &HostName,
         why: Objection,
     ) -> TargetOption {
@@ -118,14 +118,14 @@ impl Planner {
     }
 
     /// Adds a domU. Its `target_options` are in the order of the hosts in its table entry.
-    pub(crate) fn add(&mut self, source: &DomuSnapshot, target_options: Vec<TargetOption>) {
+    pub(crate) fn add(&mut self, source: &DomuView, target_options: Vec<TargetOption>) {
         self.requests.push(request(source, target_options));
     }
 
     /// Adds a domU that gets only the memory that the others leave, unless it cannot migrate then.
     pub(crate) fn add_if_it_fits(
         &mut self,
-        source: &DomuSnapshot,
+        source: &DomuView,
         target_options: Vec<TargetOption>,
     ) -> Result<(), BlockedDomu> {
         self.requests.push(PlacementRequest {
@@ -142,7 +142,7 @@ impl Planner {
 
     /// Counts the memory of a domU as free on its host, which it will leave. Call this after all
     /// targets were checked: it only adds to free memory that is noted already.
-    pub(crate) fn count_memory_as_freed(&mut self, source: &DomuSnapshot) {
+    pub(crate) fn count_memory_as_freed(&mut self, source: &DomuView) {
         let index = self.index_of(&source.host);
         if let Some(free) = &mut self.targets[index].free_mib {
             *free = free.saturating_add(source.memory_needed());
@@ -152,7 +152,7 @@ impl Planner {
     /// The plan in which one domU has these options, and no other migrates.
     pub(crate) fn plan_for_one(
         &self,
-        source: &DomuSnapshot,
+        source: &DomuView,
         target_options: &[TargetOption],
     ) -> BatchPlan {
         BatchPlan::make(&[request(source, target_options.to_vec())], &self.targets)
@@ -174,17 +174,17 @@ impl Planner {
     }
 
     /// Whether the migration is expected to last beyond the deadline.
-    fn is_too_slow(&self, source: &DomuSnapshot, to: &HostName) -> bool {
+    fn is_too_slow(&self, source: &DomuView, to: &HostName) -> bool {
         let time = self.rules.speeds.estimated_duration(to, source.memory());
         self.rules
             .time_left
             .is_some_and(|time_left| time > time_left)
     }
 
-    /// Notes the free memory of a target, and returns its index in `targets`. Of several snapshots
+    /// Notes the free memory of a target, and returns its index in `targets`. Of several views
     /// of one host, the one with the least free memory counts. With `--ignore memory` on the
     /// command line it stays `None`, which sets no limit.
-    fn note_free_memory(&mut self, target: &DomuSnapshot) -> usize {
+    fn note_free_memory(&mut self, target: &DomuView) -> usize {
         let index = self.index_of(&target.host);
         if !self.rules.ignored_checks.contains(&Check::Memory) {
             let available = target.memory_available();
@@ -208,7 +208,7 @@ impl Planner {
 }
 
 /// The request to place the domU of `source` on one of these hosts, with normal priority.
-fn request(source: &DomuSnapshot, target_options: Vec<TargetOption>) -> PlacementRequest {
+fn request(source: &DomuView, target_options: Vec<TargetOption>) -> PlacementRequest {
     PlacementRequest {
         domu: source.domu.clone(),
         from: source.host.clone(),

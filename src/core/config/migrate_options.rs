@@ -256,7 +256,7 @@ fn own_option<'a>(name: &str, word: &'a str) -> Option<Option<&'a str>> {
 }
 
 /// The last value of `--max-pause` as it is written. It is found even if it is invalid, or another
-/// option is: a snapshot has it unchecked, and `reverse` keeps it when it ignores the others.
+/// option is: a view has it unchecked, and `reverse` keeps it when it ignores the others.
 pub(crate) fn written_max_pause(words: &[String]) -> Option<&str> {
     let mut written = None;
     for (place, word) in words.iter().enumerate() {

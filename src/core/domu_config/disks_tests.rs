@@ -1,7 +1,7 @@
 use super::*;
 use crate::core::drbd::{self, testing::resource as res};
 use crate::core::migration::testing;
-use crate::core::storage::{DiskSnapshot, own_resources_of};
+use crate::core::storage::{DiskView, own_resources_of};
 
 fn by_res(name: &str, volume: Option<u32>) -> DrbdUse {
     let resource = res(name);
@@ -346,7 +346,7 @@ fn two_owners_are_told() {
 fn resources(disks: &[DomainDisk], configured: &[ResourceConfig]) -> Vec<ResourceName> {
     let mut observed = Vec::new();
     for used in disks.iter().filter_map(|disk| disk.drbd_use().ok()) {
-        observed.push(DiskSnapshot {
+        observed.push(DiskView {
             resource: resolve_resource(&used, configured).unwrap_or_default(),
             ..testing::disk(None)
         });

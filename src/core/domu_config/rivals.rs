@@ -9,7 +9,7 @@
 use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, ResourceName, join};
 use crate::core::storage::volumes::{SharedVolume, first_not_in, written_shared_volumes};
-use crate::core::storage::{DiskSnapshot, all_resources_of};
+use crate::core::storage::{DiskView, all_resources_of};
 use crate::msg;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -25,7 +25,7 @@ pub(crate) struct RivalFile {
     pub has_listed_name: bool,
     pub is_in_later_folder: bool,
     /// `None`: the file has an error.
-    pub disks: Option<Vec<DiskSnapshot>>,
+    pub disks: Option<Vec<DiskView>>,
 }
 
 /// The DRBD disks that a domU runs on, or ran on.
@@ -48,7 +48,7 @@ pub struct RivalConfigs {
 }
 
 impl UsedDisks {
-    pub(crate) fn of(disks: &[DiskSnapshot]) -> UsedDisks {
+    pub(crate) fn of(disks: &[DiskView]) -> UsedDisks {
         UsedDisks {
             resources: all_resources_of(disks).into_iter().cloned().collect(),
             volumes: written_shared_volumes(disks),
@@ -94,7 +94,7 @@ impl RivalFile {
     }
 }
 
-fn resource_or_target(disk: &DiskSnapshot) -> &str {
+fn resource_or_target(disk: &DiskView) -> &str {
     disk.resource
         .as_ref()
         .map_or(&disk.target, ResourceName::as_str)

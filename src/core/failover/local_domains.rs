@@ -4,11 +4,11 @@ use crate::core::fleet::model::{DomuOnHost, is_useless_migration_domain};
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;
 use crate::core::report::names::HostName;
-use crate::core::snapshot::DomuSnapshot;
+use crate::core::view::DomuView;
 
 /// Whether the domU's only domain on this host runs. Refuses any other that is in the way of a
 /// failover. One that a migration has left is not: it is removed when all checks have passed.
-pub(crate) fn is_already_running(here: &DomuSnapshot) -> Result<bool, Note> {
+pub(crate) fn is_already_running(here: &DomuView) -> Result<bool, Note> {
     match (&here.domains[..], &here.state_entry) {
         ([], _) => Ok(false),
         ([_], _) if here.running_domain().is_some() => Ok(true),
@@ -22,7 +22,7 @@ pub(crate) fn is_already_running(here: &DomuSnapshot) -> Result<bool, Note> {
 
 /// The advice that starts the domU here from its disks if `host` is dead. `failover` itself removes
 /// only a useless domain of a migration. If there is any other, the advice first destroys them all.
-pub(crate) fn advice_if_dead(here: &DomuSnapshot, host: &HostName) -> Advice {
+pub(crate) fn advice_if_dead(here: &DomuView, host: &HostName) -> Advice {
     let mut commands = Vec::new();
     if is_already_running(here) != Ok(false) {
         for local in &here.domains {

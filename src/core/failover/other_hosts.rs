@@ -10,9 +10,9 @@ use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;
 use crate::core::report::names::ResourceName;
 use crate::core::report::xen::Domain;
-use crate::core::snapshot::DomainNameKind;
 use crate::core::start::{DiskDoubt, Permit};
 use crate::core::stored::state_file::StateEntry;
+use crate::core::view::DomainNameKind;
 use crate::msg;
 
 /// Refuses if another host has a domain of the domU, uses its disks, has an unfinished migration of

@@ -5,9 +5,9 @@ use crate::core::fleet::testing::{TestHosts, host, no_answer, web};
 use crate::core::inventory::Reachability;
 use crate::core::migration::testing::{copy, disk, pair, state_entry};
 use crate::core::placement::Placement;
-use crate::core::snapshot::DomainNameKind;
 use crate::core::start::{PeerAnswers, StartCause, StartFacts, may_start};
 use crate::core::stored::state_file::MigrationState;
+use crate::core::view::DomainNameKind;
 use std::assert_matches;
 
 /// What the host that decides makes of its own DRBD.

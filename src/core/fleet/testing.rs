@@ -7,8 +7,8 @@ use crate::core::inventory::{ConfigSummary, Inventory, InventoryTableEntry};
 use crate::core::migration::testing::copy;
 use crate::core::report::names::DomuName;
 pub(crate) use crate::core::report::names::host;
-use crate::core::snapshot::DomainNameKind;
 use crate::core::stored::state_file::{MigrationState, Moment, StateEntry};
+use crate::core::view::DomainNameKind;
 use serde_json::{Value, json};
 
 #[derive(Debug, Clone)]

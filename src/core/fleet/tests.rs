@@ -18,8 +18,8 @@ use crate::core::host_facts::lock_holder::LockHolderState::{Running, Suspended};
 use crate::core::inventory::Reachability;
 use crate::core::migration::testing::{end, pair};
 use crate::core::report::advice::{Advice, Note};
-use crate::core::snapshot::DomainNameKind;
 use crate::core::stored::state_file::MigrationState::{Arriving, Away, Leaving, Passed, Visiting};
+use crate::core::view::DomainNameKind;
 use crate::msg;
 
 /// STATE, HOST and DRBD of web.
@@ -199,15 +199,15 @@ fn a_migration_is_interrupted_when_no_process_works_on_it() {
 #[test]
 fn a_domu_that_is_down_behind_a_suspended_command_is_critical() {
     for (state, is_critical) in [(Running, false), (Suspended, true)] {
-        let mut snapshot = end("alpha");
-        snapshot.domu_lock_holder = Some(LockHolder {
+        let mut view = end("alpha");
+        view.domu_lock_holder = Some(LockHolder {
             state,
             pid: Some(4242),
             ..LockHolder::running("xen-migrate restart web")
         });
         let mut hosts = TestHosts::pair();
         hosts.on("alpha").busy_domus.push(web());
-        hosts.on("alpha").snapshots.push(snapshot);
+        hosts.on("alpha").views.push(view);
         let fleet = hosts.asked("alpha", &[]);
         assert_eq!(fleet.domu(&web()).is_critical(), is_critical, "{state:?}");
     }

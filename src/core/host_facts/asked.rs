@@ -1,7 +1,7 @@
-//! [`IfRequested`] wraps the parts of a snapshot that are not always asked for, so that "not
+//! [`IfRequested`] wraps the parts of a view that are not always asked for, so that "not
 //! inspected" cannot be mistaken for "there is none".
 //!
-//! A short or minimal snapshot of a domU leaves out parts such as its config or its disks. Between
+//! A short or minimal view of a domU leaves out parts such as its config or its disks. Between
 //! hosts such a part is sent as an empty value. It is read back as known and empty, until the host
 //! that has asked calls [`IfRequested::treat_empty_as_not_requested`].
 

@@ -46,7 +46,7 @@ pub struct DomuStartNeeds {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub obstacle: Option<Message>,
     /// Why `start` would be refused. It is only for a domU of the boot folder, which may be down
-    /// without having a snapshot.
+    /// without having a view.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub start_refusal: Option<StoredNote>,
     /// Why `failover ALL` would refuse the domU: it writes to a disk whose data this host lacks.

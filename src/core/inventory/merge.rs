@@ -6,7 +6,7 @@ use crate::core::report::names::add_missing;
 
 impl Inventory {
     /// Adds another answer of the same host, about other domUs. `check` judges a domU by its
-    /// snapshot in the [`Health`], so of the other lists only those that it reads are joined. The
+    /// view in the [`Health`], so of the other lists only those that it reads are joined. The
     /// rest stays as the first part has it.
     pub(crate) fn merged_with(mut self, more: Inventory) -> Inventory {
         self.configs.extend(more.configs);
@@ -23,7 +23,7 @@ impl Health {
     /// Adds what depends on the domUs that were asked for. The other fields stay as the first part
     /// has them.
     fn merge(&mut self, more: Health) {
-        self.snapshots.extend(more.snapshots);
+        self.views.extend(more.views);
         self.resources.extend(more.resources);
         add_missing(&mut self.sector_sizes, more.sector_sizes);
         add_missing(&mut self.connection_terms, more.connection_terms);
@@ -49,7 +49,7 @@ mod tests {
                 "xen": "4.17.7", "block_drbd": true, "daemon_died": false,
                 "resources": [], "after_split_brain": [], "ends": [],
                 "in_login_session": domus, "connection_terms": [],
-                "xendomains": crate::core::inventory::xendomains::XendomainsSnapshot::default(),
+                "xendomains": crate::core::inventory::xendomains::XendomainsView::default(),
             },
         }))
         .unwrap()

@@ -34,13 +34,12 @@ use crate::core::host_facts::network::Bridges;
 use crate::core::inventory::capacity::StartCapacity;
 use crate::core::inventory::damage::DamagedFile;
 use crate::core::inventory::notifier::Notifier;
-use crate::core::inventory::xendomains::XendomainsSnapshot;
+use crate::core::inventory::xendomains::XendomainsView;
 use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, HostName, ResourceName, unique};
 use crate::core::report::stored_note::StoredNote;
 use crate::core::report::xen::{Domain, Toolstack};
-use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
-use crate::core::storage::{DiskSnapshot, DiskUser};
+use crate::core::storage::{DiskUser, DiskView};
 use crate::core::stored::dead_host::DeadHost;
 use crate::core::stored::domu_list::ReceivedLists;
 use crate::core::stored::domu_record::{StopMark, Takeover};
@@ -50,6 +49,7 @@ use crate::core::stored::lost_replicas::LostReplicas;
 use crate::core::stored::remembered_fleet::RememberedFleet;
 use crate::core::stored::stale_generations::StaleGenerations;
 use crate::core::stored::state_file::{Moment, StateEntry};
+use crate::core::view::{DomuView, ResourceView};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -83,7 +83,7 @@ pub type StillResyncs = BTreeMap<ResourceName, BTreeMap<String, u64>>;
 /// A host's short description of itself: its domains, resources and files.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Inventory {
-    /// The [`PROTOCOL`](crate::core::snapshot::PROTOCOL) number of the host's xen-drbd.
+    /// The [`PROTOCOL`](crate::core::view::PROTOCOL) number of the host's xen-drbd.
     pub protocol: u32,
     /// The version of xen-drbd.
     pub version: String,
@@ -132,10 +132,10 @@ pub struct Inventory {
     /// When each replica that lacks a connection was last seen UpToDate beside another.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub last_replicated: BTreeMap<ResourceName, Moment>,
-    /// The snapshots of the domUs with which `status` finds something wrong.
+    /// The views of the domUs with which `status` finds something wrong.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[serde(rename = "ends")]
-    pub snapshots: Vec<DomuSnapshot>,
+    pub views: Vec<DomuView>,
     /// The other problems that `status` finds.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub problems: Vec<HostProblem>,
@@ -219,7 +219,7 @@ pub struct Inventory {
     pub received_lists: ReceivedLists,
     /// All domUs that its own list has, or has had.
     pub listed_domus: BTreeSet<DomuName>,
-    /// As in a [`DomuSnapshot`].
+    /// As in a [`DomuView`].
     #[serde(default, skip_serializing_if = "LostReplicas::is_empty")]
     pub lost_replicas: LostReplicas,
     /// The host's free memory and interfaces, and what each domU needs of them. An answer
@@ -271,11 +271,11 @@ pub struct ConfigSummary {
     pub shared_resources: Vec<ResourceName>,
     /// A disk that is not there, and may be on a shared resource.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub missing_disk: Option<DiskSnapshot>,
+    pub missing_disk: Option<DiskView>,
     /// A writable disk that only one host at a time can use, although a resource below it allows
     /// two Primaries. It is not sent, so it is `None` in the inventory of a peer.
     #[serde(skip)]
-    pub one_host_disk: Option<DiskSnapshot>,
+    pub one_host_disk: Option<DiskView>,
     /// The other files that define it.
     #[serde(default)]
     #[serde(rename = "also")]
@@ -339,7 +339,7 @@ pub struct Health {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub sector_sizes: Vec<SectorSize>,
     /// The resources that drbd.conf has for the domUs in question.
-    pub resources: Vec<ResourceSnapshot>,
+    pub resources: Vec<ResourceView>,
     /// Every `after-sb-…` option that is not `disconnect`: what DRBD does about a split brain by
     /// itself.
     pub after_split_brain: Vec<AfterSplitBrain>,
@@ -397,15 +397,15 @@ pub struct Health {
     #[serde(default)]
     pub waits_at_boot: bool,
     /// What xendomains does there.
-    pub xendomains: XendomainsSnapshot,
+    pub xendomains: XendomainsView,
     /// If drbd.conf has no resource for this host, as after the host was renamed: the hosts that it
     /// names instead. Otherwise empty.
     #[serde(default)]
     #[serde(rename = "other_names")]
     pub hosts_named_instead: Vec<String>,
-    /// The snapshots of the domUs in question.
+    /// The views of the domUs in question.
     #[serde(rename = "ends")]
-    pub snapshots: Vec<DomuSnapshot>,
+    pub views: Vec<DomuView>,
 }
 
 /// The logical sector size of the disk below a volume of DRBD.
@@ -514,7 +514,7 @@ pub(crate) fn domu_of(name: &str) -> Option<DomuName> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::core::snapshot::{DomainNameKind, domain_name_kind};
+    use crate::core::view::{DomainNameKind, domain_name_kind};
 
     #[test]
     fn a_copy_goes_by_four_names_and_no_other() {

@@ -8,8 +8,8 @@ use crate::core::report::advice::Advice;
 use crate::core::report::command::OwnCommand;
 use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, HostName, ResourceName, join};
-use crate::core::snapshot::hosts_with_disk;
 use crate::core::stored::former_replica::{FormerReplica, MoveNews, was_replaced};
+use crate::core::view::hosts_with_disk;
 use crate::msg;
 
 impl Inventory {
@@ -127,7 +127,7 @@ impl Inventory {
         self.configs.retain(|it| !gone.contains(&it.domu));
         self.table_entries.retain(|it| !gone.contains(&it.domu));
         self.state_entries.retain(|it| !gone.contains(&it.domu));
-        self.snapshots.retain(|it| !gone.contains(&it.domu));
+        self.views.retain(|it| !gone.contains(&it.domu));
         self.awaiting_autostart.retain(|it| !gone.contains(it));
         self.last_seen_elsewhere.retain(|it| !gone.contains(it));
         self.taken_over.retain(|it, _| !gone.contains(it));

@@ -28,7 +28,7 @@ pub(crate) const USUAL_AUTO_FOLDER: &str = "/etc/xen/auto";
 
 /// What xendomains does on a host.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct XendomainsSnapshot {
+pub struct XendomainsView {
     /// The path of the settings file that makes it save the domUs at shutdown. `None`: it does not.
     pub saving_set_in: Option<String>,
     /// The domUs that it starts at boot, each with the way to prevent that.

@@ -3,7 +3,7 @@
 //! A peer has either a *copy*, which the home has sent and may replace, or a file that the operator
 //! has put there, which only `check --replace-config` replaces. [`needed_update`] decides what
 //! `check --sync` does about either. The functions before it find what a config lacks or how two
-//! differ, and those after it word the advice. Each [`DomuSnapshot`] stands for one host.
+//! differ, and those after it word the advice. Each [`DomuView`] stands for one host.
 
 use crate::core::domu_config::settings::describe_differences;
 use crate::core::fleet::model::Namesake;
@@ -13,8 +13,8 @@ use crate::core::report::command::OwnCommand;
 use crate::core::report::message::Message;
 use crate::core::report::names::{ResourceName, join};
 use crate::core::report::xen::Toolstack;
-use crate::core::snapshot::{ConfigSnapshot, DomuSnapshot, config_disks, has_other_disks_in_copy};
-use crate::core::storage::{DiskKind, DiskSnapshot, writable_disks_only_in};
+use crate::core::storage::{DiskKind, DiskView, writable_disks_only_in};
+use crate::core::view::{ConfigView, DomuView, config_disks, has_other_disks_in_copy};
 use crate::msg;
 
 /// By how many MiB a domain may differ from its config. `xl list` shows a few MiB more than the
@@ -23,7 +23,7 @@ const MEMORY_TOLERANCE_MIB: u64 = 32;
 
 /// How the configs on two hosts differ in meaning. `None`: they do not, or one host has none that
 /// can be read.
-pub(crate) fn difference(one: &DomuSnapshot, other: &DomuSnapshot) -> Option<Message> {
+pub(crate) fn difference(one: &DomuView, other: &DomuView) -> Option<Message> {
     let (first, second) = (readable_config(one)?, readable_config(other)?);
     if first.digest == second.digest {
         return None;
@@ -46,9 +46,8 @@ pub(crate) fn difference(one: &DomuSnapshot, other: &DomuSnapshot) -> Option<Mes
     ))
 }
 
-fn readable_config(snapshot: &DomuSnapshot) -> Option<&ConfigSnapshot> {
-    snapshot
-        .config
+fn readable_config(view: &DomuView) -> Option<&ConfigView> {
+    view.config
         .found()
         .filter(|config| config.read_error.is_none())
 }
@@ -57,7 +56,7 @@ fn readable_config(snapshot: &DomuSnapshot) -> Option<&ConfigSnapshot> {
 /// that config it would run without them, or on the older disks that they have replaced.
 ///
 /// An own resource is given by its name, and a disk on a shared resource by its path.
-pub(crate) fn missing_disks(source: &DomuSnapshot, target: &DomuSnapshot) -> Vec<String> {
+pub(crate) fn missing_disks(source: &DomuView, target: &DomuView) -> Vec<String> {
     // A target has no domain yet, so its `disks` are those of its config.
     let is_on_target = |name: &ResourceName| {
         let mut disks = target.disks.iter();
@@ -76,10 +75,7 @@ pub(crate) fn missing_disks(source: &DomuSnapshot, target: &DomuSnapshot) -> Vec
 
 /// The disks on shared resources that the domU writes to on `source`, and that the config on
 /// `target` lacks.
-fn missing_shared_disks<'a>(
-    source: &'a DomuSnapshot,
-    target: &DomuSnapshot,
-) -> Vec<&'a DiskSnapshot> {
+fn missing_shared_disks<'a>(source: &'a DomuView, target: &DomuView) -> Vec<&'a DiskView> {
     let Some(configured) = config_disks(target) else {
         return Vec::new();
     };
@@ -89,22 +85,18 @@ fn missing_shared_disks<'a>(
         .collect()
 }
 
-/// What to say of the config in `snapshot`, which does not have these disks.
+/// What to say of the config in `view`, which does not have these disks.
 pub(crate) fn describe_missing_disks(
-    snapshot: &DomuSnapshot,
-    config: &ConfigSnapshot,
+    view: &DomuView,
+    config: &ConfigView,
     missing: &[String],
 ) -> (Message, Advice) {
-    let what = msg!(
-        "the config on {} lacks {}",
-        snapshot.host,
-        join(missing, ", ")
-    );
+    let what = msg!("the config on {} lacks {}", view.host, join(missing, ", "));
     let add = msg!(
         "Give {} on {} the disks that {} is using.",
         config.path,
-        snapshot.host,
-        snapshot.domu
+        view.host,
+        view.domu
     );
     (what, Advice::Do(add))
 }
@@ -114,15 +106,15 @@ pub(crate) fn describe_missing_disks(
 /// `running` is the host where the domU runs. `with_config` is the host whose config is checked,
 /// which may be the same one. `resources` are the DRBD resources in that config.
 pub(crate) fn lost_at_next_start(
-    running: &DomuSnapshot,
-    with_config: &DomuSnapshot,
+    running: &DomuView,
+    with_config: &DomuView,
     resources: &[ResourceName],
 ) -> Option<Message> {
     let running_domain = running.running_domain()?;
     let settings = with_config.config.found()?.settings.as_ref()?;
     let missing_shared = missing_shared_disks(running, with_config);
     // A disk outside DRBD may have another path on each host.
-    let is_left_out = |disk: &DiskSnapshot| {
+    let is_left_out = |disk: &DiskView| {
         config_disks(with_config).is_some_and(|all| all.iter().all(|it| it.vdev != disk.vdev))
     };
     let mut lost = Vec::new();
@@ -160,7 +152,7 @@ pub(crate) enum ConfigUpdate {
 }
 
 /// What `check --sync` has to do about the config on `there`. `None`: nothing.
-pub(crate) fn needed_update(here: &DomuSnapshot, there: &DomuSnapshot) -> Option<ConfigUpdate> {
+pub(crate) fn needed_update(here: &DomuView, there: &DomuView) -> Option<ConfigUpdate> {
     if Namesake::on_other_host(here, there).is_some() {
         return None;
     }
@@ -186,12 +178,12 @@ pub(crate) fn needed_update(here: &DomuSnapshot, there: &DomuSnapshot) -> Option
 /// Whether a home that has no config any more may hide the one on `there`. A file of the operator
 /// is never hidden. A copy may still be needed while the domU is on that peer, is away, or
 /// migrates.
-fn may_hide(home: &DomuSnapshot, there: &DomuSnapshot, config_there: &ConfigSnapshot) -> bool {
+fn may_hide(home: &DomuView, there: &DomuView, config_there: &ConfigView) -> bool {
     config_there.is_copy() && there.domains.is_empty() && home.state_entry.is_none()
 }
 
 /// Whether the home offers its config to `there`, whose own differs or cannot be read.
-fn should_offer(home: &DomuSnapshot, there: &DomuSnapshot, config_there: &ConfigSnapshot) -> bool {
+fn should_offer(home: &DomuView, there: &DomuView, config_there: &ConfigView) -> bool {
     // Only a file of the operator is offered, because a copy may be old.
     let Some(original) = readable_config(home).filter(|config| !config.is_copy()) else {
         return false;
@@ -203,7 +195,7 @@ fn should_offer(home: &DomuSnapshot, there: &DomuSnapshot, config_there: &Config
 }
 
 /// Whether this very config was the last one that was sent to `there`.
-fn has_received(there: &DomuSnapshot, config: &ConfigSnapshot) -> bool {
+fn has_received(there: &DomuView, config: &ConfigView) -> bool {
     let received = there.notes.config.as_ref();
     received.is_some_and(|received| received.digest == config.digest)
 }
@@ -216,7 +208,7 @@ pub(crate) fn advice_to_compare_configs() -> Advice {
 }
 
 /// The next step to make the configs on two hosts the same, when neither is a copy.
-pub(crate) fn advice_for_difference(one: &DomuSnapshot, other: &DomuSnapshot) -> Advice {
+pub(crate) fn advice_for_difference(one: &DomuView, other: &DomuView) -> Advice {
     let (home, peer) = if HostRecords::of(one).is_home() {
         (one, other)
     } else {
@@ -238,7 +230,7 @@ pub(crate) fn advice_for_difference(one: &DomuSnapshot, other: &DomuSnapshot) ->
 }
 
 /// What `there` has missed of the changes here, all of which `check --sync` makes up for.
-pub(crate) fn missed_changes(here: &DomuSnapshot, there: &DomuSnapshot) -> Vec<Message> {
+pub(crate) fn missed_changes(here: &DomuView, there: &DomuView) -> Vec<Message> {
     let mut missed = Vec::new();
     missed.extend(missed_config_change(here, there));
     missed.extend(missed_stop_or_start(here, there));
@@ -246,7 +238,7 @@ pub(crate) fn missed_changes(here: &DomuSnapshot, there: &DomuSnapshot) -> Vec<M
 }
 
 /// What is wrong with the config on `there`, if `check --sync` mends it.
-fn missed_config_change(here: &DomuSnapshot, there: &DomuSnapshot) -> Option<Message> {
+fn missed_config_change(here: &DomuView, there: &DomuView) -> Option<Message> {
     let host = &there.host;
     match needed_update(here, there)? {
         ConfigUpdate::Copy if there.config.is_known_absent() => {
@@ -271,7 +263,7 @@ fn missed_config_change(here: &DomuSnapshot, there: &DomuSnapshot) -> Option<Mes
 
 /// Says so if the stop mark of only one of the two hosts keeps the domU off. That matters only if
 /// `there` has a config to start it from.
-fn missed_stop_or_start(here: &DomuSnapshot, there: &DomuSnapshot) -> Option<Message> {
+fn missed_stop_or_start(here: &DomuView, there: &DomuView) -> Option<Message> {
     if there.config.found().is_none() || here.is_kept_off() == there.is_kept_off() {
         return None;
     }
@@ -289,8 +281,8 @@ mod tests {
     use crate::core::stored::domu_record::ReceivedConfig;
     use crate::core::stored::state_file::Moment;
 
-    fn config(folder: &str, digest: &str, memory: &str) -> Option<ConfigSnapshot> {
-        Some(ConfigSnapshot {
+    fn config(folder: &str, digest: &str, memory: &str) -> Option<ConfigView> {
+        Some(ConfigView {
             path: format!("{folder}/web.cfg"),
             digest: digest.to_string(),
             read_error: None,
@@ -302,7 +294,7 @@ mod tests {
     }
 
     /// The home with 1024 MiB in its config, and its peer with this config.
-    fn hosts(theirs: Option<ConfigSnapshot>) -> (DomuSnapshot, DomuSnapshot) {
+    fn hosts(theirs: Option<ConfigView>) -> (DomuView, DomuView) {
         let (mut here, mut there) = pair();
         here.table_hosts = Some(vec![there.host.clone()]);
         here.config = IfRequested::Known(config("/etc/xen", "a", "1024"));

@@ -12,15 +12,15 @@ use crate::core::placement::HostRecords;
 use crate::core::protocol::lifecycle::LifecycleRequest;
 use crate::core::report::message::Message;
 use crate::core::report::names::HostName;
-use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::core::stored::domu_record::StopMark;
 use crate::core::stored::state_file::MigrationState;
+use crate::core::view::{DomuView, ResourceView};
 use crate::msg;
 
 /// Checks that the peer may make this request, by what this host shows of the domU.
 pub(crate) fn permit(
     request: &LifecycleRequest,
-    here: &DomuSnapshot,
+    here: &DomuView,
     peer: &HostName,
 ) -> Result<(), Message> {
     let is_permitted = match request {
@@ -60,7 +60,7 @@ pub(crate) fn permit(
 }
 
 /// Whether the peer may tell this host of a `stop` or a `start`.
-fn may_send_mark(here: &DomuSnapshot, peer: &HostName, mark: &StopMark) -> bool {
+fn may_send_mark(here: &DomuView, peer: &HostName, mark: &StopMark) -> bool {
     // A mark that is not newer than the one here has no effect, so anybody may send it.
     if !mark.replaces(here.mark()) {
         return true;
@@ -72,7 +72,7 @@ fn may_send_mark(here: &DomuSnapshot, peer: &HostName, mark: &StopMark) -> bool 
 }
 
 /// Whether the peer may have this host start the domU in a cold move.
-fn may_ask_to_boot(here: &DomuSnapshot, peer: &HostName) -> bool {
+fn may_ask_to_boot(here: &DomuView, peer: &HostName) -> bool {
     match state_with_peer(here, peer) {
         // This host is the source of a failed move, and is to start the domU again.
         Some(MigrationState::Leaving) => true,
@@ -85,7 +85,7 @@ fn may_ask_to_boot(here: &DomuSnapshot, peer: &HostName) -> bool {
 
 /// Whether the peer may have this host keep the domU in place of its home. The domU must be on this
 /// host, and the peer must be a host on which it can run.
-fn may_ask_to_take_over(here: &DomuSnapshot, peer: &HostName) -> bool {
+fn may_ask_to_take_over(here: &DomuView, peer: &HostName) -> bool {
     // The home cannot stand in for itself, so it gets no new takeover. A takeover that this host
     // has already may be replaced, whatever its table says.
     let can_stand_in = here.takeover().is_some() || !HostRecords::of(here).is_home_by_table();
@@ -93,14 +93,14 @@ fn may_ask_to_take_over(here: &DomuSnapshot, peer: &HostName) -> bool {
 }
 
 /// The state of the domU's migration from or to this peer, by the state file here.
-fn state_with_peer(here: &DomuSnapshot, peer: &HostName) -> Option<MigrationState> {
+fn state_with_peer(here: &DomuView, peer: &HostName) -> Option<MigrationState> {
     let entry = here.state_entry.as_ref()?;
     (entry.host == *peer).then_some(entry.state)
 }
 
 /// Whether this host has no DRBD resource of the domU, no migration of it, and is not its home.
 /// After a read error, one of these may only seem to be missing.
-fn is_gone(here: &DomuSnapshot) -> bool {
+fn is_gone(here: &DomuView) -> bool {
     here.all_replicas().next().is_none()
         && here.state_entry.is_none()
         && !HostRecords::of(here).is_home()
@@ -110,8 +110,8 @@ fn is_gone(here: &DomuSnapshot) -> bool {
 /// Checks that the peer may send the domU's config. One link that may lead to the peer, on any
 /// resource of the domU, is enough. The first config is accepted from any peer, because until then
 /// this host does not know the resources.
-pub(crate) fn permit_config(here: &DomuSnapshot, peer: &HostName) -> Result<(), Message> {
-    let mut links = here.all_replicas().flat_map(ResourceSnapshot::links);
+pub(crate) fn permit_config(here: &DomuView, peer: &HostName) -> Result<(), Message> {
+    let mut links = here.all_replicas().flat_map(ResourceView::links);
     // After a read error, the resources may only seem to be unknown.
     let is_first = here.all_replicas().next().is_none() && here.read_errors.is_empty();
     if is_first || links.any(|link| link.may_lead_to(peer)) {
@@ -122,7 +122,7 @@ pub(crate) fn permit_config(here: &DomuSnapshot, peer: &HostName) -> Result<(), 
 }
 
 /// The refusal of a request. What could not be read may be all that speaks against it.
-fn denied(here: &DomuSnapshot, peer: &HostName) -> Message {
+fn denied(here: &DomuView, peer: &HostName) -> Message {
     if !here.read_errors.is_empty() {
         let why = here.read_errors.join("; ");
         return msg!(
@@ -133,7 +133,7 @@ fn denied(here: &DomuSnapshot, peer: &HostName) -> Message {
         );
     }
     // After a failover, only DRBD could show the home that the peer runs its domU.
-    let mut links = here.replicas.iter().flat_map(ResourceSnapshot::links);
+    let mut links = here.replicas.iter().flat_map(ResourceView::links);
     if here.domains.is_empty() && links.any(|it| it.leads_to(peer) && it.is_standalone()) {
         return msg!("DRBD is StandAlone, so it cannot see who has {}", here.domu);
     }
@@ -142,7 +142,7 @@ fn denied(here: &DomuSnapshot, peer: &HostName) -> Message {
 
 /// Whether the domU may be the peer's own: as far as this host can tell, the peer is its home, or
 /// runs it.
-pub(crate) fn belongs_to(here: &DomuSnapshot, peer: &HostName) -> bool {
+pub(crate) fn belongs_to(here: &DomuView, peer: &HostName) -> bool {
     // The domU is on this host, so the peer does not run it. At home it is nobody else's. Elsewhere
     // it belongs to the hosts that may fetch it with `reverse`, such as the one that it came from.
     if !here.domains.is_empty() {
@@ -160,7 +160,7 @@ pub(crate) fn belongs_to(here: &DomuSnapshot, peer: &HostName) -> bool {
 }
 
 /// Whether the domU may come from the peer in a cold move.
-pub(crate) fn may_come_from(here: &DomuSnapshot, peer: &HostName) -> bool {
+pub(crate) fn may_come_from(here: &DomuView, peer: &HostName) -> bool {
     if here.is_kept_off() || !peer_has_all_resources(here, peer) {
         return false;
     }
@@ -179,27 +179,27 @@ pub(crate) fn may_come_from(here: &DomuSnapshot, peer: &HostName) -> bool {
 }
 
 /// Whether the table here has the domU as its own, and does not send it to the peer.
-pub(crate) fn own_entry_excludes(here: &DomuSnapshot, peer: &HostName) -> bool {
+pub(crate) fn own_entry_excludes(here: &DomuView, peer: &HostName) -> bool {
     let entry_has_peer = here.table_hosts.iter().flatten().any(|h| h == peer);
     HostRecords::of(here).has_own_entry() && !entry_has_peer
 }
 
 /// Whether drbd.conf names the peer in each of the domU's resources. Unlike
-/// [`DomuSnapshot::has_all_disks_on`], this is also true of a peer that is diskless.
-pub(crate) fn peer_has_all_resources(here: &DomuSnapshot, peer: &HostName) -> bool {
+/// [`DomuView::has_all_disks_on`], this is also true of a peer that is diskless.
+pub(crate) fn peer_has_all_resources(here: &DomuView, peer: &HostName) -> bool {
     let mut resources = here.all_replicas().peekable();
     resources.peek().is_some() && resources.all(|it| it.configured.has_host(peer))
 }
 
 /// Whether DRBD shows the peer as Primary on a resource of the domU. A shared resource is Primary
 /// whether or not the domU runs there, so it counts only if the domU has no other kind.
-fn is_used_by(here: &DomuSnapshot, peer: &HostName) -> bool {
+fn is_used_by(here: &DomuView, peer: &HostName) -> bool {
     let replicas = if here.is_shared_only() {
         &here.shared_replicas
     } else {
         &here.replicas
     };
-    let mut links = replicas.iter().flat_map(ResourceSnapshot::links);
+    let mut links = replicas.iter().flat_map(ResourceView::links);
     links.any(|link| link.is_primary() && link.may_lead_to(peer))
 }
 
@@ -209,8 +209,8 @@ mod tests {
     use crate::core::drbd::Role;
     use crate::core::migration::testing::{self, copy, pair};
     use crate::core::protocol::lifecycle::DEFAULT_TIMEOUT;
-    use crate::core::snapshot::DomainNameKind;
     use crate::core::stored::state_file::{Moment, StateEntry};
+    use crate::core::view::DomainNameKind;
 
     fn state_entry(state: MigrationState) -> StateEntry {
         StateEntry {
@@ -224,7 +224,7 @@ mod tests {
     }
 
     /// The requests that are permitted, by their first words.
-    fn permitted(here: &DomuSnapshot, peer: &str) -> String {
+    fn permitted(here: &DomuView, peer: &str) -> String {
         let later = StopMark::superseding(Some(&stop_mark()), true, Moment(1), "root", None);
         let requests = [
             LifecycleRequest::Mark(later),
@@ -245,7 +245,7 @@ mod tests {
     }
 
     /// dom0-b, which shares the disk with dom0-a. The domU runs nowhere.
-    fn standby() -> DomuSnapshot {
+    fn standby() -> DomuView {
         let (_, mut there) = pair();
         there.table_hosts = None;
         there.replicas[0].replica.peers[0].role = Role::Secondary;
@@ -257,21 +257,21 @@ mod tests {
     #[test]
     fn a_config_comes_from_a_host_with_the_disks_or_for_an_unknown_domu() {
         let may_send =
-            |here: &DomuSnapshot, peer: &str| permit_config(here, &peer.parse().unwrap()).is_ok();
+            |here: &DomuView, peer: &str| permit_config(here, &peer.parse().unwrap()).is_ok();
         let mut here = standby();
         assert!(may_send(&here, "dom0-a") && !may_send(&here, "dom0-c"));
         here.replicas.clear();
         assert!(may_send(&here, "dom0-c"));
     }
 
-    fn home() -> DomuSnapshot {
-        DomuSnapshot {
+    fn home() -> DomuView {
+        DomuView {
             table_hosts: Some(vec!["dom0-a".parse().unwrap()]),
             ..standby()
         }
     }
 
-    fn kept_off(mut here: DomuSnapshot) -> DomuSnapshot {
+    fn kept_off(mut here: DomuView) -> DomuView {
         here.notes.mark = Some(stop_mark());
         here
     }

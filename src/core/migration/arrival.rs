@@ -1,6 +1,6 @@
 //! The steps with which the target cleans up its own side when the source reports success.
 //!
-//! This is a shortcut that takes one request. Without it, the source fetches a snapshot of the
+//! This is a shortcut that takes one request. Without it, the source fetches a view of the
 //! target, decides from what both hosts show, and sends the steps in further requests. That is
 //! still done if anything is not as it should be: the target then has no steps here.
 //!
@@ -12,13 +12,13 @@ use crate::core::migration::cleanup;
 use crate::core::report::message::Message;
 use crate::core::report::names::{HostName, ResourceName};
 use crate::core::report::xen::{BlockDevice, ShutdownReason};
-use crate::core::snapshot::{DomainNameKind, DomuSnapshot};
 use crate::core::storage::own_resources_of;
 use crate::core::stored::state_file::MigrationState;
+use crate::core::view::{DomainNameKind, DomuView};
 use crate::msg;
 
 /// The steps on this host after the domU has come from `peer`. Empty: the source decides.
-pub(crate) fn cleanup_steps(here: &DomuSnapshot, peer: &HostName) -> Vec<Action> {
+pub(crate) fn cleanup_steps(here: &DomuView, peer: &HostName) -> Vec<Action> {
     let Some(entry) = here.entry_with(peer) else {
         return vec![];
     };
@@ -51,7 +51,7 @@ pub(crate) fn cleanup_steps(here: &DomuSnapshot, peer: &HostName) -> Vec<Action>
 
 /// Whether the domU runs here in a single domain, with its disks in order, and everything could be
 /// read. A nameless domain is being created or destroyed, and may be a second one of this domU.
-fn has_arrived_cleanly(here: &DomuSnapshot) -> bool {
+fn has_arrived_cleanly(here: &DomuView) -> bool {
     here.running_domain().is_some()
         && here.domains.len() == 1
         && here.nameless_domain_count == 0
@@ -59,10 +59,10 @@ fn has_arrived_cleanly(here: &DomuSnapshot) -> bool {
         && disk_problems(here).is_empty()
 }
 
-/// Whether the domU has crashed on the target between these two snapshots. Depending on `on_crash`
-/// its domain may be gone or started again, and then only the log of its `xl` tells. A snapshot has
+/// Whether the domU has crashed on the target between these two views. Depending on `on_crash`
+/// its domain may be gone or started again, and then only the log of its `xl` tells. A view has
 /// that in `crash`.
-pub(crate) fn has_crashed(before: &DomuSnapshot, after: &DomuSnapshot) -> bool {
+pub(crate) fn has_crashed(before: &DomuView, after: &DomuView) -> bool {
     let reason = after
         .domain_named(DomainNameKind::Plain)
         .and_then(|domain| domain.domain.state.shutdown);
@@ -74,7 +74,7 @@ pub(crate) fn has_crashed(before: &DomuSnapshot, after: &DomuSnapshot) -> bool {
 
 /// What is wrong with the disks of a domU that has arrived on `target`: block devices that are not
 /// connected or are missing, and resources that are not Primary.
-pub(crate) fn disk_problems(target: &DomuSnapshot) -> Vec<Message> {
+pub(crate) fn disk_problems(target: &DomuView) -> Vec<Message> {
     let (host, mut problems) = (&target.host, Vec::new());
     // An HVM guest without PV drivers never connects its block devices, so it is left out.
     let domain = target.domain_named(DomainNameKind::Plain);
@@ -109,7 +109,7 @@ pub(crate) fn disk_problems(target: &DomuSnapshot) -> Vec<Message> {
 
 /// Whether the domU that has arrived on `target` has a disk on this resource, or its disks are not
 /// known. The config on either host may name resources that the running domU does not have.
-pub(super) fn may_have_disk_on(target: &DomuSnapshot, resource: &ResourceName) -> bool {
+pub(super) fn may_have_disk_on(target: &DomuView, resource: &ResourceName) -> bool {
     // An empty list rules out no resource either.
     let are_disks_unknown = target.disks.known().is_none_or(Vec::is_empty);
     are_disks_unknown || own_resources_of(&target.disks).contains(&resource)
@@ -122,7 +122,7 @@ mod tests {
     use crate::core::migration::testing::*;
     use crate::core::stored::state_file::StateEntry;
 
-    fn arrived() -> DomuSnapshot {
+    fn arrived() -> DomuView {
         let (_, mut there) = pair();
         there.state_entry = Some(StateEntry {
             home: Some("dom0-a".parse().unwrap()),
@@ -148,16 +148,16 @@ mod tests {
             "the row stays until the source is done"
         );
         for spoil in [
-            |end: &mut DomuSnapshot| end.state_entry = None,
-            |end: &mut DomuSnapshot| end.state_entry = Some(state_entry(MigrationState::Visiting)),
-            |end: &mut DomuSnapshot| end.domains.clear(),
-            |end: &mut DomuSnapshot| end.domains = vec![copy(DomainNameKind::Plain, "--p---")],
-            |end: &mut DomuSnapshot| end.domains.push(copy(DomainNameKind::Incoming, "--p---")),
-            |end: &mut DomuSnapshot| end.read_errors = vec!["DRBD's roles".to_string()],
-            |end: &mut DomuSnapshot| end.replicas.clear(),
-            |end: &mut DomuSnapshot| end.replicas[0].replica.role = Role::Secondary,
-            |end: &mut DomuSnapshot| end.replicas[0].replica.peers[0].role = Role::Primary,
-            |end: &mut DomuSnapshot| {
+            |end: &mut DomuView| end.state_entry = None,
+            |end: &mut DomuView| end.state_entry = Some(state_entry(MigrationState::Visiting)),
+            |end: &mut DomuView| end.domains.clear(),
+            |end: &mut DomuView| end.domains = vec![copy(DomainNameKind::Plain, "--p---")],
+            |end: &mut DomuView| end.domains.push(copy(DomainNameKind::Incoming, "--p---")),
+            |end: &mut DomuView| end.read_errors = vec!["DRBD's roles".to_string()],
+            |end: &mut DomuView| end.replicas.clear(),
+            |end: &mut DomuView| end.replicas[0].replica.role = Role::Secondary,
+            |end: &mut DomuView| end.replicas[0].replica.peers[0].role = Role::Primary,
+            |end: &mut DomuView| {
                 end.replicas[0].replica.peers[0].connection = Connection::Connecting
             },
         ] {

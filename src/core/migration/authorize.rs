@@ -12,12 +12,12 @@ use crate::core::migration::receive_checks::may_promote;
 use crate::core::migration::reconnect;
 use crate::core::report::message::Message;
 use crate::core::report::names::{HostName, ResourceName};
-use crate::core::snapshot::{DomainNameKind, DomuSnapshot, ResourceSnapshot};
 use crate::core::stored::state_file::{MigrationState, StateEntry};
+use crate::core::view::{DomainNameKind, DomuView, ResourceView};
 use crate::msg;
 
 /// Checks that the peer may ask for this action. The error says what is here instead.
-pub(crate) fn permit(action: &Action, here: &DomuSnapshot, peer: &HostName) -> Result<(), Message> {
+pub(crate) fn permit(action: &Action, here: &DomuView, peer: &HostName) -> Result<(), Message> {
     // For the beginning of a migration, `may_begin_migration` looks at the lock instead.
     if !matches!(action, Action::ExpectIncoming { .. }) {
         refuse_if_locked(here)?;
@@ -119,22 +119,22 @@ pub(crate) fn permit(action: &Action, here: &DomuSnapshot, peer: &HostName) -> R
 
 /// Whether there is an entry with that peer, and the resource belongs to its migration: the domU
 /// has it, or the entry names it.
-fn is_in_migration_with(here: &DomuSnapshot, name: &ResourceName, peer: &HostName) -> bool {
+fn is_in_migration_with(here: &DomuView, name: &ResourceName, peer: &HostName) -> bool {
     let mut disks = here.disks.iter();
     let is_disk_of_domu = disks.any(|disk| disk.resource.as_ref() == Some(name));
     here.entry_with(peer).is_some() && (is_disk_of_domu || here.has_to_restore(name))
 }
 
 /// Whether the peer may end dual-primary mode. That is impossible while both hosts are Primary.
-fn may_end_dual_primary(here: &DomuSnapshot, name: &ResourceName, peer: &HostName) -> bool {
+fn may_end_dual_primary(here: &DomuView, name: &ResourceName, peer: &HostName) -> bool {
     let has_one_primary_at_most =
-        |resource: &ResourceSnapshot| !resource.is_primary() || !resource.replica.peer_is_primary();
+        |resource: &ResourceView| !resource.is_primary() || !resource.replica.peer_is_primary();
     is_in_migration_with(here, name, peer)
         && here.replica(name).is_some_and(has_one_primary_at_most)
 }
 
 /// Whether the peer may end the domU's entry in the state file here.
-fn may_end_entry(here: &DomuSnapshot, peer: &HostName) -> bool {
+fn may_end_entry(here: &DomuView, peer: &HostName) -> bool {
     // The entry of a visit may end if the domU is not here. That happens when its home has started
     // it again, while this host was down or after it was forwarded.
     let entry = here.state_entry.as_ref();
@@ -150,7 +150,7 @@ fn may_end_entry(here: &DomuSnapshot, peer: &HostName) -> bool {
 
 /// Describes the domains, the state entry, the locks and the replicas here. Any of them may be the
 /// reason for a refusal.
-fn describe_situation(here: &DomuSnapshot) -> Message {
+fn describe_situation(here: &DomuView) -> Message {
     let mut facts = vec![here.describe_domains()];
     let entry = here.state_entry.as_ref();
     facts.extend(entry.map(|entry| msg!("state file: {} {}", entry.state, entry.host)));
@@ -165,16 +165,16 @@ fn describe_situation(here: &DomuSnapshot) -> Message {
 
 /// The resource, if drbd.conf has it on the peer, too.
 fn resource_with_peer<'a>(
-    here: &'a DomuSnapshot,
+    here: &'a DomuView,
     name: &ResourceName,
     peer: &HostName,
-) -> Option<&'a ResourceSnapshot> {
+) -> Option<&'a ResourceView> {
     let resource = here.replica(name);
     resource.filter(|resource| resource.links().iter().any(|link| link.may_lead_to(peer)))
 }
 
 /// Whether this host has the resource, and drbd.conf does not have it on the peer.
-fn is_foreign_to(here: &DomuSnapshot, name: &ResourceName, peer: &HostName) -> bool {
+fn is_foreign_to(here: &DomuView, name: &ResourceName, peer: &HostName) -> bool {
     let mut resources = here.all_replicas();
     resources.any(|it| it.name() == name && !it.configured.may_have_host(peer))
 }
@@ -182,7 +182,7 @@ fn is_foreign_to(here: &DomuSnapshot, name: &ResourceName, peer: &HostName) -> b
 /// Refuses a peer that cannot be running the domU: it lacks one of the resources that it has
 /// `named`, or all that the domU has here.
 fn refuse_peer_without_replica(
-    here: &DomuSnapshot,
+    here: &DomuView,
     named: &[ResourceName],
     peer: &HostName,
 ) -> Result<(), Message> {
@@ -200,7 +200,7 @@ fn refuse_peer_without_replica(
 /// Say that a domU migrates from alpha to beta. DRBD passes `allow-two-primaries` on to gamma,
 /// which has a third replica. If alpha now reboots, it comes back with the options of drbd.conf.
 /// Those no longer match gamma's, so gamma is left StandAlone.
-fn is_stranded_third_replica(here: &DomuSnapshot, name: &ResourceName, peer: &HostName) -> bool {
+fn is_stranded_third_replica(here: &DomuView, name: &ResourceName, peer: &HostName) -> bool {
     let takes_part = !here.domains.is_empty() || here.entry_to_recover().is_some();
     !takes_part
         && here.replica(name).is_some_and(|resource| {
@@ -213,7 +213,7 @@ fn is_stranded_third_replica(here: &DomuSnapshot, name: &ResourceName, peer: &Ho
 }
 
 /// Whether this domain is paused, and is not being received any more.
-fn is_paused_after_receive(here: &DomuSnapshot, name_kind: DomainNameKind, id: u32) -> bool {
+fn is_paused_after_receive(here: &DomuView, name_kind: DomainNameKind, id: u32) -> bool {
     let mut domains = here.domains.iter();
     let domain = domains.find(|domain| domain.name_kind == name_kind && domain.domain.id == id);
     let state = domain.map(|domain| &domain.domain.state);
@@ -221,7 +221,7 @@ fn is_paused_after_receive(here: &DomuSnapshot, name_kind: DomainNameKind, id: u
 }
 
 /// Whether a migration from that peer may begin. `resources`: those whose options it changes here.
-fn may_begin_migration(here: &DomuSnapshot, resources: &[ResourceName], peer: &HostName) -> bool {
+fn may_begin_migration(here: &DomuView, resources: &[ResourceName], peer: &HostName) -> bool {
     // A resource that is Primary here belongs to another domU. But if this domU's entry names it,
     // the peer only repeats a request whose answer was lost.
     let is_used_by_other_domu =
@@ -234,7 +234,7 @@ fn may_begin_migration(here: &DomuSnapshot, resources: &[ResourceName], peer: &H
 
 /// Whether another migration or another command keeps this host from receiving the domU from
 /// `peer`.
-fn is_busy_otherwise(here: &DomuSnapshot, peer: &HostName) -> bool {
+fn is_busy_otherwise(here: &DomuView, peer: &HostName) -> bool {
     match &here.state_entry {
         // The domU is being sent from here, or is in a migration with another host.
         Some(entry) if entry.state == MigrationState::Leaving => true,
@@ -248,7 +248,7 @@ fn is_busy_otherwise(here: &DomuSnapshot, peer: &HostName) -> bool {
 }
 
 /// Whether the domU seems to be on another host than `peer`, which offers to send it.
-fn seems_to_be_on_other_host(here: &DomuSnapshot, peer: &HostName) -> bool {
+fn seems_to_be_on_other_host(here: &DomuView, peer: &HostName) -> bool {
     let Some(went_to) = here.migrated_to().filter(|host| *host != peer) else {
         return false;
     };
@@ -260,7 +260,7 @@ fn seems_to_be_on_other_host(here: &DomuSnapshot, peer: &HostName) -> bool {
     // The state file names another host, but that may have forwarded the domU to `peer`. DRBD then
     // shows `peer` as Primary. Forwarding takes three replicas, and so DRBD 9, which names its
     // connections.
-    let mut links = here.replicas.iter().flat_map(ResourceSnapshot::links);
+    let mut links = here.replicas.iter().flat_map(ResourceView::links);
     let is_peer_primary =
         links.any(|link| link.is_primary() && link.has_connection_name() && link.leads_to(peer));
     !is_peer_primary
@@ -269,7 +269,7 @@ fn seems_to_be_on_other_host(here: &DomuSnapshot, peer: &HostName) -> bool {
 /// Fails if another command holds the domU's lock here. A `failover` or a start may have promoted
 /// disks that a peer must not demote. `reverse` and `recover` hold the lock while they wait for
 /// steps that they have asked a peer to do, so they do not count.
-pub(crate) fn refuse_if_locked(here: &DomuSnapshot) -> Result<(), Message> {
+pub(crate) fn refuse_if_locked(here: &DomuView) -> Result<(), Message> {
     match &here.domu_lock_holder {
         Some(holder) if !holder.waits_for_peer() => {
             Err(msg!("{} is locked here by {}", here.domu, holder))
@@ -293,13 +293,13 @@ mod tests {
     use crate::core::migration::testing::*;
 
     /// The target's drbd.conf names the source, which it would otherwise refuse.
-    fn pair() -> (DomuSnapshot, DomuSnapshot) {
+    fn pair() -> (DomuView, DomuView) {
         let (here, mut there) = crate::core::migration::testing::pair();
         there.replicas[0].configured = configured("r0", &["dom0-a"]);
         (here, there)
     }
 
-    fn arriving() -> DomuSnapshot {
+    fn arriving() -> DomuView {
         let (_, mut there) = pair();
         there.state_entry = Some(entry_with_r0(MigrationState::Arriving));
         there.replicas[0].options = Some(dual_primary());
@@ -347,21 +347,19 @@ mod tests {
         let actions = [Action::RestoreOptions(r0()), Action::Connect(r0())];
         assert!(actions.iter().all(|action| may(action.clone(), &stranded)));
         for spoil in [
-            |e: &mut DomuSnapshot| e.replicas[0].replica.peers.truncate(1),
-            |e: &mut DomuSnapshot| e.replicas[0].replica.peers[0].name = "dom0-x".into(),
-            |e: &mut DomuSnapshot| {
-                e.replicas[0].replica.peers[0].connection = Connection::Connected
-            },
-            |e: &mut DomuSnapshot| e.replicas[0].replica.role = Role::Primary,
-            |e: &mut DomuSnapshot| e.domains.push(copy(DomainNameKind::Plain, "-b----")),
+            |e: &mut DomuView| e.replicas[0].replica.peers.truncate(1),
+            |e: &mut DomuView| e.replicas[0].replica.peers[0].name = "dom0-x".into(),
+            |e: &mut DomuView| e.replicas[0].replica.peers[0].connection = Connection::Connected,
+            |e: &mut DomuView| e.replicas[0].replica.role = Role::Primary,
+            |e: &mut DomuView| e.domains.push(copy(DomainNameKind::Plain, "-b----")),
         ] {
-            let mut snapshot = stranded.clone();
-            spoil(&mut snapshot);
-            assert!(!actions.iter().any(|action| may(action.clone(), &snapshot)));
+            let mut view = stranded.clone();
+            spoil(&mut view);
+            assert!(!actions.iter().any(|action| may(action.clone(), &view)));
         }
     }
 
-    fn may(action: Action, here: &DomuSnapshot) -> bool {
+    fn may(action: Action, here: &DomuView) -> bool {
         permit(&action, here, &"dom0-a".parse().unwrap()).is_ok()
     }
 
@@ -376,8 +374,8 @@ mod tests {
     #[test]
     fn nothing_is_done_for_a_domu_that_is_not_expected_from_that_peer() {
         for spoil in [
-            |e: &mut DomuSnapshot| e.state_entry = None,
-            |e: &mut DomuSnapshot| e.state_entry.as_mut().unwrap().host = "dom0-x".parse().unwrap(),
+            |e: &mut DomuView| e.state_entry = None,
+            |e: &mut DomuView| e.state_entry.as_mut().unwrap().host = "dom0-x".parse().unwrap(),
         ] {
             let mut end = arriving();
             end.domains = vec![
@@ -408,14 +406,12 @@ mod tests {
     fn a_promotion_needs_fencing_and_a_connected_primary() {
         assert!(may(Action::Promote(r0()), &arriving()));
         for spoil in [
-            |e: &mut DomuSnapshot| e.replicas[0].options = Some(without_fencing()),
-            |e: &mut DomuSnapshot| e.replicas[0].options = None,
-            |e: &mut DomuSnapshot| {
-                e.replicas[0].replica.peers[0].connection = Connection::Connecting
-            },
-            |e: &mut DomuSnapshot| e.replicas[0].replica.peers[0].role = Role::Secondary,
-            |e: &mut DomuSnapshot| e.state_entry.as_mut().unwrap().state = MigrationState::Visiting,
-            |e: &mut DomuSnapshot| e.state_entry.as_mut().unwrap().resources_to_restore.clear(),
+            |e: &mut DomuView| e.replicas[0].options = Some(without_fencing()),
+            |e: &mut DomuView| e.replicas[0].options = None,
+            |e: &mut DomuView| e.replicas[0].replica.peers[0].connection = Connection::Connecting,
+            |e: &mut DomuView| e.replicas[0].replica.peers[0].role = Role::Secondary,
+            |e: &mut DomuView| e.state_entry.as_mut().unwrap().state = MigrationState::Visiting,
+            |e: &mut DomuView| e.state_entry.as_mut().unwrap().resources_to_restore.clear(),
         ] {
             let mut end = arriving();
             spoil(&mut end);

@@ -1,7 +1,7 @@
 //! Builds the advice for a migration whose outcome a person has to decide: there are two domains,
 //! or none that runs, or a disk may lack its last writes.
 //!
-//! An `end` is the snapshot of either host of the migration. The *plain name* of a domain is that
+//! An `end` is the view of either host of the migration. The *plain name* of a domain is that
 //! of the domU, without a suffix such as `--incoming`.
 
 use crate::core::migration::split_brain::{connect_command, discard_commands};
@@ -10,7 +10,7 @@ use crate::core::report::advice::Advice;
 use crate::core::report::command::OwnCommand;
 use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, ResourceName, join};
-use crate::core::snapshot::{DomainNameKind, DomainSnapshot, DomuSnapshot, ResourceSnapshot};
+use crate::core::view::{DomainNameKind, DomainView, DomuView, ResourceView};
 use crate::msg;
 use std::fmt::Display;
 
@@ -21,14 +21,14 @@ pub(crate) fn recover_afterwards(domu: &DomuName) -> Advice {
 
 /// The advice when both hosts have a domain under the plain name, and at most one executes.
 /// Unpausing one could make the domU run twice.
-pub(super) fn advice_to_choose_domain(here: &DomuSnapshot, there: &DomuSnapshot) -> Vec<Advice> {
-    let uptime = |end: &DomuSnapshot| {
+pub(super) fn advice_to_choose_domain(here: &DomuView, there: &DomuView) -> Vec<Advice> {
+    let uptime = |end: &DomuView| {
         let command = format!("{} uptime {}", end.toolstack, end.domu);
         Advice::See(command).on(&end.host)
     };
     // Both domains have the domU's name, so the command can use that. A domain id could belong to
     // another domU if the command is typed on the wrong host.
-    let destroy = |wrong: &DomuSnapshot| {
+    let destroy = |wrong: &DomuView| {
         let is_wrong = msg!("the domain on {} is the wrong one", wrong.host);
         advice_to_destroy_if(is_wrong, wrong, &wrong.domu)
     };
@@ -56,8 +56,8 @@ pub(super) fn advice_to_choose_domain(here: &DomuSnapshot, there: &DomuSnapshot)
 /// The disk here is offered first. With the other one the guest runs on, and believes that it has
 /// written data which that disk lacks.
 pub(super) fn advice_to_choose_disk<'a>(
-    here: &'a DomuSnapshot,
-    there: &'a DomuSnapshot,
+    here: &'a DomuView,
+    there: &'a DomuView,
     id: u32,
     suspect_resources: &[&ResourceName],
 ) -> Vec<Advice> {
@@ -67,17 +67,17 @@ pub(super) fn advice_to_choose_disk<'a>(
     if let Some(remove_policies) = advice_if_discard_is_unsafe(here, there, suspect_resources) {
         return vec![pause, remove_policies, Advice::Then(recover)];
     }
-    // If the snapshot of an end lacks a replica, that of the source stands in, so that no resource
+    // If the view of an end lacks a replica, that of the source stands in, so that no resource
     // is left out of the commands.
-    let replicas_on = |end: &'a DomuSnapshot| {
+    let replicas_on = |end: &'a DomuView| {
         let names = suspect_resources.iter();
         names.filter_map(move |name| end.replica(name).or(here.replica(name)))
     };
-    let connect = |end, to: &DomuSnapshot| {
+    let connect = |end, to: &DomuView| {
         let commands = replicas_on(end).map(|it| connect_command(it, to.host.as_str()));
         join(commands, "; ")
     };
-    let discard = |end: &'a DomuSnapshot, keeper: &DomuSnapshot| {
+    let discard = |end: &'a DomuView, keeper: &DomuView| {
         let commands_for = |it| discard_commands(end.drbd_version, it, keeper.host.as_str());
         join(replicas_on(end).flat_map(commands_for), "; ")
     };
@@ -85,7 +85,7 @@ pub(super) fn advice_to_choose_disk<'a>(
     let destroy_and_discard = format!("{tool} destroy {id}; {}", discard(there, here));
     let connect_and_create = format!("{}; {create}; {recover}", connect(here, there));
     let connect_and_unpause = format!("{}; {tool} unpause {domu}; {recover}", connect(there, here));
-    let to_keep_disk_of = |keeper: &DomuSnapshot, command: String| {
+    let to_keep_disk_of = |keeper: &DomuView, command: String| {
         Advice::If(msg!("{} has the disk to keep", keeper.host), command)
     };
     vec![
@@ -103,8 +103,8 @@ pub(super) fn advice_to_choose_disk<'a>(
 /// At a connect, DRBD's `after-sb` policies may discard the very disk that the operator has chosen
 /// to keep. If that can happen with either choice, this returns the advice to remove the policies.
 fn advice_if_discard_is_unsafe(
-    here: &DomuSnapshot,
-    there: &DomuSnapshot,
+    here: &DomuView,
+    there: &DomuView,
     resources: &[&ResourceName],
 ) -> Option<Advice> {
     for name in resources {
@@ -125,7 +125,7 @@ fn advice_if_discard_is_unsafe(
 /// `domain` is its id or its name.
 pub(super) fn advice_to_destroy_if(
     condition: Message,
-    end: &DomuSnapshot,
+    end: &DomuView,
     domain: impl Display,
 ) -> Advice {
     let (tool, recover) = (end.toolstack, OwnCommand::Recover(&end.domu));
@@ -133,14 +133,14 @@ pub(super) fn advice_to_destroy_if(
 }
 
 /// The advice to let a paused guest go on, if the split brain is ended in favour of its host.
-pub(super) fn advice_to_unpause_if_kept(end: &DomuSnapshot) -> Advice {
+pub(super) fn advice_to_unpause_if_kept(end: &DomuView) -> Advice {
     let unpause = format!("{} unpause {}", end.toolstack, end.domu);
     Advice::If(msg!("{} has the data to keep", end.host), unpause).on(&end.host)
 }
 
 /// The advice for a domain that does not execute: to destroy it if it has shut down, and to unpause
 /// it if it is paused. Both are conditional, because the state may be intended.
-pub(crate) fn advice_to_unpause_or_destroy(end: &DomuSnapshot, domain: &DomainSnapshot) -> Advice {
+pub(crate) fn advice_to_unpause_or_destroy(end: &DomuView, domain: &DomainView) -> Advice {
     let (tool, state) = (end.toolstack, &domain.domain.state);
     let (condition, command) = match state.shutdown {
         Some(_) => (
@@ -158,7 +158,7 @@ pub(crate) fn advice_to_unpause_or_destroy(end: &DomuSnapshot, domain: &DomainSn
 
 /// The command that lets a suspended domain go on under the domU's name. `save -c` saves a domain
 /// and then lets it continue, and only that second effect is wanted.
-pub(super) fn resume_command(here: &DomuSnapshot, domain: &DomainSnapshot) -> String {
+pub(super) fn resume_command(here: &DomuView, domain: &DomainView) -> String {
     let (domu, tool, id) = (&here.domu, here.toolstack, domain.domain.id);
     let rename = match domain.name_kind {
         DomainNameKind::Plain => String::new(),
@@ -169,10 +169,7 @@ pub(super) fn resume_command(here: &DomuSnapshot, domain: &DomainSnapshot) -> St
 
 /// The advice for a suspended domain. It may only go on if the domU has certainly not run anywhere
 /// since: else its memory is older than the disk.
-pub(super) fn advice_to_resume_or_restart(
-    here: &DomuSnapshot,
-    domain: &DomainSnapshot,
-) -> Vec<Advice> {
+pub(super) fn advice_to_resume_or_restart(here: &DomuView, domain: &DomainView) -> Vec<Advice> {
     let is_latest = msg!("{} has certainly not run on another host since", here.domu);
     let may_be_old = msg!("it has, or you are unsure");
     vec![
@@ -186,13 +183,13 @@ pub(super) fn advice_to_resume_or_restart(
 
 /// The advice to start the domU from its disk, and then to clean up after the migration. That disk
 /// is only known to be the newest if all replicas are connected.
-pub(super) fn advice_to_start_again(here: &DomuSnapshot) -> Vec<Advice> {
+pub(super) fn advice_to_start_again(here: &DomuView) -> Vec<Advice> {
     // If the domU is on a shared resource and writes to none of its own, no role shows where it
     // runs. Only the other hosts can tell that, and `xl create` does not ask them.
     if here.is_shared_only() {
         return vec![recover_afterwards(&here.domu)];
     }
-    let is_idle_and_up_to_date = |resource: &ResourceSnapshot| {
+    let is_idle_and_up_to_date = |resource: &ResourceView| {
         let replica = &resource.replica;
         resource.is_secondary_everywhere()
             && replica.is_up_to_date()

@@ -1,12 +1,12 @@
-//! What the decisions about a migration ask of the snapshot of either *end*, its source or its
+//! What the decisions about a migration ask of the view of either *end*, its source or its
 //! target.
 
 use crate::core::report::names::{HostName, ResourceName};
-use crate::core::snapshot::DomuSnapshot;
-use crate::core::storage::{DiskSnapshot, Promoter};
+use crate::core::storage::{DiskView, Promoter};
 use crate::core::stored::state_file::{MigrationState, StateEntry};
+use crate::core::view::DomuView;
 
-impl DomuSnapshot {
+impl DomuView {
     /// The state of the domU's entry in the state file.
     pub(crate) fn entry_state(&self) -> Option<MigrationState> {
         self.state_entry.as_ref().map(|entry| entry.state)
@@ -44,7 +44,7 @@ impl DomuSnapshot {
 
     /// A `phy:` disk that neither `block-drbd` nor DRBD's `auto-promote` would promote on the
     /// target, so that `migrate2` has to.
-    pub(super) fn disk_needing_migrate2(&self) -> Option<&DiskSnapshot> {
+    pub(super) fn disk_needing_migrate2(&self) -> Option<&DiskView> {
         let mut disks = self.disks.iter();
         disks.find(|disk| disk.promoter == Promoter::Nobody && disk.resource.is_some())
     }

@@ -1,4 +1,4 @@
-//! Decisions about a migration, from snapshots of both hosts.
+//! Decisions about a migration, from views of both hosts.
 //!
 //! This file has [`Migration`], which describes one migration and derives the source's state entry
 //! for each way in which it can end. The decisions are in the modules:
@@ -33,8 +33,8 @@ pub(crate) mod testing;
 
 use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, HostName, ResourceName};
-use crate::core::snapshot::DomuSnapshot;
 use crate::core::stored::state_file::{MigrationState, Moment, StateEntry};
+use crate::core::view::DomuView;
 use crate::msg;
 
 /// How the domU gets to the target.
@@ -159,7 +159,7 @@ impl Migration {
 
     /// Whether the target gets a copy of the source's config before the transfer. It gets none in a
     /// cold `reverse`: the target runs that command, and starts the domU from its own config.
-    pub(crate) fn copies_config(&self, source: &DomuSnapshot, target: &DomuSnapshot) -> bool {
+    pub(crate) fn copies_config(&self, source: &DomuView, target: &DomuView) -> bool {
         let is_fetched_cold = self.is_reverse && self.transfer == Transfer::Cold;
         !is_fetched_cold && source.should_send_config_to(target)
     }

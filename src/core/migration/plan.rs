@@ -18,20 +18,16 @@ use crate::core::drbd::{DrbdVersion, Options};
 use crate::core::migration::Migration;
 use crate::core::report::names::ResourceName;
 use crate::core::report::xen::Toolstack;
-use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
-use crate::core::storage::{DiskSnapshot, Promoter, own_resources_of};
+use crate::core::storage::{DiskView, Promoter, own_resources_of};
 use crate::core::stored::state_file::{MigrationState, StateEntry};
+use crate::core::view::{DomuView, ResourceView};
 
 /// Plans the steps. Without a migration key `there` is `None`, and only this host is prepared.
 ///
 /// The order matters: the state files on both hosts come first, so that after a crash at any later
 /// point `recover` knows of the migration. Then come the migration options. The target gets them
 /// before the source: once it has fencing, it cannot be promoted if the link is cut.
-pub(crate) fn plan(
-    here: &DomuSnapshot,
-    there: Option<&DomuSnapshot>,
-    migration: &Migration,
-) -> Vec<Step> {
+pub(crate) fn plan(here: &DomuView, there: Option<&DomuView>, migration: &Migration) -> Vec<Step> {
     let dual_primary_here = resources_needing_dual_primary(here);
     let leaving = StateEntry {
         resources_to_restore: dual_primary_here.clone(),
@@ -69,14 +65,14 @@ pub(crate) fn plan(
 /// `there.disks` come from the target's copy of the config, which need not have the same disks as
 /// the running domU.
 fn steps_to_prepare_target(
-    here: &DomuSnapshot,
-    there: &DomuSnapshot,
+    here: &DomuView,
+    there: &DomuView,
     migration: &Migration,
     promoted_now: &[ResourceName],
 ) -> Vec<Step> {
     // The target gets the options for each resource that gets them here, and for each that lacks
     // them only there. A resource that the running domU does not use is left alone.
-    let needs_dual_primary = |resource: &ResourceSnapshot| {
+    let needs_dual_primary = |resource: &ResourceView| {
         let name = resource.name();
         here.replica(name).is_some_and(|on_source| {
             needs_migration_options(on_source, here.drbd_version)
@@ -105,13 +101,12 @@ fn steps_to_prepare_target(
 }
 
 /// What migrate2 has to promote and to check on the target while it receives the domU.
-fn receive_checks(here: &DomuSnapshot) -> ReceiveChecks {
+fn receive_checks(here: &DomuView) -> ReceiveChecks {
     // With `auto-promote` (drbd.conf(5)), a disk that is only read needs no promotion. A writable
     // one would be promoted when it is opened. But DRBD would then demote it whenever it is closed,
     // as at each reboot of the guest, so it is promoted explicitly.
-    let needs_promotion =
-        |disk: &DiskSnapshot| disk.promoter != Promoter::AutoPromote || disk.writable;
-    let has_hotplug_script = |disk: &DiskSnapshot| disk.promoter == Promoter::HotplugScript;
+    let needs_promotion = |disk: &DiskView| disk.promoter != Promoter::AutoPromote || disk.writable;
+    let has_hotplug_script = |disk: &DiskView| disk.promoter == Promoter::HotplugScript;
     ReceiveChecks {
         to_promote: resources_with(here, |disk| {
             needs_promotion(disk) && !has_hotplug_script(disk)
@@ -122,19 +117,19 @@ fn receive_checks(here: &DomuSnapshot) -> ReceiveChecks {
 }
 
 /// The resources of the disks that have a property.
-fn resources_with(here: &DomuSnapshot, has: impl Fn(&DiskSnapshot) -> bool) -> Vec<ResourceName> {
+fn resources_with(here: &DomuView, has: impl Fn(&DiskView) -> bool) -> Vec<ResourceName> {
     let resources = own_resources_of(here.disks.iter().filter(|disk| has(disk)));
     resources.into_iter().cloned().collect()
 }
 
 /// The resources for which the plan sets the migration options on this host.
-pub(crate) fn resources_needing_dual_primary(here: &DomuSnapshot) -> Vec<ResourceName> {
+pub(crate) fn resources_needing_dual_primary(here: &DomuView) -> Vec<ResourceName> {
     here.resources_where(|r| needs_migration_options(r, here.drbd_version))
 }
 
 /// Whether a resource needs [`Action::AllowTwoPrimaries`]. That action sets the migration options,
 /// and also disconnects the third hosts that are unreachable.
-fn needs_migration_options(resource: &ResourceSnapshot, version: Option<DrbdVersion>) -> bool {
+fn needs_migration_options(resource: &ResourceView, version: Option<DrbdVersion>) -> bool {
     // DRBD 8.3 cannot change its options at run time.
     if version == Some(DrbdVersion::V83) {
         return false;
@@ -168,13 +163,13 @@ mod tests {
     use crate::core::action::Side;
     use crate::core::migration::testing::*;
 
-    fn actions(here: &DomuSnapshot, there: Option<&DomuSnapshot>) -> Vec<Action> {
+    fn actions(here: &DomuView, there: Option<&DomuView>) -> Vec<Action> {
         let steps = plan(here, there, &migration());
         steps.into_iter().map(|step| step.action).collect()
     }
 
     /// On how many hosts the plan sets the migration options.
-    fn hosts_to_open(here: &DomuSnapshot, there: &DomuSnapshot) -> usize {
+    fn hosts_to_open(here: &DomuView, there: &DomuView) -> usize {
         let actions = actions(here, Some(there)).into_iter();
         actions
             .filter(|it| matches!(it, Action::AllowTwoPrimaries(_)))

@@ -6,13 +6,13 @@
 
 use crate::core::drbd::{Connection, DrbdVersion, Peer, Replica, Role};
 use crate::core::report::message::Message;
-use crate::core::snapshot::ResourceSnapshot;
+use crate::core::view::ResourceView;
 use crate::msg;
 
 /// Whether the resource may be promoted here. It must be connected to a Primary, and fencing must
 /// be set towards that host: if the link is cut at this moment, DRBD then refuses.
 pub(crate) fn may_promote(
-    resource: &ResourceSnapshot,
+    resource: &ResourceView,
     version: Option<DrbdVersion>,
 ) -> Result<(), Message> {
     let name = resource.name();
@@ -39,7 +39,7 @@ pub(crate) fn may_promote(
 }
 
 /// Whether fencing keeps this host from becoming Primary while it cannot reach the source.
-fn has_fencing(resource: &ResourceSnapshot, source: Option<&Peer>) -> bool {
+fn has_fencing(resource: &ResourceView, source: Option<&Peer>) -> bool {
     let towards_source = source.and_then(|peer| resource.connections.get(&peer.name));
     // On more than two hosts, DRBD 9 has options for each connection. Otherwise those of the whole
     // resource count.
@@ -76,7 +76,7 @@ mod tests {
     use crate::core::drbd::Disk;
     use crate::core::migration::testing::*;
 
-    fn opened(role: Role) -> ResourceSnapshot {
+    fn opened(role: Role) -> ResourceView {
         let mut resource = replica(role, Role::Primary);
         resource.options = Some(dual_primary());
         resource
@@ -87,11 +87,11 @@ mod tests {
         let secondary = || opened(Role::Secondary);
         assert_eq!(may_promote(&secondary(), Some(DrbdVersion::V84)), Ok(()));
         for spoil in [
-            |r: &mut ResourceSnapshot| r.options = None,
-            |r: &mut ResourceSnapshot| r.options = Some(without_fencing()),
-            |r: &mut ResourceSnapshot| r.replica.peers[0].connection = Connection::Connecting,
-            |r: &mut ResourceSnapshot| r.replica.peers[0].role = Role::Secondary,
-            |r: &mut ResourceSnapshot| r.replica.peers.clear(),
+            |r: &mut ResourceView| r.options = None,
+            |r: &mut ResourceView| r.options = Some(without_fencing()),
+            |r: &mut ResourceView| r.replica.peers[0].connection = Connection::Connecting,
+            |r: &mut ResourceView| r.replica.peers[0].role = Role::Secondary,
+            |r: &mut ResourceView| r.replica.peers.clear(),
         ] {
             let mut resource = secondary();
             spoil(&mut resource);
@@ -111,11 +111,11 @@ mod tests {
     fn the_source_hears_ready_only_if_the_disk_is_complete() {
         assert_eq!(may_say_ready(&opened(Role::Primary).replica), Ok(()));
         for spoil in [
-            |r: &mut ResourceSnapshot| r.replica.role = Role::Secondary,
-            |r: &mut ResourceSnapshot| r.replica.volumes[0].disk = Disk::Inconsistent,
-            |r: &mut ResourceSnapshot| r.replica.volumes.clear(),
-            |r: &mut ResourceSnapshot| r.replica.peers[0].connection = Connection::StandAlone,
-            |r: &mut ResourceSnapshot| r.replica.peers[0].role = Role::Unknown,
+            |r: &mut ResourceView| r.replica.role = Role::Secondary,
+            |r: &mut ResourceView| r.replica.volumes[0].disk = Disk::Inconsistent,
+            |r: &mut ResourceView| r.replica.volumes.clear(),
+            |r: &mut ResourceView| r.replica.peers[0].connection = Connection::StandAlone,
+            |r: &mut ResourceView| r.replica.peers[0].role = Role::Unknown,
         ] {
             let mut resource = opened(Role::Primary);
             spoil(&mut resource);

@@ -10,7 +10,7 @@ use crate::core::drbd::Disk;
 use crate::core::migration::split_brain::is_either_standalone;
 use crate::core::replication::connect::{ConnectIntent, LinkEnd, may_connect};
 use crate::core::report::names::{HostName, ResourceName};
-use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
+use crate::core::view::{DomuView, ResourceView};
 
 /// A split brain that can be ended without a person.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -22,13 +22,13 @@ pub(crate) struct Reconnect {
     pub taker: HostName,
 }
 
-/// Finds such split brains between each two hosts. `snapshots` has the domU on each of them.
+/// Finds such split brains between each two hosts. `views` has the domU on each of them.
 /// The first is that of this host, and only its resources are looked at.
-pub(crate) fn find(snapshots: &[DomuSnapshot]) -> Vec<Reconnect> {
+pub(crate) fn find(views: &[DomuView]) -> Vec<Reconnect> {
     let mut found = Vec::new();
-    for (position, one) in snapshots.iter().enumerate() {
-        for other in &snapshots[position + 1..] {
-            found.extend(find_between(&snapshots[0], one, other));
+    for (position, one) in views.iter().enumerate() {
+        for other in &views[position + 1..] {
+            found.extend(find_between(&views[0], one, other));
         }
     }
     found
@@ -39,8 +39,8 @@ pub(crate) fn find(snapshots: &[DomuSnapshot]) -> Vec<Reconnect> {
 ///
 /// The disks of a guest belong together. So a host takes data only if it has no changes on any of
 /// them: else a person may still choose its disks, and needs them all.
-fn find_between(local: &DomuSnapshot, one: &DomuSnapshot, other: &DomuSnapshot) -> Vec<Reconnect> {
-    let mut disconnected_own: Vec<&ResourceSnapshot> = local.replicas.iter().collect();
+fn find_between(local: &DomuView, one: &DomuView, other: &DomuView) -> Vec<Reconnect> {
+    let mut disconnected_own: Vec<&ResourceView> = local.replicas.iter().collect();
     disconnected_own.retain(|resource| is_either_standalone(resource.name(), one, other));
     // A resource that allows two Primaries can be in `replicas` and in `shared_replicas`. It then
     // counts as the domU's own.
@@ -49,7 +49,7 @@ fn find_between(local: &DomuSnapshot, one: &DomuSnapshot, other: &DomuSnapshot) 
     });
     let mut all_disconnected = disconnected_own.clone();
     all_disconnected.extend(disconnected_shared);
-    let either_way = |disconnected: &[&ResourceSnapshot]| {
+    let either_way = |disconnected: &[&ResourceView]| {
         safe_reconnects(disconnected, one, other)
             .or_else(|| safe_reconnects(disconnected, other, one))
     };
@@ -63,11 +63,7 @@ fn find_between(local: &DomuSnapshot, one: &DomuSnapshot, other: &DomuSnapshot) 
 ///
 /// Other domUs lie on such a resource too. They need no check of their own: the bitmap records the
 /// writes of all of them, so an empty one proves that none of them loses anything.
-fn is_pair_disconnected(
-    local_replica: &ResourceSnapshot,
-    one: &DomuSnapshot,
-    other: &DomuSnapshot,
-) -> bool {
+fn is_pair_disconnected(local_replica: &ResourceView, one: &DomuView, other: &DomuView) -> bool {
     let name = local_replica.name();
     let mut sides = [one, other]
         .into_iter()
@@ -79,9 +75,9 @@ fn is_pair_disconnected(
 
 /// The reconnects of all these resources in one direction; `None` if any of them is not safe.
 fn safe_reconnects(
-    local_replicas: &[&ResourceSnapshot],
-    keeper: &DomuSnapshot,
-    taker: &DomuSnapshot,
+    local_replicas: &[&ResourceView],
+    keeper: &DomuView,
+    taker: &DomuView,
 ) -> Option<Vec<Reconnect>> {
     local_replicas
         .iter()
@@ -91,9 +87,9 @@ fn safe_reconnects(
 
 /// The reconnect of one resource, if it is safe. `local_replica` is how this host shows it.
 fn safe_reconnect(
-    local_replica: &ResourceSnapshot,
-    keeper: &DomuSnapshot,
-    taker: &DomuSnapshot,
+    local_replica: &ResourceView,
+    keeper: &DomuView,
+    taker: &DomuView,
 ) -> Option<Reconnect> {
     let name = local_replica.name();
     let (keeper_replica, taker_replica) = (keeper.any_replica(name)?, taker.any_replica(name)?);
@@ -139,7 +135,7 @@ fn safe_reconnect(
 
 /// Whether the replica's data is complete. It needs its quorum, too: DRBD settles a split brain for
 /// the side that has one, whatever it is told.
-pub(crate) fn can_be_sync_source(resource: &ResourceSnapshot) -> bool {
+pub(crate) fn can_be_sync_source(resource: &ResourceView) -> bool {
     let volumes = &resource.replica.volumes;
     !volumes.is_empty()
         && volumes.iter().all(|volume| {
@@ -150,11 +146,11 @@ pub(crate) fn can_be_sync_source(resource: &ResourceSnapshot) -> bool {
 /// Whether `taker` can give up its data: it has no domain of the domU, and its replica is Secondary
 /// with an empty bitmap for `keeper`.
 pub(crate) fn has_nothing_to_lose(
-    taker: &DomuSnapshot,
-    replica: &ResourceSnapshot,
+    taker: &DomuView,
+    replica: &ResourceView,
     keeper: &HostName,
 ) -> bool {
-    let taker_end = LinkEnd::from_snapshot(&taker.host, replica, replica.peer_towards(keeper));
+    let taker_end = LinkEnd::from_view(&taker.host, replica, replica.peer_towards(keeper));
     taker.domains.is_empty() && taker.read_errors.is_empty() && !taker_end.may_have_changes()
 }
 
@@ -166,8 +162,8 @@ mod tests {
     use crate::core::migration::testing::{Spoil, pair};
 
     /// The domU runs on dom0-a, and dom0-b has written nothing.
-    fn disconnected() -> [DomuSnapshot; 2] {
-        let mut ends = <[DomuSnapshot; 2]>::from(pair());
+    fn disconnected() -> [DomuView; 2] {
+        let mut ends = <[DomuView; 2]>::from(pair());
         for (end, kib) in ends.iter_mut().zip([200, 0]) {
             let peer = &mut end.replicas[0].replica.peers[0];
             (peer.connection, peer.role) = (Connection::StandAlone, Role::Unknown);

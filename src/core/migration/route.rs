@@ -11,9 +11,9 @@ use crate::core::migration::{Migration, Transfer, plan};
 use crate::core::placement::{HostRecords, home_in_migration, is_own_entry};
 use crate::core::report::names::{HostName, unique};
 use crate::core::report::xen::Toolstack;
-use crate::core::snapshot::DomuSnapshot;
 use crate::core::storage::own_resources_of;
 use crate::core::stored::state_file::{MigrationState, Moment, StateEntry};
+use crate::core::view::DomuView;
 
 /// The hosts to which a domU may migrate.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -105,7 +105,7 @@ fn way_back(
 impl Migration {
     /// The migration of the domU from `source` to `to`. `is_reverse`: that host wants it back.
     pub(crate) fn planned(
-        source: &DomuSnapshot,
+        source: &DomuView,
         to: &HostName,
         is_reverse: bool,
         transfer: Transfer,
@@ -139,7 +139,7 @@ impl Migration {
     }
 
     /// Corrects the home by what the target shows.
-    pub(crate) fn with_target(mut self, source: &DomuSnapshot, target: &DomuSnapshot) -> Migration {
+    pub(crate) fn with_target(mut self, source: &DomuView, target: &DomuView) -> Migration {
         let (source, target) = (HostRecords::of(source), HostRecords::of(target));
         self.home = home_in_migration(&source, &self.to, Some(&target), self.is_reverse).cloned();
         self

@@ -1,4 +1,4 @@
-//! Snapshots for the tests of this folder: web runs on dom0-a with the resource r0, and may migrate
+//! Views for the tests of this folder: web runs on dom0-a with the resource r0, and may migrate
 //! to dom0-b. Each test changes what it is about.
 
 use crate::core::action::{Action, Step};
@@ -9,14 +9,14 @@ use crate::core::memory_stream::WireAbilities;
 use crate::core::migration::Migration;
 use crate::core::report::names::{ResourceName, join};
 use crate::core::report::xen::*;
-use crate::core::snapshot::*;
-use crate::core::storage::{DiskSnapshot, Promoter};
+use crate::core::storage::{DiskView, Promoter};
 use crate::core::stored::state_file::{MigrationState, Moment, StateEntry};
+use crate::core::view::*;
 
 pub(crate) use crate::core::drbd::testing::volume;
 
-/// Changes the snapshots of two hosts for one case of a test.
-pub(crate) type Spoil = fn(&mut DomuSnapshot, &mut DomuSnapshot);
+/// Changes the views of two hosts for one case of a test.
+pub(crate) type Spoil = fn(&mut DomuView, &mut DomuView);
 
 pub(crate) fn r0() -> ResourceName {
     "r0".parse().unwrap()
@@ -55,7 +55,7 @@ pub(crate) fn state(letters: &str) -> DomainState {
     }
 }
 
-pub(crate) fn copy(called: DomainNameKind, letters: &str) -> DomainSnapshot {
+pub(crate) fn copy(called: DomainNameKind, letters: &str) -> DomainView {
     let domain = Domain {
         name: called.name_for(&"web".parse().unwrap()),
         id: 7,
@@ -68,7 +68,7 @@ pub(crate) fn copy(called: DomainNameKind, letters: &str) -> DomainSnapshot {
         vdev: "51712".into(),
         state: 4,
     }]);
-    DomainSnapshot {
+    DomainView {
         name_kind: called,
         domain,
         block_devices: blocks,
@@ -78,8 +78,8 @@ pub(crate) fn copy(called: DomainNameKind, letters: &str) -> DomainSnapshot {
     }
 }
 
-pub(crate) fn disk(resource: Option<&str>) -> DiskSnapshot {
-    DiskSnapshot {
+pub(crate) fn disk(resource: Option<&str>) -> DiskView {
+    DiskView {
         vdev: "xvda".into(),
         target: resource.unwrap_or("/dev/vg0/x").into(),
         resource: resource.map(|r| r.parse().unwrap()),
@@ -115,10 +115,10 @@ pub(crate) fn entry_with_r0(state: MigrationState) -> StateEntry {
     }
 }
 
-pub(crate) fn replica(role: Role, peer_role: Role) -> ResourceSnapshot {
+pub(crate) fn replica(role: Role, peer_role: Role) -> ResourceView {
     let mut replica = healthy("r0", UNNAMED_PEER);
     (replica.role, replica.peers[0].role) = (role, peer_role);
-    ResourceSnapshot {
+    ResourceView {
         replica,
         options: Some(Options::default()),
         connections: Default::default(),
@@ -131,7 +131,7 @@ pub(crate) fn replica(role: Role, peer_role: Role) -> ResourceSnapshot {
 }
 
 /// Like [`pair`], with DRBD 9 and a third replica on dom0-c.
-pub(crate) fn three_replicas() -> (DomuSnapshot, DomuSnapshot) {
+pub(crate) fn three_replicas() -> (DomuView, DomuView) {
     let (mut here, mut there) = pair();
     for (end, other) in [(&mut here, "dom0-b"), (&mut there, "dom0-a")] {
         let replica = &mut end.replicas[0].replica;
@@ -146,9 +146,9 @@ pub(crate) fn three_replicas() -> (DomuSnapshot, DomuSnapshot) {
     (here, there)
 }
 
-pub(crate) fn end(host: &str) -> DomuSnapshot {
-    let empty = DomuSnapshot::empty(host.parse().unwrap(), "web".parse().unwrap(), Toolstack::Xl);
-    DomuSnapshot {
+pub(crate) fn end(host: &str) -> DomuView {
+    let empty = DomuView::empty(host.parse().unwrap(), "web".parse().unwrap(), Toolstack::Xl);
+    DomuView {
         version: "0".into(),
         fqdn: format!("{host}.example.org"),
         xen_version: "4.17.7".into(),
@@ -156,10 +156,10 @@ pub(crate) fn end(host: &str) -> DomuSnapshot {
         free_memory: 4096,
         disks: IfRequested::default(),
         drbd_version: Some(DrbdVersion::V84),
-        config: IfRequested::Known(Some(ConfigSnapshot {
+        config: IfRequested::Known(Some(ConfigView {
             path: "/etc/xen/web.cfg".into(),
             digest: "d".into(),
-            ..ConfigSnapshot::default()
+            ..ConfigView::default()
         })),
         resources_used_by_others: IfRequested::default(),
         bridges_used: IfRequested::default(),
@@ -172,7 +172,7 @@ pub(crate) fn end(host: &str) -> DomuSnapshot {
     }
 }
 
-pub(crate) fn pair() -> (DomuSnapshot, DomuSnapshot) {
+pub(crate) fn pair() -> (DomuView, DomuView) {
     let (mut here, mut there) = (end("dom0-a"), end("dom0-b"));
     here.domains.push(copy(DomainNameKind::Plain, "-b----"));
     here.disks.to_mut().push(disk(Some("r0")));

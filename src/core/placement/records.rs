@@ -4,10 +4,10 @@
 use crate::core::config::migrate_tab::Table;
 use crate::core::domu_config::{BOOT_FOLDER, CONFIG_COPIES_FOLDER};
 use crate::core::report::names::{DomuName, HostName};
-use crate::core::snapshot::DomuSnapshot;
 use crate::core::stored::domu_list::ListedDomu;
 use crate::core::stored::domu_record::{StopMark, Takeover};
 use crate::core::stored::state_file::{StateEntry, StateFile};
+use crate::core::view::DomuView;
 
 /// What the files of one host say about one domU.
 #[derive(Debug, Clone)]
@@ -73,15 +73,15 @@ impl<'a> HostRecords<'a> {
         }
     }
 
-    pub(crate) fn of(snapshot: &'a DomuSnapshot) -> HostRecords<'a> {
+    pub(crate) fn of(view: &'a DomuView) -> HostRecords<'a> {
         HostRecords {
-            table_hosts: snapshot.table_hosts.as_deref(),
-            state_entry: snapshot.state_entry.as_ref(),
-            config_path: snapshot.config.found().map(|config| config.path.as_str()),
-            takeover: snapshot.takeover(),
-            stop_mark: snapshot.mark(),
-            listed_homes: snapshot.listed_homes.iter().collect(),
-            ..HostRecords::empty(&snapshot.host)
+            table_hosts: view.table_hosts.as_deref(),
+            state_entry: view.state_entry.as_ref(),
+            config_path: view.config.found().map(|config| config.path.as_str()),
+            takeover: view.takeover(),
+            stop_mark: view.mark(),
+            listed_homes: view.listed_homes.iter().collect(),
+            ..HostRecords::empty(&view.host)
         }
     }
 

@@ -2,7 +2,7 @@
 
 use super::MAX_REQUEST_BYTES;
 use super::encoding::{decode_hex, hex};
-use crate::core::snapshot::Inquiry;
+use crate::core::view::Inquiry;
 
 /// The arguments of `details`. Paths are in hexadecimal, since they may have any character.
 pub(super) fn inquiry_words(inquiry: &Inquiry) -> Vec<String> {

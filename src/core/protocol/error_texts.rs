@@ -1,6 +1,6 @@
 //! The texts with which a request is refused, and how an error is cleaned before it is shown.
 
-use crate::core::snapshot::PROTOCOL;
+use crate::core::view::PROTOCOL;
 use thiserror::Error;
 
 /// The beginning of a refusal on standard error, which `xl migrate` and ssh pass on. The peer

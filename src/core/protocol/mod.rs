@@ -7,7 +7,7 @@
 //! xen-migrate/1 from=alpha lines=tagged look web r0 r1
 //! ```
 //!
-//! Here the host alpha asks for a snapshot of the domU web, whose resources are r0 and r1. `from=`
+//! Here the host alpha asks for a view of the domU web, whose resources are r0 and r1. `from=`
 //! and `lines=` are optional. The verbs are fixed by the protocol, so some differ from the
 //! names in [`RequestKind`].
 //!
@@ -43,9 +43,9 @@ use crate::core::drbd::outdating::OutdateRequest;
 use crate::core::inventory::InventoryScope;
 use crate::core::protocol::lifecycle::LifecycleRequest;
 use crate::core::report::names::{DomuName, HostName, ResourceName};
-use crate::core::snapshot::Inquiry;
 use crate::core::stored::absence::SurvivorView;
 use crate::core::stored::former_replica::MoveNews;
+use crate::core::view::Inquiry;
 
 /// The longest request without a command.
 pub(crate) const MAX_REQUEST_BYTES: usize = 4096;
@@ -79,15 +79,15 @@ pub struct Request {
 pub enum RequestKind {
     /// Reply with the name and the version of this host.
     Ping,
-    /// Reply with the snapshot of a domU. The resources are its own, as the peer knows them.
-    Snapshot(DomuName, Vec<ResourceName>),
-    /// Like `Snapshot`, but before a `Send`, which inspects everything again. For a domU that runs
+    /// Reply with the view of a domU. The resources are its own, as the peer knows them.
+    View(DomuName, Vec<ResourceName>),
+    /// Like `View`, but before a `Send`, which inspects everything again. For a domU that runs
     /// here and came from the peer, the reply leaves out DRBD, config and memory.
-    ShortSnapshot(DomuName),
-    /// `Snapshot` for several domUs, so that a plan for all of them costs one request for each
+    ShortView(DomuName),
+    /// `View` for several domUs, so that a plan for all of them costs one request for each
     /// peer. There is at least one.
-    Snapshots(Vec<(DomuName, Vec<ResourceName>)>),
-    /// Reply with what a snapshot leaves out because it is seldom needed.
+    Views(Vec<(DomuName, Vec<ResourceName>)>),
+    /// Reply with what a view leaves out because it is seldom needed.
     Details(Inquiry),
     /// Reply with the inventory of this host.
     Inventory(InventoryScope),
@@ -112,7 +112,7 @@ pub enum RequestKind {
     /// Do these steps of a migration that the peer controls, in order, up to the first that fails.
     RunActions(DomuName, Vec<Action>),
     /// The toolstack of the peer says that it has migrated the domU here. Clean up if that is so,
-    /// and reply with a snapshot.
+    /// and reply with a view.
     FinishMigration(DomuName, Vec<ResourceName>),
     /// Migrate a domU to the peer, with these options for the toolstack if they are harmless.
     Send(DomuName, Vec<String>),

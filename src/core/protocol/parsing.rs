@@ -13,9 +13,9 @@ use crate::core::drbd::outdating::OutdateRequest;
 use crate::core::inventory::InventoryScope;
 use crate::core::protocol::lifecycle::LifecycleRequest;
 use crate::core::report::names::{DomuName, HostName, ResourceName};
-use crate::core::snapshot::PROTOCOL;
 use crate::core::stored::absence::SurvivorView;
 use crate::core::stored::former_replica::MoveNews;
+use crate::core::view::PROTOCOL;
 use std::str::FromStr;
 
 /// What may be quoted of a request that is not understood. Its arguments could hold a password.
@@ -100,7 +100,7 @@ fn parse_kind(verb: &str, words: &[&str]) -> Option<RequestKind> {
         ("ping", []) => RequestKind::Ping,
         ("take-list", []) => RequestKind::TakeList,
         ("return-list", []) => RequestKind::ReturnList,
-        ("looks", [_, ..]) => RequestKind::Snapshots(domus_with_resources(words)?),
+        ("looks", [_, ..]) => RequestKind::Views(domus_with_resources(words)?),
         ("survey", _) => {
             // No domU can be called `@health`, so the word is not mistaken for one.
             let after_health = words.strip_prefix(&["@health"]);
@@ -141,7 +141,7 @@ fn parse_kind(verb: &str, words: &[&str]) -> Option<RequestKind> {
 /// Parses a request about one domU.
 fn parse_domu_request(verb: &str, domu: DomuName, words: &[&str]) -> Option<RequestKind> {
     Some(match (verb, words) {
-        ("look", _) => RequestKind::Snapshot(domu, parse_each(words)?),
+        ("look", _) => RequestKind::View(domu, parse_each(words)?),
         ("finish", _) => RequestKind::FinishMigration(domu, parse_each(words)?),
         ("do", _) if (1..=MAX_ACTIONS_PER_REQUEST).contains(&words.len()) => {
             let actions = words.iter().map(|word| Action::from_request_word(word));
@@ -149,7 +149,7 @@ fn parse_domu_request(verb: &str, domu: DomuName, words: &[&str]) -> Option<Requ
         }
         ("send", _) => RequestKind::Send(domu, parse_each(words)?),
         ("lifecycle", _) => RequestKind::Lifecycle(domu, LifecycleRequest::from_words(words)?),
-        ("glance", []) => RequestKind::ShortSnapshot(domu),
+        ("glance", []) => RequestKind::ShortView(domu),
         ("settle", []) => RequestKind::RecoverMigration(domu),
         ("reverse", []) => RequestKind::Reverse(domu),
         ("recover", []) => RequestKind::Recover(domu),

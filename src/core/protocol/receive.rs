@@ -12,7 +12,7 @@ use super::writing::with_spaces;
 use super::{IncomingDomu, RequestKind};
 use crate::core::action::ReceiveChecks;
 use crate::core::report::names::{DomuName, HostName, ResourceName, join};
-use crate::core::snapshot::PROTOCOL;
+use crate::core::view::PROTOCOL;
 
 /// The option of `receive` for [`IncomingDomu::has_frames`].
 const FRAMED_STREAM_OPTION: &str = "stream=frames";

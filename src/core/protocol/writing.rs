@@ -5,8 +5,8 @@ use super::receive::receive_options;
 use super::{IncomingDomu, Request, RequestKind, TAGGED_LINES_OPTION};
 use crate::core::action::Action;
 use crate::core::report::names::{DomuName, ResourceName, join};
-use crate::core::snapshot::PROTOCOL;
 use crate::core::stored::absence::SurvivorView;
+use crate::core::view::PROTOCOL;
 use std::fmt;
 
 impl fmt::Display for Request {
@@ -14,14 +14,14 @@ impl fmt::Display for Request {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let request = match &self.kind {
             RequestKind::Ping => "ping".to_string(),
-            RequestKind::Snapshot(domu, resources) => {
+            RequestKind::View(domu, resources) => {
                 format!("look {domu}{}", with_spaces(resources))
             }
-            RequestKind::ShortSnapshot(domu) => format!("glance {domu}"),
+            RequestKind::ShortView(domu) => format!("glance {domu}"),
             RequestKind::FinishMigration(domu, resources) => {
                 format!("finish {domu}{}", with_spaces(resources))
             }
-            RequestKind::Snapshots(domus) => {
+            RequestKind::Views(domus) => {
                 let word = |(domu, names): &(DomuName, Vec<ResourceName>)| {
                     format!("{domu}={}", join(names, ","))
                 };

@@ -23,7 +23,7 @@ use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;
 use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, HostName, ResourceName};
-use crate::core::snapshot::ResourceSnapshot;
+use crate::core::view::ResourceView;
 use crate::msg;
 
 /// A resource as one host shows it.
@@ -343,7 +343,7 @@ fn out_of_sync_cause(one: HostReplica<'_>, other: HostReplica<'_>) -> OutOfSyncC
 }
 
 impl<'a> HostReplica<'a> {
-    pub(crate) fn of(host: &'a HostName, resource: &'a ResourceSnapshot) -> HostReplica<'a> {
+    pub(crate) fn of(host: &'a HostName, resource: &'a ResourceView) -> HostReplica<'a> {
         HostReplica {
             host,
             replica: &resource.replica,

@@ -18,10 +18,10 @@
 use crate::core::drbd::links::DrbdLink;
 use crate::core::drbd::{Connection, Disk, Fencing, Peer, Replica};
 use crate::core::report::names::{HostName, ResourceName};
-use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::core::storage::own_resources_of;
+use crate::core::view::{DomuView, ResourceView};
 
-impl ResourceSnapshot {
+impl ResourceView {
     /// The links to the peers other than `partner`. Empty if it is unknown which connection leads
     /// to `partner`, because then any of them may. Also empty with DRBD 8, whose only connection
     /// has no name and leads to the partner.
@@ -55,7 +55,7 @@ impl ResourceSnapshot {
         thirds
     }
 
-    /// Marks the lost third hosts as StandAlone in this snapshot, to foresee the state after they
+    /// Marks the lost third hosts as StandAlone in this view, to foresee the state after they
     /// were disconnected.
     pub(crate) fn assume_lost_thirds_disconnected(&mut self, partner: &HostName) {
         let lost = self.lost_thirds(partner).into_iter();
@@ -98,10 +98,10 @@ impl ResourceSnapshot {
 ///
 /// `None` if the target lacks the resource.
 pub(crate) fn replicas_without_lost(
-    on_source: &ResourceSnapshot,
+    on_source: &ResourceView,
     source: &HostName,
-    target: &DomuSnapshot,
-) -> Option<(ResourceSnapshot, ResourceSnapshot)> {
+    target: &DomuView,
+) -> Option<(ResourceView, ResourceView)> {
     let on_target = target.replica(on_source.name())?;
     let (mut source_without, mut target_without) = (on_source.clone(), on_target.clone());
     for peer_of_source in on_source.lost_thirds(&target.host) {
@@ -121,10 +121,7 @@ pub(crate) fn replicas_without_lost(
 }
 
 /// The resources of the domU for which a cold move disconnects the third hosts.
-pub(crate) fn resources_to_disconnect(
-    source: &DomuSnapshot,
-    target: &DomuSnapshot,
-) -> Vec<ResourceName> {
+pub(crate) fn resources_to_disconnect(source: &DomuView, target: &DomuView) -> Vec<ResourceName> {
     let in_use = own_resources_of(&source.disks);
     source.resources_where(|resource| {
         in_use.contains(&resource.name())
@@ -137,9 +134,9 @@ pub(crate) fn resources_to_disconnect(
 /// A cold move refuses if only some are lost. Disconnecting from those would not help, because a
 /// connected one could pass the data on to them.
 fn has_lost_all_thirds_with_disks(
-    on_source: &ResourceSnapshot,
+    on_source: &ResourceView,
     source: &HostName,
-    target: &DomuSnapshot,
+    target: &DomuView,
 ) -> bool {
     if on_source.thirds_with_disks(&target.host).is_empty() {
         return false;
@@ -162,8 +159,8 @@ pub(crate) fn are_thirds_disconnected(links: &[DrbdLink<'_>], partner: &HostName
             .all(|link| link.is_standalone() || link.is_diskless)
 }
 
-/// The snapshot as if the third hosts that it has lost did not exist.
-pub(crate) fn snapshot_without_lost(end: &DomuSnapshot, partner: &HostName) -> DomuSnapshot {
+/// The view as if the third hosts that it has lost did not exist.
+pub(crate) fn view_without_lost(end: &DomuView, partner: &HostName) -> DomuView {
     let mut end = end.clone();
     for resource in &mut end.replicas {
         let lost: Vec<Peer> = resource.lost_thirds(partner).into_iter().cloned().collect();
@@ -176,11 +173,7 @@ pub(crate) fn snapshot_without_lost(end: &DomuSnapshot, partner: &HostName) -> D
 
 /// Whether a running migration to `to` has lost its connection to a peer that it needs. `before` is
 /// the source's resource when the migration began, and `now` is its present state.
-pub(crate) fn has_lost_needed_peer(
-    before: &ResourceSnapshot,
-    now: &Replica,
-    to: &HostName,
-) -> bool {
+pub(crate) fn has_lost_needed_peer(before: &ResourceView, now: &Replica, to: &HostName) -> bool {
     // Without any connection, the one to the target is gone too.
     if now.peers.is_empty() {
         return true;
@@ -193,7 +186,7 @@ pub(crate) fn has_lost_needed_peer(
 
 /// Whether a migration to `to`, which began in the state `before`, needs this peer. It needs the
 /// target, and each third host without which fencing would refuse the target's promotion.
-fn is_needed(before: &ResourceSnapshot, peer: &Peer, to: &HostName) -> bool {
+fn is_needed(before: &ResourceView, peer: &Peer, to: &HostName) -> bool {
     let thirds = before.links_to_thirds(to);
     let is_its_link = |link: &&DrbdLink<'_>| link.peer.is_some_and(|other| other.name == peer.name);
     let Some(third) = thirds.iter().find(is_its_link) else {

@@ -13,7 +13,7 @@ use crate::core::drbd::links::{DrbdLink, links};
 use crate::core::drbd::policies::AFTER_SB;
 use crate::core::drbd::{Disk, Peer, Replica, Replication, ResourceConfig, Role};
 use crate::core::report::names::ResourceName;
-use crate::core::snapshot::ResourceSnapshot;
+use crate::core::view::ResourceView;
 
 /// While this file exists, the operator has given up the writes of the replica on its host. Root's
 /// own login can make it, and no migration key.
@@ -25,18 +25,18 @@ pub(crate) const CONSENT_PREFIX: &str = "xen-migrate-discard-";
 
 /// Whether DRBD could choose a side with changes as the loser when it connects. Otherwise only a
 /// person can, with `--discard-my-data`.
-pub(crate) fn may_choose_a_loser(resource: &ResourceSnapshot) -> bool {
+pub(crate) fn may_choose_a_loser(resource: &ResourceView) -> bool {
     resource.configured.quorum || AFTER_SB.iter().any(|it| can_discard(resource, it))
 }
 
-fn can_discard(resource: &ResourceSnapshot, option: &str) -> bool {
+fn can_discard(resource: &ResourceView, option: &str) -> bool {
     let mut policies = resource.configured.policies().chain(&resource.policies);
     policies.any(|it| it.can_discard_changes(option))
 }
 
 /// Whether DRBD may discard changes of this replica in the split brain that it has just found.
 /// `may_peer_be` is asked only if the other side's role matters.
-pub(crate) fn is_at_risk(resource: &ResourceSnapshot, may_peer_be: impl Fn(Role) -> bool) -> bool {
+pub(crate) fn is_at_risk(resource: &ResourceView, may_peer_be: impl Fn(Role) -> bool) -> bool {
     let replica = &resource.replica;
     let has_changes = resource.links().iter().any(|link| {
         let written = link.peer.and_then(|it| replica.kib_written_without(it));
@@ -101,7 +101,7 @@ pub(crate) fn has_lone_writes(replica: &Replica, is_ahead_of: impl Fn(&Peer) -> 
 
 /// The peers that an unused side of a split brain has to leave if it is ahead of them. Its metadata
 /// now has the other side's generations too, so DRBD may take a follower of that side for older.
-pub(crate) fn thirds_to_leave(resource: &ResourceSnapshot) -> Vec<&Peer> {
+pub(crate) fn thirds_to_leave(resource: &ResourceView) -> Vec<&Peer> {
     let replica = &resource.replica;
     if !may_join_a_third(&resource.configured)
         || replica.role != Role::Secondary

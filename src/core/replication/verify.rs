@@ -9,17 +9,17 @@ use crate::core::replication::connect::{self, ConnectIntent, LinkEnd, may_connec
 use crate::core::report::advice::Advice;
 use crate::core::report::message::Message;
 use crate::core::report::names::HostName;
-use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
+use crate::core::view::{DomuView, ResourceView};
 use crate::msg;
 
-/// Reports the blocks that differ between the disk of the snapshot's host and that of `peer`, with
+/// Reports the blocks that differ between the disk of the view's host and that of `peer`, with
 /// advice for the repair. Only a person can tell which of the two disks is right.
 pub(crate) fn report_differing_blocks(
-    snapshot: &DomuSnapshot,
-    resource: &ResourceSnapshot,
+    view: &DomuView,
+    resource: &ResourceView,
     peer: &Peer,
 ) -> Option<(Message, Advice)> {
-    let (host, name) = (&snapshot.host, resource.name());
+    let (host, name) = (&view.host, resource.name());
     let kib = peer.differing_kib();
     if kib == 0 || !resource.replica.is_up_to_date() {
         return None;
@@ -33,7 +33,7 @@ pub(crate) fn report_differing_blocks(
     // The usual repair is not advised for two Primaries: if they are disconnected even for a
     // moment, they have a split brain.
     let is_dual = resource.is_primary() && peer.role == Role::Primary;
-    if is_dual || snapshot.shared_replica(name).is_some() {
+    if is_dual || view.shared_replica(name).is_some() {
         return Some((what, see_shared_storage()));
     }
     // Only DRBD 9 has names for its peers.
@@ -44,7 +44,7 @@ pub(crate) fn report_differing_blocks(
         // gives up its version of them, so `may_connect` has to permit that. If it does not, the
         // advice is to remove the `after-sb` policies, with which DRBD may discard data by itself.
         let peer_end = LinkEnd::far_end_of(name, &DrbdLink::of(peer, Some(&resource.configured)));
-        let primary_end = LinkEnd::from_snapshot(host, resource, Some(peer));
+        let primary_end = LinkEnd::from_view(host, resource, Some(peer));
         if let Err(refusal) = may_connect(&peer_end, &primary_end, ConnectIntent::GiveUpChanges) {
             return Some((what, refusal.advice_to_remove_policies()));
         }

@@ -60,7 +60,7 @@ impl Check {
         Check::Cpu,
     ];
 
-    /// The checks that can be made without a snapshot of the target.
+    /// The checks that can be made without a view of the target.
     const OF_SOURCE_ALONE: [Check; 7] = [
         Check::Domu,
         Check::Interrupted,

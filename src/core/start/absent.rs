@@ -4,7 +4,7 @@
 //! A *link* is the connection of one resource to one peer, and the peer is *absent* if the link is
 //! not connected. With three or more disks, this host's view is not enough: an absent peer may have
 //! caught up through another host. So each *survivor*, which is a connected peer with a disk, must
-//! confirm in its snapshot what this host sees.
+//! confirm in its view what this host sees.
 
 use crate::core::drbd::links::DrbdLink;
 use crate::core::drbd::outdating::{self, Age};
@@ -16,12 +16,12 @@ use crate::core::replication::mismatch::HostReplica;
 use crate::core::replication::thirds;
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::names::{HostName, ResourceName};
-use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::StartFacts;
 use crate::core::start::claim::Proof;
 use crate::core::start::replicas::ResourceFacts;
 use crate::core::storage::own_resources_of;
 use crate::core::stored::dead_host::DiskDeclaration;
+use crate::core::view::DomuView;
 use crate::msg;
 
 /// The verdict on the host behind one link of this resource.
@@ -78,7 +78,7 @@ pub(super) fn verdict(
     .verdict()
 }
 
-fn answer_about(facts: &StartFacts<'_>, there: &DomuSnapshot, name: &ResourceName) -> SshAnswer {
+fn answer_about(facts: &StartFacts<'_>, there: &DomuView, name: &ResourceName) -> SshAnswer {
     let may_go_on = facts
         .replica(name)
         .zip(facts.resource_config(name))
@@ -94,7 +94,7 @@ fn answer_about(facts: &StartFacts<'_>, there: &DomuSnapshot, name: &ResourceNam
 
 /// A host without its disk may still reach a good one. If this host is connected to that too, DRBD
 /// lets only one of the two become Primary.
-fn has_lost_its_data(facts: &StartFacts<'_>, there: &DomuSnapshot, name: &ResourceName) -> bool {
+fn has_lost_its_data(facts: &StartFacts<'_>, there: &DomuView, name: &ResourceName) -> bool {
     let Some(theirs) = there.replica(name) else {
         return false;
     };
@@ -110,7 +110,7 @@ fn has_lost_its_data(facts: &StartFacts<'_>, there: &DomuSnapshot, name: &Resour
     replica.has_lost_its_data() || is_idle_client
 }
 
-fn age_on(facts: &StartFacts<'_>, there: &DomuSnapshot, name: &ResourceName) -> Option<Age> {
+fn age_on(facts: &StartFacts<'_>, there: &DomuView, name: &ResourceName) -> Option<Age> {
     let theirs = HostReplica::of(&there.host, there.replica(name)?);
     let own = facts.answers.own_generations.get(name)?;
     age_of(theirs, &facts.links(name), own)
@@ -189,7 +189,7 @@ pub(super) fn objection_by_answers(facts: &StartFacts<'_>, name: &ResourceName) 
 }
 
 /// Whether the start belongs on that host, because of this resource. No other may speak against it.
-fn is_better_host(facts: &StartFacts<'_>, there: &DomuSnapshot, name: &ResourceName) -> bool {
+fn is_better_host(facts: &StartFacts<'_>, there: &DomuView, name: &ResourceName) -> bool {
     let is_current_there = |name: &ResourceName| {
         there
             .replica(name)
@@ -254,11 +254,8 @@ pub(super) fn with_consistent_as_up_to_date(mut replica: Replica) -> Replica {
     replica
 }
 
-/// The snapshot that the host behind this link has sent, if it has answered.
-pub(super) fn answer_of<'a>(
-    facts: &StartFacts<'a>,
-    link: &DrbdLink<'_>,
-) -> Option<&'a DomuSnapshot> {
-    let mut answers = facts.answers.snapshots.iter();
+/// The view that the host behind this link has sent, if it has answered.
+pub(super) fn answer_of<'a>(facts: &StartFacts<'a>, link: &DrbdLink<'_>) -> Option<&'a DomuView> {
+    let mut answers = facts.answers.views.iter();
     answers.find(|there| link.leads_only_to(&there.host))
 }

@@ -8,14 +8,14 @@ use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;
 use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, HostName, ResourceName};
-use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::core::standby::selection::missing_disks;
 use crate::core::start::{Decision, NoStartReason, StartCause, StartFacts};
-use crate::core::storage::{DiskSnapshot, MappingFault, all_resources_of, writable_disks_only_in};
+use crate::core::storage::{DiskView, MappingFault, all_resources_of, writable_disks_only_in};
 use crate::core::stored::domu_list::{ConfigVersion, DomuList};
 use crate::core::stored::former_replica::FormerReplica;
 use crate::core::stored::guest_snapshot::{advice_to_end_rollback, half_written};
 use crate::core::stored::stale_generations::OldGeneration;
+use crate::core::view::{DomuView, ResourceView};
 use crate::msg;
 use std::collections::BTreeSet;
 
@@ -173,7 +173,7 @@ impl DiskDoubt {
 
     /// `is_owed`: a host owes a verify of the resource. `last_writer` is called only if it matters.
     pub(crate) fn unverified(
-        here: &ResourceSnapshot,
+        here: &ResourceView,
         is_owed: bool,
         last_writer: impl FnOnce() -> Option<HostName>,
     ) -> Vec<DiskDoubt> {
@@ -245,18 +245,18 @@ impl DiskDoubt {
     }
 
     pub(crate) fn by_lost_notes<'a>(
-        mut others: impl Iterator<Item = &'a DomuSnapshot>,
+        mut others: impl Iterator<Item = &'a DomuView>,
     ) -> Option<DiskDoubt> {
-        let objection = others.find_map(DomuSnapshot::objection_by_lost_notes);
+        let objection = others.find_map(DomuView::objection_by_lost_notes);
         objection.map(DiskDoubt::LostNotes)
     }
 
     /// The doubt if that standby keeps a config from this host which the `own` list does not know,
     /// and whose disks are not those of the config here.
     pub(crate) fn by_config_of_standby(
-        there: &DomuSnapshot,
+        there: &DomuView,
         own: Option<&ConfigVersion>,
-        disks: &[DiskSnapshot],
+        disks: &[DiskView],
     ) -> Option<DiskDoubt> {
         let kept = there.kept_config.as_ref()?;
         if own.is_some_and(|it| it.is_same_or_newer_than(&kept.version)) {

@@ -1,7 +1,7 @@
 //! The checks of the gate for what DRBD cannot know. Each can forbid a start that DRBD allows:
 //!
 //! * [`objection`]: another host has the domU, is working on it, or has seen it shut down. The
-//!   other hosts are asked before a start, and answer with their snapshots of the domU.
+//!   other hosts are asked before a start, and answer with their views of the domU.
 //! * [`stopped_on_purpose`]: `xen-migrate stop` has stopped it, here or on another host.
 //! * [`unknown_records`]: a host has answered, but in a version that cannot tell either.
 //!
@@ -14,9 +14,9 @@ use crate::core::report::command::OwnCommand;
 use crate::core::report::message::ToMessage;
 use crate::core::report::names::HostName;
 use crate::core::report::xen::{Domain, ShutdownReason};
-use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::{Decision, NoStartReason, StartCause, StartFacts};
 use crate::core::storage::own_resources_of;
+use crate::core::view::DomuView;
 use crate::msg;
 
 /// The decision that the answers of other hosts force, if any. A host that did not answer forbids
@@ -42,7 +42,7 @@ pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Decision> {
     }
     // A shutdown at its home holds back only the daemon, for whose start nobody has asked since.
     if facts.cause == StartCause::DaemonRetry {
-        return shut_down_at_home(&facts.answers.snapshots);
+        return shut_down_at_home(&facts.answers.views);
     }
     None
 }
@@ -82,7 +82,7 @@ fn name_taken(facts: &StartFacts<'_>, host: &HostName) -> Decision {
 
 /// The decision if another host has a domain of the domU.
 fn domain_on_other_host(facts: &StartFacts<'_>) -> Option<Decision> {
-    for there in &facts.answers.snapshots {
+    for there in &facts.answers.views {
         let Some(found) = there.domains.iter().find(|found| may_run(&found.domain)) else {
             continue;
         };
@@ -105,7 +105,7 @@ fn domain_on_other_host(facts: &StartFacts<'_>) -> Option<Decision> {
 /// The decision if another host is migrating the domU. In the middle of a cold move no host has a
 /// domain or uses the disks, so only the state file and the lock show it.
 fn migration_on_other_host(facts: &StartFacts<'_>) -> Option<Decision> {
-    let mut others = facts.answers.snapshots.iter();
+    let mut others = facts.answers.views.iter();
     let there =
         others.find(|there| there.has_migration_in_flight() && there.lock_holder().is_some())?;
     Some(Decision::wait(msg!("{} is migrating it", there.host)))
@@ -117,7 +117,7 @@ fn migration_on_other_host(facts: &StartFacts<'_>) -> Option<Decision> {
 /// Each host locks the domU before it asks the others. So of two hosts that start it together, at
 /// least one sees the lock of the other.
 fn start_on_other_host(facts: &StartFacts<'_>) -> Option<Decision> {
-    let mut others = facts.answers.snapshots.iter();
+    let mut others = facts.answers.views.iter();
     let starting =
         others.find(|there| there.lock_holder().is_some() && has_other_disks(facts, there))?;
     let what = msg!("{} may be starting it, with other disks", starting.host);
@@ -126,7 +126,7 @@ fn start_on_other_host(facts: &StartFacts<'_>) -> Option<Decision> {
 
 /// The decision if the domU has run at its home, and has ended there without a migration. Somebody
 /// may have shut it down on purpose, so the daemon must not start it here.
-fn shut_down_at_home(others: &[DomuSnapshot]) -> Option<Decision> {
+fn shut_down_at_home(others: &[DomuView]) -> Option<Decision> {
     let home = others.iter().find(|there| there.was_shut_down)?;
     let start = Advice::start_if_wanted(&home.domu);
     let note = Note::new(msg!("shut down on {}", home.host), [start]);
@@ -142,7 +142,7 @@ fn may_run(domain: &Domain) -> bool {
 }
 
 /// Whether the domU has disks on that host, and none of them is on a resource of its config here.
-fn has_other_disks(facts: &StartFacts<'_>, there: &DomuSnapshot) -> bool {
+fn has_other_disks(facts: &StartFacts<'_>, there: &DomuView) -> bool {
     let resources_here = own_resources_of(facts.disks);
     let resources_there = own_resources_of(&there.disks);
     there.disks.known().is_some_and(|disks| !disks.is_empty())

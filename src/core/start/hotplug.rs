@@ -22,7 +22,7 @@ use crate::core::report::names::DomuName;
 use crate::core::report::xen::ShutdownReason;
 use crate::core::start::claim::Proof;
 use crate::core::start::{Decision, DiskDoubt, PeerAnswers, StartCause, StartFacts, may_start};
-use crate::core::storage::{DiskSnapshot, Promoter};
+use crate::core::storage::{DiskView, Promoter};
 use crate::core::stored::dead_host::DiskDeclaration;
 use crate::core::stored::state_file::{MigrationState, StateEntry};
 use crate::msg;
@@ -124,7 +124,7 @@ fn has_no_peers(facts: &AttachFacts<'_>) -> bool {
 /// `block-drbd` does not gather, such as the answers of other hosts, are left empty.
 fn decide_new_start(facts: &AttachFacts<'_>) -> AttachDecision {
     let name = &facts.resource_config.resource;
-    let disk = DiskSnapshot {
+    let disk = DiskView {
         vdev: String::new(),
         target: name.to_string(),
         resource: Some(name.clone()),

@@ -8,9 +8,9 @@ use crate::core::report::check::Check;
 use crate::core::report::command::OwnCommand;
 use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, HostName};
-use crate::core::snapshot::{DomuSnapshot, ignored_checks};
 use crate::core::start::{StartCause, StartFacts};
-use crate::core::storage::{DiskSnapshot, all_resources_of};
+use crate::core::storage::{DiskView, all_resources_of};
+use crate::core::view::{DomuView, ignored_checks};
 use crate::msg;
 
 /// Why the domU must not start on this host's disks outside DRBD. `None`: it has no such disk, they
@@ -105,7 +105,7 @@ fn objection_to_cluster(facts: &StartFacts<'_>, why_local: Message) -> Option<No
 /// table, so only a file that shows another home speaks against the start.
 pub(crate) fn objection_to_xl_create(
     domu: &DomuName,
-    disks: &[DiskSnapshot],
+    disks: &[DiskView],
     placement: &Placement,
 ) -> Option<Note> {
     let why_local = disks
@@ -122,13 +122,13 @@ pub(crate) fn objection_to_xl_create(
     Some(Note::new(what, [failover, advice_to_share()]))
 }
 
-fn answer_of_home<'a>(facts: &StartFacts<'a>) -> Option<&'a DomuSnapshot> {
-    let mut answers = facts.answers.snapshots.iter();
+fn answer_of_home<'a>(facts: &StartFacts<'a>) -> Option<&'a DomuView> {
+    let mut answers = facts.answers.views.iter();
     answers.find(|there| HostRecords::of(there).is_home())
 }
 
 /// With `--ignore disks` in the home's table entry, the operator has said that the hosts share them.
-fn shares_disks(home: &DomuSnapshot) -> bool {
+fn shares_disks(home: &DomuView) -> bool {
     ignored_checks(home, None, &[]).contains(&Check::Disks)
 }
 

@@ -4,20 +4,16 @@ use crate::core::fleet::failover::Rehearsal;
 use crate::core::fleet::model::{Domu, Fleet};
 use crate::core::report::advice::Note;
 use crate::core::report::command::OwnCommand;
-use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::{StartCause, forecast};
-use crate::core::storage::{DiskSnapshot, Promoter, all_resources_of};
+use crate::core::storage::{DiskView, Promoter, all_resources_of};
+use crate::core::view::DomuView;
 use crate::msg;
 
 /// Whether the domU keeps its disks, or has to claim them anew. `in_config` are those that it will
 /// start with. The `block-drbd` of drbd-utils demotes a disk whenever its guest ends.
-pub(crate) fn cause(
-    here: &DomuSnapshot,
-    in_config: &[DiskSnapshot],
-    has_our_script: bool,
-) -> StartCause {
+pub(crate) fn cause(here: &DomuView, in_config: &[DiskView], has_our_script: bool) -> StartCause {
     let in_use = here.disks.iter().as_slice();
-    let is_kept = |disk: &DiskSnapshot| {
+    let is_kept = |disk: &DiskView| {
         in_use.iter().any(|used| {
             let is_same = match &disk.resource {
                 Some(_) => used.resource == disk.resource,
@@ -40,7 +36,7 @@ pub(crate) fn cause(
 
 /// Why the domU would not come up from its config on this host. `fleet` was asked about this domU
 /// before its lock was taken.
-pub(crate) fn config_obstacle(fleet: &Fleet, here: &DomuSnapshot) -> Option<Note> {
+pub(crate) fn config_obstacle(fleet: &Fleet, here: &DomuView) -> Option<Note> {
     let rehearsal = Rehearsal::of_fleet(fleet, [&fleet.domu(&here.domu)]);
     if let Some(risk) = rehearsal.restart_risks.into_iter().next() {
         return Some(risk.note);
@@ -54,8 +50,8 @@ pub(crate) fn config_obstacle(fleet: &Fleet, here: &DomuSnapshot) -> Option<Note
 /// The note if the domU is away, and the config here says something else than the one at its home.
 pub(crate) fn differing_config(domu: &Domu<'_>) -> Option<Note> {
     let home = domu.on(domu.home()?)?;
-    let at_home = home.snapshot?.config.found()?;
-    let here = domu.here().snapshot?.config.found()?;
+    let at_home = home.view?.config.found()?;
+    let here = domu.here().view?.config.found()?;
     if here.digest == at_home.digest || here.settings == at_home.settings {
         return None;
     }

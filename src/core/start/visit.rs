@@ -8,10 +8,10 @@ use crate::core::lifecycle::configs;
 use crate::core::placement::{AtBoot, Home, HostRecords};
 use crate::core::report::advice::Note;
 use crate::core::report::names::join;
-use crate::core::snapshot::{ConfigSnapshot, DomuSnapshot};
 use crate::core::start::{Decision, NoStartReason, StartFacts};
 use crate::core::storage::{all_resources_of, own_resources_of};
 use crate::core::stored::state_file::MigrationState;
+use crate::core::view::{ConfigView, DomuView};
 use crate::msg;
 
 /// The decision not to start a visitor, or not yet. `None` if its home confirms the visit, or if
@@ -29,7 +29,7 @@ pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Decision> {
         (None, Home::On(home)) => home,
         (None, _) => return Some(Decision::wait(msg!("its home is unknown"))),
     };
-    let mut answers = facts.answers.snapshots.iter();
+    let mut answers = facts.answers.views.iter();
     let Some(at_home) = answers.find(|there| there.host == *home) else {
         let mut not_sent = facts.answers.not_sent_to.iter();
         return Some(Decision::wait(
@@ -53,7 +53,7 @@ pub(super) fn objection(facts: &StartFacts<'_>) -> Option<Decision> {
 
 /// The decision if the domU's config at its home has disks that the one here lacks. The home may
 /// have started it on a new disk by hand, which leaves its state file as it was.
-fn objection_to_other_disks(facts: &StartFacts<'_>, home: &DomuSnapshot) -> Option<Decision> {
+fn objection_to_other_disks(facts: &StartFacts<'_>, home: &DomuView) -> Option<Decision> {
     let resources_here = all_resources_of(facts.disks);
     let mut missing = own_resources_of(home.disks.iter());
     missing.retain(|name| !resources_here.contains(name));
@@ -71,8 +71,8 @@ fn objection_to_other_disks(facts: &StartFacts<'_>, home: &DomuSnapshot) -> Opti
 
 /// Whether the domU is away from its home, and no other host that has answered keeps it. The
 /// home's entry need not name this host, because the domU may have come here through a third one.
-fn home_confirms_visit(facts: &StartFacts<'_>, home: &DomuSnapshot) -> bool {
-    let mut others = facts.answers.snapshots.iter();
+fn home_confirms_visit(facts: &StartFacts<'_>, home: &DomuView) -> bool {
+    let mut others = facts.answers.views.iter();
     let home_state = home.state_entry.as_ref().map(|entry| entry.state);
     let is_away = match facts.state_entry {
         Some(_) => home_state == Some(MigrationState::Away),
@@ -85,7 +85,7 @@ fn home_confirms_visit(facts: &StartFacts<'_>, home: &DomuSnapshot) -> bool {
 /// Whether the home may start the domU at boot, which it does if the config is in its boot folder.
 /// A host that has newly become the home has only a copy, and the folder of a copy says nothing.
 /// That counts as yes, because the home's list has said that the domU starts at boot.
-fn may_start_at_boot(home: &DomuSnapshot) -> bool {
-    let is_for_boot = |config: &ConfigSnapshot| config.is_in_boot_folder() || config.is_copy();
+fn may_start_at_boot(home: &DomuView) -> bool {
+    let is_for_boot = |config: &ConfigView| config.is_in_boot_folder() || config.is_copy();
     home.config.found().is_some_and(is_for_boot)
 }

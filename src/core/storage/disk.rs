@@ -6,13 +6,13 @@ use serde::{Deserialize, Serialize};
 
 /// One disk of a domU, and what lies below it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct DiskSnapshot {
+pub struct DiskView {
     /// The disk's name in the guest, such as `xvda`.
     pub vdev: String,
     /// A device, a file or a resource, as the config has it.
     pub target: String,
     /// The DRBD resource that the disk itself is. `None`: it is no DRBD device, though it may lie
-    /// on one. [`DiskSnapshot::kind`] tells these cases apart, so decisions go by that.
+    /// on one. [`DiskView::kind`] tells these cases apart, so decisions go by that.
     pub resource: Option<ResourceName>,
     /// The layers down to DRBD, for a disk that does not name a DRBD device but leads to one, such
     /// as a logical volume on top of DRBD.
@@ -42,7 +42,7 @@ pub enum Promoter {
 
 /// The resources of these disks, each once, in their order.
 pub fn own_resources_of<'a>(
-    disks: impl IntoIterator<Item = &'a DiskSnapshot>,
+    disks: impl IntoIterator<Item = &'a DiskView>,
 ) -> Vec<&'a ResourceName> {
     unique(disks.into_iter().filter_map(|disk| disk.resource.as_ref()))
 }

@@ -8,7 +8,7 @@
 
 use super::writable_drbd_disks;
 use crate::core::report::names::{DomuName, ResourceName};
-use crate::core::storage::DiskSnapshot;
+use crate::core::storage::DiskView;
 use serde::{Deserialize, Serialize};
 
 /// The part of a DRBD device that a disk uses, or the whole device.
@@ -80,10 +80,7 @@ pub enum DiskUse {
 impl DiskUser {
     /// Which of another guest's `disks` that guest must not write to while this domU uses its
     /// extent. Of several, the earliest is returned.
-    pub(crate) fn find_blocked_disk<'d>(
-        &self,
-        disks: &'d [DiskSnapshot],
-    ) -> Option<&'d DiskSnapshot> {
+    pub(crate) fn find_blocked_disk<'d>(&self, disks: &'d [DiskView]) -> Option<&'d DiskView> {
         for (disk, is_first) in writable_drbd_disks(disks) {
             if let Some(stack) = &disk.stack
                 && self.blocks_writing_to(&stack.extent, is_first)

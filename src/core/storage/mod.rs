@@ -21,7 +21,7 @@ pub(crate) mod superblock;
 pub mod volumes;
 mod wording;
 
-pub use disk::{DiskSnapshot, Promoter, own_resources_of};
+pub use disk::{DiskView, Promoter, own_resources_of};
 pub use disk_list::shared_resources_of;
 pub(crate) use disk_list::{
     all_resources_of, is_shared_only, start_needs_all_sharing_hosts, why_unmanaged,
@@ -124,7 +124,7 @@ impl DiskStack {
     }
 }
 
-impl DiskSnapshot {
+impl DiskView {
     pub(crate) fn kind(&self) -> DiskKind<'_> {
         match (&self.resource, &self.stack) {
             (Some(name), _) => DiskKind::OwnResource(name),

@@ -1,7 +1,7 @@
 //! The volumes and images of a domU on a shared resource. All domUs there have the same resource,
 //! so only these tell whether a config has the right disks.
 
-use crate::core::storage::{DiskKind, DiskSnapshot};
+use crate::core::storage::{DiskKind, DiskView};
 use serde::{Deserialize, Serialize};
 
 /// A disk on a shared resource to which a domU writes.
@@ -14,7 +14,7 @@ pub struct SharedVolume {
 }
 
 /// Those of the disks that are writable and on a shared resource.
-pub(crate) fn written_shared_volumes(disks: &[DiskSnapshot]) -> Vec<SharedVolume> {
+pub(crate) fn written_shared_volumes(disks: &[DiskView]) -> Vec<SharedVolume> {
     let mut volumes = Vec::new();
     for disk in disks.iter().filter(|disk| disk.is_writable_disk()) {
         if let DiskKind::Shared(stack) = disk.kind() {

@@ -4,10 +4,10 @@ use super::{DiskKind, SingleHostReason, mapping};
 use crate::core::report::advice::Advice;
 use crate::core::report::message::Message;
 use crate::core::report::names::{HostName, join};
-use crate::core::storage::DiskSnapshot;
+use crate::core::storage::DiskView;
 use crate::msg;
 
-impl DiskSnapshot {
+impl DiskView {
     /// Says why no other host can use this local disk.
     pub(crate) fn why_unusable_elsewhere(&self) -> Message {
         let (vdev, target) = (&self.vdev, &self.target);

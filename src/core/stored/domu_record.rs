@@ -58,7 +58,7 @@ pub struct Takeover {
 pub struct ReceivedConfig {
     pub from: HostName,
     pub since: Moment,
-    /// The config's checksum, as in [`crate::core::snapshot::ConfigSnapshot`].
+    /// The config's checksum, as in [`crate::core::view::ConfigView`].
     pub digest: String,
 }
 

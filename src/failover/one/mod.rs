@@ -26,10 +26,10 @@ use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::{CommandResult, Exit, Failure};
 use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, HostName};
-use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::StartCause;
 use crate::core::stored::history::Operation;
 use crate::core::stored::state_file::{MigrationState, Moment, StateEntry};
+use crate::core::view::DomuView;
 use crate::failover::job::{FencedBy, Job};
 use crate::fleet;
 use crate::host::act::routine_verify;
@@ -59,7 +59,7 @@ pub(super) enum End {
 /// What a start has rested on.
 pub(super) struct Start {
     pub fleet: Fleet,
-    pub snapshot: DomuSnapshot,
+    pub view: DomuView,
     /// The hosts without whose death the domU would not have started.
     pub dead_hosts: Vec<HostName>,
 }
@@ -72,7 +72,7 @@ struct FailoverStart<'a> {
     session: Session<'a>,
     checked: &'a CheckedFailover<'a>,
     /// The domU on this host before the checks.
-    first_snapshot: &'a DomuSnapshot,
+    first_view: &'a DomuView,
 }
 
 /// Makes all checks, starts the domU and records that. It ends after the checks if the operator has
@@ -94,12 +94,12 @@ pub(super) fn attempt(
 
     // Check the domains on this host. The domU's disks are not known until its config is found.
     let mut host_state = inspect_host(context)?;
-    let first_snapshot = host_state.minimal_snapshot(system, domu, &[]);
-    if is_already_running(&first_snapshot).map_err(refused)? {
+    let first_view = host_state.minimal_view(system, domu, &[]);
+    if is_already_running(&first_view).map_err(refused)? {
         if cause == StartCause::Failover && !job.is_dry_run {
-            records::end_interrupted_stop(context, &first_snapshot);
+            records::end_interrupted_stop(context, &first_view);
         }
-        output::print_already_running(context, &first_snapshot);
+        output::print_already_running(context, &first_view);
         return Ok(End::AlreadyRunning);
     }
 
@@ -143,7 +143,7 @@ pub(super) fn attempt(
         job,
         session,
         checked: &checked,
-        first_snapshot: &first_snapshot,
+        first_view: &first_view,
     };
     let reminder = start.carry_out(queued)?;
     if job.fenced_by != FencedBy::Cluster
@@ -159,7 +159,7 @@ pub(super) fn attempt(
     Ok(End::Started(Box::new(Start {
         dead_hosts: checked.hosts_relied_on().to_vec(),
         fleet: checked.fleet,
-        snapshot: checked.snapshot,
+        view: checked.view,
     })))
 }
 
@@ -216,7 +216,7 @@ impl FailoverStart<'_> {
     /// run when a missing host is back, if anything.
     fn carry_out(&mut self, queued: Option<QueuedStart<'_>>) -> CommandResult<Option<Message>> {
         let (context, checked) = (self.context, self.checked);
-        let (domu, us, plan) = (&checked.snapshot.domu, &self.session.us, &checked.plan);
+        let (domu, us, plan) = (&checked.view.domu, &self.session.us, &checked.plan);
         let mut recording =
             HistoryRecorder::begin(context, Operation::Failover, domu).with_target(us);
         if let Some(dead) = plan.returns_from.as_ref().or(plan.dead_hosts.first()) {
@@ -245,7 +245,7 @@ impl FailoverStart<'_> {
 
         self.session.may_have_changed.set(true);
         // The survivors may have got different last writes of the dead host.
-        for disk in checked.snapshot.replicas.iter().map(|it| &it.replica) {
+        for disk in checked.view.replicas.iter().map(|it| &it.replica) {
             if disk.peers.len() > 1 && plan.dead_peer_resources.contains(&disk.resource) {
                 routine_verify::owe(context.system, &disk.resource);
             }

@@ -3,9 +3,9 @@
 use crate::core::report::command::OwnCommand;
 use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, HostName, join, unique};
-use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::DiskDoubt;
 use crate::core::stored::state_file::{MigrationState, StateEntry};
+use crate::core::view::DomuView;
 use crate::failover::facts::CheckedFailover;
 use crate::failover::job::Job;
 use crate::host::context::Context;
@@ -15,7 +15,7 @@ use crate::system::To;
 
 /// The one question of the failover of a domU.
 pub(super) fn question(checked: &CheckedFailover<'_>) -> Message {
-    let (domu, plan) = (&checked.snapshot.domu, &checked.plan);
+    let (domu, plan) = (&checked.view.domu, &checked.plan);
     let dead = join(checked.hosts_relied_on(), ", ");
     match (!dead.is_empty(), plan.needs_consent_for.is_empty()) {
         (true, true) if plan.dead_hosts.len() == 1 => msg!("Is {} switched off? [y/N]", dead),
@@ -73,7 +73,7 @@ pub(in crate::failover) fn success_text(job: &Job, domu: &DomuName, us: &HostNam
 
 /// Says that the domU runs here already. Any state entry but that of a visitor is left to
 /// `recover`, so the operator is reminded of that.
-pub(super) fn print_already_running(context: Context<'_>, here: &DomuSnapshot) {
+pub(super) fn print_already_running(context: Context<'_>, here: &DomuView) {
     let text = msg!("{} is already running on {}.", here.domu, here.host);
     context.out(text);
     if let Some(entry) = &here.state_entry

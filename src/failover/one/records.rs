@@ -6,10 +6,10 @@ use crate::core::fleet::model::Domu;
 use crate::core::lifecycle::events::PlacementEvent;
 use crate::core::protocol::lifecycle::LifecycleRequest;
 use crate::core::report::names::HostName;
-use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::DiskDoubt;
-use crate::core::storage::DiskSnapshot;
+use crate::core::storage::DiskView;
 use crate::core::stored::stale_generations::{Entry, EntryCause};
+use crate::core::view::DomuView;
 use crate::failover::declare::save_declaration;
 use crate::failover::facts::CheckedFailover;
 use crate::host::context::Context;
@@ -42,7 +42,7 @@ pub(super) fn record_start(context: Context<'_>, us: &HostName, checked: &Checke
 
 /// The domU goes on from its data here, so what calls that old no longer holds.
 fn accept_old_data(context: Context<'_>, checked: &CheckedFailover<'_>) {
-    let (mut accepted, here) = (Vec::new(), &checked.snapshot);
+    let (mut accepted, here) = (Vec::new(), &checked.view);
     for doubt in checked.plan.permit.doubts() {
         if let DiskDoubt::OldData(old) = doubt {
             let mut entry = Entry::new(EntryCause::Accepted, old.clone());
@@ -71,7 +71,7 @@ fn accept_old_data(context: Context<'_>, checked: &CheckedFailover<'_>) {
 }
 
 /// The operator wants a domU that runs already. With its stop mark, nothing would miss it later.
-pub(super) fn end_interrupted_stop(context: Context<'_>, here: &DomuSnapshot) {
+pub(super) fn end_interrupted_stop(context: Context<'_>, here: &DomuView) {
     if here.is_kept_off() {
         let command = placement::stop_or_start_command(context, &here.host);
         placement::record(context, &Domu::of(here), PlacementEvent::Started(&command));
@@ -96,7 +96,7 @@ fn record_that_it_runs_here(context: Context<'_>, domu: &Domu<'_>, checked: &Che
     };
     placement::record(context, domu, event);
     let disks = &checked.planned_start().disks;
-    if disks.iter().any(DiskSnapshot::is_local) {
+    if disks.iter().any(DiskView::is_local) {
         placement::record(context, domu, PlacementEvent::RunsOnLocalDisks);
     }
 }

@@ -13,8 +13,8 @@ use crate::core::report::advice::Note;
 use crate::core::report::exit::{CommandResult, Failure, failed};
 use crate::core::report::names::join;
 use crate::core::report::xen::Toolstack;
-use crate::core::snapshot::DomuSnapshot;
 use crate::core::stored::state_file::StateEntry;
+use crate::core::view::DomuView;
 use crate::failover::facts;
 use crate::failover::queue::QueuedStart;
 use crate::host::context::Context;
@@ -37,7 +37,7 @@ impl FailoverStart<'_> {
     ) -> CommandResult<StartResult> {
         let (context, job, checked) = (self.context, self.job, self.checked);
         let (system, domu) = (context.system, &self.session.domu);
-        let (wanted, before, plan) = (checked.gate.wanted, &checked.snapshot, &checked.plan);
+        let (wanted, before, plan) = (checked.gate.wanted, &checked.view, &checked.plan);
         let refused = |why| refusal(domu, Note::from(why));
 
         // Wait: for a reboot elsewhere, for the turn in the queue, and for the lock for starts.
@@ -61,7 +61,7 @@ impl FailoverStart<'_> {
         let inquiry = &mut PeerQuery::new(system, &host_state)
             .skipping_absent_hosts(wanted.planned, &job.silent);
         let check = procedure::check(wanted, &starter.boot_state, inquiry)?;
-        let current = check.snapshot(system);
+        let current = check.view(system);
         let local = facts::local_facts(system, &check, job);
         let (before, current) = (DomuOnHost::of(before), DomuOnHost::of(&current));
         check_unchanged(domu, plan, &before, &current, &local).map_err(|why| refusal(domu, why))?;
@@ -114,7 +114,7 @@ fn cancelled() -> Failure {
 /// and the domU would run twice.
 fn wait_for_possible_reboot(
     context: Context<'_>,
-    here: &DomuSnapshot,
+    here: &DomuView,
     plan: &FailoverPlan,
 ) -> CommandResult<()> {
     // The resources of dead peers are left out: a dead host reboots no guest.

@@ -36,7 +36,7 @@ impl FailoverStart<'_> {
     /// go. The resource would then stay StandAlone. That looks like a split brain, and would
     /// prevent the next start even though the missing host was declared dead.
     pub(super) fn reconnect_third_hosts(&self, unrestored: &[ResourceName]) {
-        let (session, before) = (&self.session, &self.checked.snapshot);
+        let (session, before) = (&self.session, &self.checked.view);
         let Some(entry) = &before.state_entry else {
             return;
         };
@@ -58,7 +58,7 @@ impl FailoverStart<'_> {
         entry: &StateEntry,
         unrestored: &[ResourceName],
     ) -> CommandResult<()> {
-        let action = match self.first_snapshot.state_entry.clone() {
+        let action = match self.first_view.state_entry.clone() {
             None if unrestored.is_empty() => Action::RemoveStateEntry,
             None => Action::WriteStateEntry(cleanup_entry(entry, unrestored)),
             Some(state_entry) if unrestored.is_empty() => Action::WriteStateEntry(state_entry),
@@ -115,7 +115,7 @@ impl FailoverStart<'_> {
     /// if any. Returns the reminder to run `rebalance`, if the start went ahead without a dead
     /// host.
     pub(super) fn finish_away_from_home(&self) -> CommandResult<Option<Message>> {
-        if let Some(entry) = &self.first_snapshot.state_entry {
+        if let Some(entry) = &self.first_view.state_entry {
             self.update_earlier_entry(entry)?;
         }
         let dead = join(self.checked.hosts_relied_on(), ", ");
@@ -143,7 +143,7 @@ impl FailoverStart<'_> {
                 if entry.is_unfinished() && dead_hosts.contains(&entry.host) =>
             {
                 let now = Moment::from(self.context.system.now());
-                for step in cleanup::steps_without_peer(self.first_snapshot, entry, now) {
+                for step in cleanup::steps_without_peer(self.first_view, entry, now) {
                     self.update_state_entry(entry, step.action)?;
                 }
             }

@@ -6,7 +6,7 @@
 //! * [`ask_all`] gives an overview, as for `status --fleet`, `where` and `rebalance`.
 //! * [`ask_all_except_failed`] is for `check`, which has asked some hosts before.
 //! * [`locate`] is like `ask_all`, but spares the hosts that have nothing to do with one domU.
-//! * [`ask_for_snapshots`] gets every detail of one domU, as for `stop`, `start` and `forget`.
+//! * [`ask_for_views`] gets every detail of one domU, as for `stop`, `start` and `forget`.
 //!
 //! They call [`ask`], and so do commands with a request of their own, such as `failover`. It
 //! chooses the hosts, and [`ask_transitively`] sends the request.
@@ -26,7 +26,7 @@ use super::{dependency_facts, local};
 use crate::core::fleet::model::{Fleet, HostAnswer};
 use crate::core::inventory::{HostProblem, Inventory, InventoryScope, hosts_that_may_have_domus};
 use crate::core::report::names::{DomuName, HostName, add_missing, unique};
-use crate::core::snapshot::DomuSnapshot;
+use crate::core::view::DomuView;
 use crate::fleet::{memory, own_inventory};
 use crate::host::context::Context;
 use crate::host::observe::inspect::{HostState, InspectError};
@@ -116,21 +116,21 @@ pub(crate) fn ask_all_except_failed(
     Ok(ask(context.system, here, &request, &tiebreakers))
 }
 
-/// Asks all hosts for their snapshots of one domU. The caller holds the domU's lock, and has taken
-/// the `snapshot` of this host under it. That one becomes part of the fleet.
-pub(crate) fn ask_for_snapshots(
+/// Asks all hosts for their views of one domU. The caller holds the domU's lock, and has taken
+/// the `view` of this host under it. That one becomes part of the fleet.
+pub(crate) fn ask_for_views(
     context: Context<'_>,
     host_state: &HostState,
-    snapshot: &DomuSnapshot,
+    view: &DomuView,
 ) -> Result<Fleet, InspectError> {
-    let resources = snapshot.resources().cloned().collect();
+    let resources = view.resources().cloned().collect();
     let scope = InventoryScope {
-        domus: vec![(snapshot.domu.clone(), resources)],
+        domus: vec![(view.domu.clone(), resources)],
         includes_health: false,
     };
     let mut here = own_inventory::from_host_state(context, host_state.clone(), &scope)?;
-    here.snapshots = vec![snapshot.clone()];
-    // A plain inventory has a snapshot of a domU only if there is something unusual about it. With
+    here.views = vec![view.clone()];
+    // A plain inventory has a view of a domU only if there is something unusual about it. With
     // `health`, which asks for all that `check` needs, it has one for each.
     let scope_for_others = InventoryScope {
         includes_health: true,

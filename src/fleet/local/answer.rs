@@ -1,11 +1,11 @@
 //! Makes the inventory with which this host answers a command that asks several hosts.
 
 use super::domus::default_listed_domus;
-use super::{LocalStatus, full_snapshot, inspect_when_settled};
+use super::{LocalStatus, full_view, inspect_when_settled};
 use crate::core::drbd::Replica;
 use crate::core::inventory::{HostProblem, Inventory, InventoryScope, ProblemKind};
 use crate::core::report::names::{DomuName, HostName, ResourceName, add_missing};
-use crate::core::snapshot::DomuSnapshot;
+use crate::core::view::DomuView;
 use crate::fleet::own_inventory;
 use crate::host::context::Context;
 use crate::host::observe::inspect::{HostState, InspectError};
@@ -45,7 +45,7 @@ pub(crate) fn inventory_for_failover(
     Ok(inventory)
 }
 
-/// The inventory with what `status` and `failover` need besides: problems, the snapshots of unusual
+/// The inventory with what `status` and `failover` need besides: problems, the views of unusual
 /// domUs, and what this host could start.
 pub(crate) fn full_inventory(
     context: Context<'_>,
@@ -66,7 +66,7 @@ pub(in crate::fleet) fn full_inventory_after(
         let listed = default_listed_domus(context, &host_state);
         LocalStatus::for_answer(context, host_state, listed, scope)
     })?;
-    let snapshots = status.snapshots_worth_sending();
+    let views = status.views_worth_sending();
 
     // What concerns the host as a whole is left out if only some domUs are asked for.
     let mut problems = if scope.domus.is_empty() {
@@ -86,7 +86,7 @@ pub(in crate::fleet) fn full_inventory_after(
 
     // The `Fleet` has added the resources that are down, but an inventory is sent without them.
     inventory.replicas.retain(Replica::is_up);
-    inventory.snapshots = snapshots;
+    inventory.views = views;
     let host_state = &status.host_state;
     generations::add_to_inventory(context.system, &host_state.drbd, &mut inventory);
     problems.extend(unread_generation_problems(host_state, &inventory.replicas));
@@ -117,9 +117,9 @@ impl LocalStatus {
             add_missing(&mut listed, Vec::from_iter(owners.map(|(_, domu)| domu)));
         }
         listed.retain(|domu| scope.includes(domu));
-        let mut status = LocalStatus::without_snapshots(context, host_state, listed, scope)?;
-        // The inventory is usable without the snapshot of a domU.
-        let _ = status.add_snapshots(context.system);
+        let mut status = LocalStatus::without_views(context, host_state, listed, scope)?;
+        // The inventory is usable without the view of a domU.
+        let _ = status.add_views(context.system);
         Ok(status)
     }
 
@@ -140,38 +140,38 @@ impl LocalStatus {
                 && !config.resources.iter().any(is_used_elsewhere)
                 && let Some(needs) = capacity.configs.get_mut(domu)
             {
-                let listed = here.snapshots.iter().find(|it| it.domu == *domu).cloned();
-                let snapshot = listed.or_else(|| full_snapshot(system, host_state, domu).ok());
-                needs.start_refusal = snapshot.and_then(|it| it.start_refusal);
+                let listed = here.views.iter().find(|it| it.domu == *domu).cloned();
+                let view = listed.or_else(|| full_view(system, host_state, domu).ok());
+                needs.start_refusal = view.and_then(|it| it.start_refusal);
             }
         }
     }
 
-    /// The snapshots that are worth sending, because they tell more than the rest of the inventory:
+    /// The views that are worth sending, because they tell more than the rest of the inventory:
     /// disks that the domU's config lacks, a reboot, a lost uplink, lost notes, or a problem.
-    fn snapshots_worth_sending(&self) -> Vec<DomuSnapshot> {
+    fn views_worth_sending(&self) -> Vec<DomuView> {
         let here = &self.fleet.here;
         let configs: HashMap<_, _> = here.configs.iter().map(|it| (&it.domu, it)).collect();
-        let mut snapshots = Vec::new();
+        let mut views = Vec::new();
         for domu in self.domus() {
-            let Some(snapshot) = domu.here().snapshot else {
+            let Some(view) = domu.here().view else {
                 continue;
             };
             let config = configs.get(&domu.name);
             let configured = Vec::from_iter(config.iter().flat_map(|it| it.all_resources()));
-            let mut in_use = snapshot.all_replicas();
+            let mut in_use = view.all_replicas();
             let has_other_disks = in_use.any(|it| !configured.contains(&&it.replica.resource));
             if has_other_disks
-                || snapshot.is_rebooting
-                || (snapshot.has_no_key && snapshot.has_three_or_more_replicas())
-                || snapshot.lacks_an_uplink()
-                || snapshot.lost_notes.is_some()
+                || view.is_rebooting
+                || (view.has_no_key && view.has_three_or_more_replicas())
+                || view.lacks_an_uplink()
+                || view.lost_notes.is_some()
                 || !domu.problems().is_empty()
             {
-                snapshots.push(snapshot.clone());
+                views.push(view.clone());
             }
         }
-        snapshots
+        views
     }
 }
 

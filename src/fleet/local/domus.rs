@@ -1,6 +1,6 @@
 //! Decides which domUs `status` lists on this host, and which domains xen-drbd does not manage.
 
-use super::full_snapshot;
+use super::full_view;
 use super::stray_replicas::owners;
 use crate::core::inventory::{UnmanagedDomain, domu_of};
 use crate::core::report::names::DomuName;
@@ -78,14 +78,14 @@ fn domus_with_standalone_replica(system: &dyn System, host_state: &HostState) ->
     owned.into_iter().map(|(_, domu)| domu).collect()
 }
 
-/// Whether the domU has a disk on DRBD, or read errors may hide one. If its snapshot fails
+/// Whether the domU has a disk on DRBD, or read errors may hide one. If its view fails
 /// altogether, the answer is no, and [`unmanaged_domains`] reports the error.
 fn may_be_on_drbd(system: &dyn System, host_state: &HostState, domu: &DomuName) -> bool {
-    let snapshot = full_snapshot(system, host_state, domu);
-    snapshot.is_ok_and(|snapshot| {
-        !snapshot.replicas.is_empty()
-            || !snapshot.shared_resources().is_empty()
-            || !snapshot.read_errors.is_empty()
+    let view = full_view(system, host_state, domu);
+    view.is_ok_and(|view| {
+        !view.replicas.is_empty()
+            || !view.shared_resources().is_empty()
+            || !view.read_errors.is_empty()
     })
 }
 
@@ -105,8 +105,8 @@ pub(crate) fn unmanaged_domains(
         // `None`: its disks are such that xen-drbd can manage it.
         let why = match domu_of(&domain.name) {
             Some(domu) if skipped.contains(&domu) => continue,
-            Some(domu) => match full_snapshot(system, host_state, &domu) {
-                Ok(snapshot) => why_unmanaged(snapshot.disks.iter().as_slice()),
+            Some(domu) => match full_view(system, host_state, &domu) {
+                Ok(view) => why_unmanaged(view.disks.iter().as_slice()),
                 Err(why) => Some(why.into()),
             },
             None => Some(msg!("its name cannot be used")),

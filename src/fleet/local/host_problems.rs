@@ -44,14 +44,14 @@ impl LocalStatus {
     }
 
     fn config_problems(&self, system: &dyn System) -> Vec<HostProblem> {
-        let (host_state, snapshots) = (&self.host_state, &self.fleet.here.snapshots);
+        let (host_state, views) = (&self.host_state, &self.fleet.here.views);
         let failed = boot_domus::failed_configs(system, host_state, &self.listed);
         let mut problems = Vec::from_iter(
             failed
                 .iter()
                 .map(|it| boot_domus::failed_config_problem(it)),
         );
-        problems.extend(host_state.faulty_config_problems(system, snapshots, &failed));
+        problems.extend(host_state.faulty_config_problems(system, views, &failed));
         problems.extend(host_state.rival_config_problems(system, |_| true));
         if conflicts::is_drbd_left_down(system) && !host_state.drbd.conf.resources.is_empty() {
             let what = msg!("DRBD is not started at boot, so no domU on it is");

@@ -1,7 +1,7 @@
 //! Gathers what this host shows of its domUs, for `status` here and for the requests of other
 //! hosts.
 //!
-//! [`LocalStatus`] is this host's inventory with a snapshot of each *listed* domU: those that the
+//! [`LocalStatus`] is this host's inventory with a view of each *listed* domU: those that the
 //! command has named, or else all that `status` shows by itself.
 //!
 //! * [`domus`] decides which domUs those are, and which domains xen-drbd does not manage.
@@ -23,13 +23,13 @@ use crate::core::inventory::{InventoryScope, UnmanagedDomain};
 use crate::core::report::advice::Note;
 use crate::core::report::command::OwnCommand;
 use crate::core::report::names::{DomuName, join};
-use crate::core::snapshot::DomuSnapshot;
 use crate::core::stored::former_replica::FormerReplica;
 use crate::core::stored::state_file::MigrationState;
+use crate::core::view::DomuView;
 use crate::drbd::get_gi::ReadAhead;
 use crate::fleet::own_inventory;
 use crate::host::context::Context;
-use crate::host::observe::inspect::{HostState, InspectError, SnapshotPurpose};
+use crate::host::observe::inspect::{HostState, InspectError, ViewPurpose};
 use crate::host::old_copies;
 use crate::host::remember::inspect_host;
 use crate::msg;
@@ -79,16 +79,16 @@ impl LocalStatus {
             named.to_vec()
         };
         let scope = InventoryScope::default();
-        let mut status = LocalStatus::without_snapshots(context, host_state, listed, &scope)?;
-        let snapshots_taken = status.add_snapshots(context.system);
+        let mut status = LocalStatus::without_views(context, host_state, listed, &scope)?;
+        let views_taken = status.add_views(context.system);
         if named.is_empty() {
             status.add_unmanaged_domains(context.system);
         }
-        snapshots_taken.map(|()| status)
+        views_taken.map(|()| status)
     }
 
     /// Takes the inventory of what is in `scope`.
-    fn without_snapshots(
+    fn without_views(
         context: Context<'_>,
         mut host_state: HostState,
         mut listed: Vec<DomuName>,
@@ -114,13 +114,13 @@ impl LocalStatus {
         })
     }
 
-    /// Adds a snapshot of each listed domU. If one fails, the others are still taken, and the first
+    /// Adds a view of each listed domU. If one fails, the others are still taken, and the first
     /// error is returned.
-    fn add_snapshots(&mut self, system: &dyn System) -> Result<(), InspectError> {
+    fn add_views(&mut self, system: &dyn System) -> Result<(), InspectError> {
         let mut first_error = None;
         for domu in &self.listed {
-            match full_snapshot(system, &self.host_state, domu) {
-                Ok(snapshot) => self.fleet.here.snapshots.push(snapshot),
+            match full_view(system, &self.host_state, domu) {
+                Ok(view) => self.fleet.here.views.push(view),
                 Err(why) => first_error = first_error.or(Some(why)),
             }
         }
@@ -133,9 +133,9 @@ impl LocalStatus {
         here.unmanaged_domains = unmanaged_domains(system, &self.host_state, &self.listed);
         // A listed domU can be unmanaged too, whatever the table says: its disks may lie on DRBD in
         // such a way that only one host at a time can use them.
-        for snapshot in &here.snapshots {
-            if let Some(why) = snapshot.why_tied_to_this_host() {
-                let name = snapshot.domu.to_string();
+        for view in &here.views {
+            if let Some(why) = view.why_tied_to_this_host() {
+                let name = view.domu.to_string();
                 here.unmanaged_domains.push(UnmanagedDomain { name, why });
             }
         }
@@ -183,13 +183,13 @@ impl LocalStatus {
     }
 }
 
-/// Takes a full snapshot of a domU, with no other resources than those that this host finds for it.
-fn full_snapshot(
+/// Takes a full view of a domU, with no other resources than those that this host finds for it.
+fn full_view(
     system: &dyn System,
     host_state: &HostState,
     domu: &DomuName,
-) -> Result<DomuSnapshot, InspectError> {
-    host_state.snapshot(system, domu, &[], SnapshotPurpose::General)
+) -> Result<DomuView, InspectError> {
+    host_state.view(system, domu, &[], ViewPurpose::General)
 }
 
 /// Inspects this host, and repeats that for up to three seconds while a domU is `arriving` and no
@@ -200,11 +200,11 @@ fn inspect_when_settled(
     context: Context<'_>,
     status_of: impl Fn(HostState) -> Result<LocalStatus, InspectError>,
 ) -> Result<LocalStatus, InspectError> {
-    let looks_interrupted = |snapshot: &DomuSnapshot| {
-        let state = snapshot.state_entry.as_ref().map(|entry| entry.state);
-        state == Some(MigrationState::Arriving) && snapshot.active_lock_holder().is_none()
+    let looks_interrupted = |view: &DomuView| {
+        let state = view.state_entry.as_ref().map(|entry| entry.state);
+        state == Some(MigrationState::Arriving) && view.active_lock_holder().is_none()
     };
-    let is_unsettled = |it: &LocalStatus| it.fleet.here.snapshots.iter().any(looks_interrupted);
+    let is_unsettled = |it: &LocalStatus| it.fleet.here.views.iter().any(looks_interrupted);
     let poll = context.poll(Duration::from_secs(3), Duration::from_secs(1));
     poll.wait_until(
         || status_of(inspect_host(context)?),

@@ -1,5 +1,5 @@
 //! Finds the problems of *stray* replicas: those on this host that belong to no listed domU, and
-//! so are in no snapshot. Mostly this host is only a standby for their domUs.
+//! so are in no view. Mostly this host is only a standby for their domUs.
 
 use super::LocalStatus;
 use crate::core::drbd::{Replica, Role};
@@ -10,7 +10,7 @@ use crate::core::replication::shared::{SharedSide, SharedSplitBrain};
 use crate::core::report::advice::Note;
 use crate::core::report::command::OwnCommand;
 use crate::core::report::names::{DomuName, HostName, ResourceName};
-use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
+use crate::core::view::{DomuView, ResourceView};
 use crate::host::observe::inspect::HostState;
 use crate::system::System;
 use std::collections::HashSet;
@@ -63,7 +63,7 @@ impl LocalStatus {
     fn shared_split_brain_problem(
         &self,
         system: &dyn System,
-        resource: &ResourceSnapshot,
+        resource: &ResourceView,
     ) -> Option<ResourceProblem> {
         let name = &resource.replica.resource;
         // The advice must spare the guests that run on the resource here.
@@ -115,8 +115,8 @@ impl LocalStatus {
     }
 
     fn listed_resources(&self) -> HashSet<&ResourceName> {
-        let snapshots = &self.fleet.here.snapshots;
-        let listed = snapshots.iter().flat_map(DomuSnapshot::all_replicas);
+        let views = &self.fleet.here.views;
+        let listed = views.iter().flat_map(DomuView::all_replicas);
         let mut listed: HashSet<_> = listed.map(|resource| &resource.replica.resource).collect();
         // These have a problem of their own.
         listed.extend(self.old_copies.iter().map(|it| &it.resource));

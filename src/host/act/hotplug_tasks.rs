@@ -1,7 +1,7 @@
 //! Starts the tasks that `block-drbd` does in the background.
 
-use crate::core::snapshot::DomuSnapshot;
-use crate::core::storage::{DiskSnapshot, Promoter, own_resources_of};
+use crate::core::storage::{DiskView, Promoter, own_resources_of};
+use crate::core::view::DomuView;
 use crate::host::context::Context;
 use std::io;
 
@@ -20,8 +20,8 @@ pub(crate) fn spawn(
 /// script demotes such disks, so they would stay Primary if this process were killed while
 /// `xl migrate` goes on. If the task cannot be started, that is only logged, and the migration goes
 /// ahead.
-pub(crate) fn spawn_demote_after_migration(context: Context<'_>, here: &DomuSnapshot) {
-    let is_phy = |disk: &&DiskSnapshot| disk.promoter != Promoter::HotplugScript;
+pub(crate) fn spawn_demote_after_migration(context: Context<'_>, here: &DomuView) {
+    let is_phy = |disk: &&DiskView| disk.promoter != Promoter::HotplugScript;
     let resources = own_resources_of(here.disks.iter().filter(is_phy));
     if resources.is_empty() {
         return;

@@ -3,7 +3,7 @@
 use crate::core::drbd::Role;
 use crate::core::report::message::Message;
 use crate::core::report::xen::{Domain, ShutdownReason};
-use crate::core::snapshot::DomuSnapshot;
+use crate::core::view::DomuView;
 use crate::host::act::{actions, cap};
 use crate::host::context::Context;
 use crate::host::demotion;
@@ -32,7 +32,7 @@ pub(crate) enum OnSignal {
 /// not shut down is left running. If the domU has no domain here, its disks are left as they are.
 pub(crate) fn shut_down(
     context: Context<'_>,
-    here: &DomuSnapshot,
+    here: &DomuView,
     timeout: Duration,
     on_signal: OnSignal,
 ) -> Result<(), Message> {
@@ -53,7 +53,7 @@ pub(crate) fn shut_down(
 /// should not be held up. Other callers end with [`wait_for_memory`].
 pub(crate) fn shut_down_guest(
     context: Context<'_>,
-    here: &DomuSnapshot,
+    here: &DomuView,
     timeout: Duration,
     on_signal: OnSignal,
 ) -> Result<bool, Message> {
@@ -112,24 +112,24 @@ pub(crate) fn shut_down_guest(
         }
         system.sleep_uninterrupted(Duration::from_secs(1));
     }
-    // The snapshot is from before the loop. It also shows a domain that ended without being asked.
+    // The view is from before the loop. It also shows a domain that ended without being asked.
     Ok(asked_id.is_some() || !here.domains.is_empty())
 }
 
 /// Waits until the memory of the guest that has ended is free. `here` is from before its shutdown.
 /// A signal ends the wait.
-pub(crate) fn wait_for_memory(context: Context<'_>, here: &DomuSnapshot) {
+pub(crate) fn wait_for_memory(context: Context<'_>, here: &DomuView) {
     let should_wait_for = |domain: &Domain| was_of_domu(here, domain) && !context.should_stop();
     xen::wait_until_freed(context.system, here.toolstack, should_wait_for);
 }
 
-/// Whether the snapshot has a domain with this id, whatever that is called by now.
-fn was_of_domu(before: &DomuSnapshot, domain: &Domain) -> bool {
+/// Whether the view has a domain with this id, whatever that is called by now.
+fn was_of_domu(before: &DomuView, domain: &Domain) -> bool {
     before.domains.iter().any(|it| it.domain.id == domain.id)
 }
 
 /// Demotes the resources that no other domU here uses.
-pub(crate) fn release_disks(context: Context<'_>, here: &DomuSnapshot) -> Result<(), Message> {
+pub(crate) fn release_disks(context: Context<'_>, here: &DomuView) -> Result<(), Message> {
     for resource in &here.replicas {
         let name = &resource.replica.resource;
         let mut used_by_others = here.resources_used_by_others.iter();

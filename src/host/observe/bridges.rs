@@ -1,5 +1,5 @@
 //! Reads the Linux bridges of this host from sysfs, down to the network cards below them. They go
-//! into snapshots and the inventory, to tell whether a domU would have a network here.
+//! into views and the inventory, to tell whether a domU would have a network here.
 
 use crate::core::host_facts::network::{Bridge, Bridges, Uplink};
 use crate::system::System;

@@ -14,9 +14,9 @@ use crate::core::report::advice::{Advice, Note};
 use crate::core::report::message::Message;
 use crate::core::report::names::DomuName;
 use crate::core::report::xen::{DEFAULT_BRIDGE, Domain};
-use crate::core::snapshot::{ConfigRequirements, ConfigSnapshot};
 use crate::core::start::forecast;
-use crate::core::storage::{DiskSnapshot, Promoter, volumes, why_unmanaged};
+use crate::core::storage::{DiskView, Promoter, volumes, why_unmanaged};
+use crate::core::view::{ConfigRequirements, ConfigView};
 use crate::host::observe::inspect::HostState;
 use crate::host::observe::inventory::BLOCK_DRBD;
 use crate::host::observe::{details, pci};
@@ -36,14 +36,14 @@ impl HostState {
         let mut domus = known_domus(inventory);
         // A host that knows of no domU does not look up its free memory.
         let memory = (!domus.is_empty()).then(|| self.memory_available(system));
-        let snapshots = BTreeMap::from_iter(inventory.snapshots.iter().map(|it| (&it.domu, it)));
-        domus.extend(snapshots.keys());
+        let views = BTreeMap::from_iter(inventory.views.iter().map(|it| (&it.domu, it)));
+        domus.extend(views.keys());
         let pools = OnceCell::new();
         let mut configs = BTreeMap::new();
         for domu in domus {
-            // A snapshot has its config already. For the remaining domUs it has to be looked up.
-            let config = match snapshots.get(domu) {
-                Some(snapshot) => snapshot.config.found().cloned(),
+            // A view has its config already. For the remaining domUs it has to be looked up.
+            let config = match views.get(domu) {
+                Some(view) => view.config.found().cloned(),
                 None => self.find_config(system, domu).0,
             };
             let needs = config.map(|config| self.start_needs(system, domu, &config, &pools));
@@ -79,7 +79,7 @@ impl HostState {
         &self,
         system: &dyn System,
         domu: &DomuName,
-        config: &ConfigSnapshot,
+        config: &ConfigView,
     ) -> Option<Note> {
         let (host, free) = (&self.host, self.memory_available(system));
         let needs = self.start_needs(system, domu, config, &OnceCell::new());
@@ -118,13 +118,13 @@ impl HostState {
         config
             .disks
             .retain(|disk| matches!(disk.drbd_use(), Ok(DrbdUse::Plain(_))));
-        let snapshot = ConfigSnapshot {
+        let view = ConfigView {
             path: path.to_string(),
             requirements: Some(self.requirements_of_config(system, &config)),
             settings: Some(config.settings),
-            ..ConfigSnapshot::default()
+            ..ConfigView::default()
         };
-        let mut needs = self.start_needs(system, domu, &snapshot, &OnceCell::new());
+        let mut needs = self.start_needs(system, domu, &view, &OnceCell::new());
         let by_script =
             |it: &DrbdUse| matches!(it, DrbdUse::Resource(_) | DrbdUse::ResourceVolume(..));
         if uses.iter().any(by_script) {
@@ -151,7 +151,7 @@ impl HostState {
         &self,
         system: &dyn System,
         domu: &DomuName,
-        config: &ConfigSnapshot,
+        config: &ConfigView,
         pools: &CpuPools,
     ) -> DomuStartNeeds {
         let Some(requirements) = &config.requirements else {
@@ -190,8 +190,8 @@ impl HostState {
         &self,
         system: &dyn System,
         domu: &DomuName,
-        config: &ConfigSnapshot,
-        disks: &[DiskSnapshot],
+        config: &ConfigView,
+        disks: &[DiskView],
     ) -> Option<Message> {
         // A disk whose path is not there does not count if it may yet appear on a shared resource.
         let local_disk = disks.iter().find(|it| it.is_local() && !it.is_missing())?;

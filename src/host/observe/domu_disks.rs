@@ -1,9 +1,9 @@
 //! Finds the DRBD resource behind each disk of a running domain or of a config, and describes the
-//! disk as a [`DiskSnapshot`]. If the disk does not name its resource, the kernel's block layers
+//! disk as a [`DiskView`]. If the disk does not name its resource, the kernel's block layers
 //! below it are searched.
 //!
-//! A disk either is a resource (`DiskSnapshot::resource`), or lies on top of resources, as a
-//! logical volume on a shared resource does (`DiskSnapshot::stack`). A disk is *absent* if its path
+//! A disk either is a resource (`DiskView::resource`), or lies on top of resources, as a
+//! logical volume on a shared resource does (`DiskView::stack`). A disk is *absent* if its path
 //! does not exist, like a volume that is not active. Then its resources can only be guessed.
 //!
 //! A [`DrbdUse`] is what the name of a disk alone says about DRBD, as in `drbd:r0` or `/dev/drbd1`.
@@ -18,8 +18,8 @@ use crate::core::drbd::DrbdVersion;
 use crate::core::inventory::ConfigSummary;
 use crate::core::report::names::ResourceName;
 use crate::core::report::xen::DomainDisk;
-use crate::core::snapshot::ConfigRequirements;
-use crate::core::storage::{DiskKind, DiskSnapshot, Layer, Promoter};
+use crate::core::storage::{DiskKind, DiskView, Layer, Promoter};
+use crate::core::view::ConfigRequirements;
 use crate::host::observe::inspect::HostState;
 use crate::host::observe::{block_layers, hotplug_script};
 use crate::system::System;
@@ -38,9 +38,9 @@ impl HostState {
         system: &dyn System,
         disks: &[DomainDisk],
         read_errors: &mut Vec<String>,
-    ) -> Vec<DiskSnapshot> {
+    ) -> Vec<DiskView> {
         let mut note_error = |disk, why: String| read_errors.push(disk_fault(disk, &why));
-        let mut snapshots = Vec::new();
+        let mut views = Vec::new();
         for disk in disks {
             let drbd_use = disk.drbd_use().unwrap_or_else(|why| {
                 note_error(disk, why);
@@ -53,15 +53,15 @@ impl HostState {
                 }
                 None
             });
-            let observed = self.disk_snapshot(system, disk, resource);
+            let observed = self.disk_view(system, disk, resource);
             if observed.kind() == DiskKind::NotOnDrbd
                 && let Some(why) = self.why_possibly_on_drbd(system, disk)
             {
                 note_error(disk, why);
             }
-            snapshots.push(observed);
+            views.push(observed);
         }
-        snapshots
+        views
     }
 
     /// The disks in the config of a domU that does not run. Errors in them matter only when it is
@@ -70,7 +70,7 @@ impl HostState {
         &self,
         system: &dyn System,
         disks: &[DomainDisk],
-    ) -> Vec<DiskSnapshot> {
+    ) -> Vec<DiskView> {
         let mut disks = self.disks_without_guesses(system, disks);
         self.note_resources_of_absent_disks(system, &mut disks);
         disks
@@ -83,11 +83,11 @@ impl HostState {
         &self,
         system: &dyn System,
         disks: &[DomainDisk],
-    ) -> Vec<DiskSnapshot> {
+    ) -> Vec<DiskView> {
         let observed = |disk: &DomainDisk| {
             let drbd_use = disk.drbd_use().ok()?;
             let resource = domu_config::resolve_resource(&drbd_use, &self.drbd.conf.resources);
-            Some(self.disk_snapshot(system, disk, resource.ok().flatten()))
+            Some(self.disk_view(system, disk, resource.ok().flatten()))
         };
         disks.iter().filter_map(observed).collect()
     }
@@ -98,7 +98,7 @@ impl HostState {
     pub(crate) fn note_resources_of_absent_disks(
         &self,
         system: &dyn System,
-        disks: &mut [DiskSnapshot],
+        disks: &mut [DiskView],
     ) {
         for disk in disks {
             if self.is_absent_disk(system, disk) {
@@ -110,7 +110,7 @@ impl HostState {
 
     /// Whether the disk is a writable one whose path does not exist, and so could turn out to be on
     /// a shared resource. That is never so if no resource of this host allows two Primaries.
-    pub(super) fn is_absent_disk(&self, system: &dyn System, disk: &DiskSnapshot) -> bool {
+    pub(super) fn is_absent_disk(&self, system: &dyn System, disk: &DiskView) -> bool {
         self.may_share_a_resource()
             && disk.is_writable_disk()
             && disk.kind() == DiskKind::NotOnDrbd
@@ -125,7 +125,7 @@ impl HostState {
     pub(super) fn resources_for_absent_disk(
         &self,
         system: &dyn System,
-        disk: &DiskSnapshot,
+        disk: &DiskView,
         configs: &[ConfigSummary],
     ) -> Vec<ResourceName> {
         // An image file can be shared only on a cluster file system.
@@ -143,7 +143,7 @@ impl HostState {
     }
 
     /// What a start from this config would use here. `other_replicas` stays empty, until
-    /// `add_other_replicas_of_config` fills it in when the snapshot is put together.
+    /// `add_other_replicas_of_config` fills it in when the view is put together.
     pub(super) fn requirements_of_config(
         &self,
         system: &dyn System,
@@ -179,13 +179,13 @@ impl HostState {
         }
     }
 
-    /// The snapshot of a disk, for a domU that is to be started. The error says why the domU would
+    /// The view of a disk, for a domU that is to be started. The error says why the domU would
     /// not start with this disk.
     pub(crate) fn check_disk_for_start(
         &self,
         system: &dyn System,
         disk: &DomainDisk,
-    ) -> Result<DiskSnapshot, String> {
+    ) -> Result<DiskView, String> {
         let drbd_use = disk.drbd_use()?;
         let resource = self.resource(&drbd_use)?;
         // `/dev/drbd/by-res/RESOURCE` is a directory of volumes; since drbd-utils 9.28 also for a
@@ -205,7 +205,7 @@ impl HostState {
         {
             return Err(why);
         }
-        Ok(self.disk_snapshot(system, disk, resource))
+        Ok(self.disk_view(system, disk, resource))
     }
 
     /// The resource that the name of a disk stands for, or `None` if it names none. If drbd.conf
@@ -278,14 +278,14 @@ impl HostState {
         }
     }
 
-    /// The snapshot of a disk. `resource` is the one that its name gives; only a disk without one
+    /// The view of a disk. `resource` is the one that its name gives; only a disk without one
     /// is looked up in the kernel. `may_be_on` is left to `note_resources_of_absent_disks`.
-    fn disk_snapshot(
+    fn disk_view(
         &self,
         system: &dyn System,
         disk: &DomainDisk,
         mut resource: Option<ResourceName>,
-    ) -> DiskSnapshot {
+    ) -> DiskView {
         let configured = &self.drbd.conf.resources;
         let mut stack = None;
         if resource.is_none()
@@ -306,7 +306,7 @@ impl HostState {
             false if self.has_auto_promote(resource.as_ref()) => Promoter::AutoPromote,
             false => Promoter::Nobody,
         };
-        DiskSnapshot {
+        DiskView {
             vdev: disk.vdev.clone(),
             target: disk.target.clone(),
             resource,

@@ -5,7 +5,7 @@ use crate::core::drbd::links::{DrbdLink, links, resource_connected_to};
 use crate::core::drbd::{ConfiguredVolume, DrbdVersion, Replica, ResourceConfig};
 use crate::core::report::message::Message;
 use crate::core::report::names::{HostName, ResourceName};
-use crate::core::snapshot::ResourceSnapshot;
+use crate::core::view::ResourceView;
 use crate::drbd::get_gi::ReadAhead;
 use crate::drbd::{self, DrbdError, ParsedDrbdConf, ShowOutput};
 use crate::host::observe::block_layers::sector_size;
@@ -164,7 +164,7 @@ impl DrbdState {
         &self,
         system: &dyn System,
         name: &ResourceName,
-    ) -> Option<ResourceSnapshot> {
+    ) -> Option<ResourceView> {
         let mut resource = self.resource_without_options(name)?;
         self.add_options(system, &mut resource, None);
         Some(resource)
@@ -175,7 +175,7 @@ impl DrbdState {
     pub(crate) fn add_options(
         &self,
         system: &dyn System,
-        resource: &mut ResourceSnapshot,
+        resource: &mut ResourceView,
         all_options: Option<&ShowOutput>,
     ) {
         let name = &resource.replica.resource;
@@ -199,9 +199,9 @@ impl DrbdState {
     }
 
     /// A resource as it was read, without the options in force. No program is run for it.
-    pub(crate) fn resource_without_options(&self, name: &ResourceName) -> Option<ResourceSnapshot> {
+    pub(crate) fn resource_without_options(&self, name: &ResourceName) -> Option<ResourceView> {
         let in_kernel = self.kernel_replica(name).cloned();
-        Some(ResourceSnapshot {
+        Some(ResourceView {
             configured: self.configured_resource(name)?.clone(),
             replica: in_kernel.unwrap_or_else(|| Replica::unknown(name)),
             options: None,

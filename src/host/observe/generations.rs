@@ -8,8 +8,8 @@ use crate::core::drbd::{Connection, Peer, Replica, Role};
 use crate::core::inventory::Inventory;
 use crate::core::replication::forgotten_writes;
 use crate::core::report::names::{HostName, ResourceName, unique};
-use crate::core::snapshot::DomuSnapshot;
 use crate::core::stored::stale_generations::StaleGenerations;
+use crate::core::view::DomuView;
 use crate::host::cut_links;
 use crate::host::observe::inspect::{DrbdState, HostState};
 use crate::host::stale_generations::{self, Disks};
@@ -81,8 +81,8 @@ impl DrbdState {
 /// Disks can disagree without DRBD showing it. So the replicas get their data generations, which are
 /// compared with those of the other hosts.
 pub(crate) fn add_to_inventory(system: &dyn System, drbd: &DrbdState, inventory: &mut Inventory) {
-    let in_snapshots = inventory.snapshots.iter_mut().flat_map(replicas_of);
-    drbd.add_generations(system, inventory.replicas.iter_mut().chain(in_snapshots));
+    let in_views = inventory.views.iter_mut().flat_map(replicas_of);
+    drbd.add_generations(system, inventory.replicas.iter_mut().chain(in_views));
     // A failover compares these with a third host that only ssh reaches.
     let mut idle = Vec::from_iter(&mut inventory.replicas);
     idle.retain(|it| {
@@ -109,8 +109,8 @@ impl HostState {
 }
 
 /// The own and the shared replicas of a domU, for [`DrbdState::add_generations`].
-pub(crate) fn replicas_of(snapshot: &mut DomuSnapshot) -> impl Iterator<Item = &mut Replica> {
-    let own = snapshot.replicas.iter_mut();
-    own.chain(&mut snapshot.shared_replicas)
+pub(crate) fn replicas_of(view: &mut DomuView) -> impl Iterator<Item = &mut Replica> {
+    let own = view.replicas.iter_mut();
+    own.chain(&mut view.shared_replicas)
         .map(|resource| &mut resource.replica)
 }

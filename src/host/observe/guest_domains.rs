@@ -2,7 +2,7 @@
 //! stub domains and driver domains. They belong to their host, or to the guest that they serve.
 
 use crate::core::report::xen::Domain;
-use crate::core::storage::DiskSnapshot;
+use crate::core::storage::DiskView;
 use crate::host::observe::inspect::HostState;
 use crate::system::System;
 
@@ -38,7 +38,7 @@ impl HostState {
         let mut running = self.domains_with_disks(system);
         self.has_config_on_drbd(system, &domain.name)
             || running
-                .any(|(it, disks)| it.id == domain.id && disks.iter().any(DiskSnapshot::is_on_drbd))
+                .any(|(it, disks)| it.id == domain.id && disks.iter().any(DiskView::is_on_drbd))
     }
 
     pub(crate) fn has_config_on_drbd(&self, system: &dyn System, name: &str) -> bool {

@@ -9,7 +9,7 @@ use crate::drbd;
 use crate::host::context::Context;
 use crate::host::observe::block_layers::sector_size;
 use crate::host::observe::details;
-use crate::host::observe::inspect::{DrbdState, HostState, InspectError, SnapshotPurpose};
+use crate::host::observe::inspect::{DrbdState, HostState, InspectError, ViewPurpose};
 use crate::host::observe::nested_groups;
 use crate::host::observe::xendomains::Xendomains;
 use crate::host::observe::{carrier, conflicts, hotplug_script, login_sessions};
@@ -45,26 +45,26 @@ pub(super) fn inspect(
 ) -> Result<Health, InspectError> {
     let system = context.system;
     let drbd = &host_state.drbd;
-    let mut snapshots = Vec::new();
+    let mut views = Vec::new();
     for (domu, known) in &scope.domus {
-        snapshots.push(host_state.snapshot(system, domu, known, SnapshotPurpose::General)?);
+        views.push(host_state.view(system, domu, known, ViewPurpose::General)?);
     }
-    // The replica of each resource in a config or in the scope. One that a snapshot has is not read
+    // The replica of each resource in a config or in the scope. One that a view has is not read
     // again.
     let mut names: Vec<&ResourceName> = configs.iter().flat_map(|c| &c.resources).collect();
     names.extend(scope.domus.iter().flat_map(|(_, known)| known));
     names.sort_unstable();
     names.dedup();
-    let in_a_snapshot = |name| snapshots.iter().find_map(|it| it.replica(name)).cloned();
+    let in_a_view = |name| views.iter().find_map(|it| it.replica(name)).cloned();
     let resources = names
         .iter()
-        .filter_map(|name| in_a_snapshot(name).or_else(|| drbd.replica_with_options(system, name)))
+        .filter_map(|name| in_a_view(name).or_else(|| drbd.replica_with_options(system, name)))
         .collect();
     let mut connection_terms = drbd.conf.connection_terms.clone();
     connection_terms.retain(|terms| {
         let name = &terms.resource;
         let is_in_question = names.binary_search(&name).is_ok()
-            || snapshots.iter().any(|it| it.any_replica(name).is_some());
+            || views.iter().any(|it| it.any_replica(name).is_some());
         is_in_question && asker.is_none_or(|asker| terms.may_lead_to(asker))
     });
     let boot_state = autostart_files::try_boot_state(system).unwrap_or_default();
@@ -80,7 +80,7 @@ pub(super) fn inspect(
     let block_drbd_is_ours = hotplug_script::is_from_xen_drbd(system);
     let reverse_ssh_error =
         asker.and_then(|asker| why_asker_is_unreachable(system, host_state, asker));
-    let mut config_problems = host_state.faulty_config_problems(system, &snapshots, &[]);
+    let mut config_problems = host_state.faulty_config_problems(system, &views, &[]);
     config_problems.extend(host_state.rival_config_problems(system, |_| true));
     Ok(Health {
         config_problems,
@@ -91,7 +91,7 @@ pub(super) fn inspect(
         // Only DRBD's own service makes the boot wait for the peers.
         waits_at_boot: conflicts::starts_at_boot(system, &["drbd.service"]) == Some(true)
             && drbd.conf.waits_at_boot,
-        xendomains: Xendomains::inspect(system).snapshot(system, configs),
+        xendomains: Xendomains::inspect(system).view(system, configs),
         hosts_named_instead,
         xen: host_state.info(system)?.xen_version.clone(),
         major_version: drbd.major_version,
@@ -118,7 +118,7 @@ pub(super) fn inspect(
             && system.lock_holder(autostart_files::DAEMON).is_none(),
         reverse_ssh_error: reverse_ssh_error.as_ref().map(PeerError::reason),
         reverse_ssh_got_no_answer: reverse_ssh_error.is_some_and(|error| error.is_transient()),
-        snapshots,
+        views,
     })
 }
 

@@ -3,7 +3,7 @@
 use crate::core::drbd::Role;
 use crate::core::drbd::generation::DataGeneration;
 use crate::core::report::names::{HostName, ResourceName};
-use crate::core::snapshot::DomuSnapshot;
+use crate::core::view::DomuView;
 use crate::drbd::get_gi;
 use crate::host::observe::inspect::DrbdState;
 use crate::system::System;
@@ -40,13 +40,13 @@ impl DrbdState {
         &self,
         system: &dyn System,
         peer: &HostName,
-        snapshot: &mut DomuSnapshot,
+        view: &mut DomuView,
     ) {
-        let names = snapshot.resources_where(|it| {
+        let names = view.resources_where(|it| {
             it.replica.role == Role::Secondary && self.is_cut_off_from(&it.replica.resource, peer)
         });
         let mut generations = self.generations(system, &names);
-        for resource in &mut snapshot.replicas {
+        for resource in &mut view.replicas {
             if let Some(generation) = generations.remove(&resource.replica.resource) {
                 resource.replica.data_generation = Some(generation);
             }

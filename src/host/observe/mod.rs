@@ -18,7 +18,7 @@ mod direct_disks;
 mod disk_users;
 pub(crate) mod domu_configs;
 pub(crate) mod domu_disks;
-mod domu_snapshot;
+mod domu_view;
 mod drbd_state;
 pub(crate) mod generations;
 mod guest_domains;

@@ -248,8 +248,8 @@ impl HostState {
         };
         let mut hosts: Vec<HostName> = takeover.home.into_iter().collect();
         let (_, disks) = self.find_config(system, domu);
-        let snapshot = self.minimal_snapshot_for_disks(system, domu, &disks);
-        add_missing(&mut hosts, snapshot.hosts_with_all_disks());
+        let view = self.minimal_view_for_disks(system, domu, &disks);
+        add_missing(&mut hosts, view.hosts_with_all_disks());
         hosts
     }
 }

@@ -2,7 +2,7 @@
 //! A config names only the volume or the image, and not the resource below it. Usually that is a
 //! shared resource, which allows two Primaries.
 //!
-//! A domU's disk (`DiskSnapshot`) is a DRBD resource of its own (`resource` is set), lies *on top
+//! A domU's disk (`DiskView`) is a DRBD resource of its own (`resource` is set), lies *on top
 //! of* the resources in its `stack`, or is outside DRBD. For a disk that is missing, such as a
 //! volume that is not active, `may_be_on` has the resources on which it could appear.
 
@@ -12,8 +12,8 @@ use crate::core::replication::shared::how_to_prepare;
 use crate::core::report::advice::Advice;
 use crate::core::report::names::{DomuName, ResourceName, unique};
 use crate::core::report::xen::Domain;
-use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
-use crate::core::storage::{DiskKind, DiskSnapshot, DiskStack};
+use crate::core::storage::{DiskKind, DiskStack, DiskView};
+use crate::core::view::{DomuView, ResourceView};
 use crate::host::observe::block_layers;
 use crate::host::observe::inspect::{DrbdState, HostState};
 use crate::system::System;
@@ -65,7 +65,7 @@ impl HostState {
     /// Whether this is a *one-host disk*: it is writable, and only one host at a time can use it,
     /// although a resource below it allows two Primaries. A thin volume is an example. Being
     /// Primary here is then no proof that the other host does not use the disk.
-    pub(super) fn is_one_host_disk(&self, disk: &DiskSnapshot) -> bool {
+    pub(super) fn is_one_host_disk(&self, disk: &DiskView) -> bool {
         let DiskKind::OneHostAtATime(stack, _) = disk.kind() else {
             return false;
         };
@@ -98,8 +98,8 @@ impl HostState {
     /// because after their split brain that disk may have old data as well.
     pub(super) fn shared_replicas<'d>(
         &self,
-        disks: impl IntoIterator<Item = &'d DiskSnapshot>,
-    ) -> Vec<ResourceSnapshot> {
+        disks: impl IntoIterator<Item = &'d DiskView>,
+    ) -> Vec<ResourceView> {
         resources_below(disks)
             .into_iter()
             .filter_map(|name| self.drbd.resource_without_options(name))
@@ -109,7 +109,7 @@ impl HostState {
 
     /// The resources that allow two Primaries, and whose data here differs from that of a peer. A
     /// host that is about to start a domU learns from them whether it has missed writes.
-    pub(super) fn differing_replicas(&self) -> Vec<ResourceSnapshot> {
+    pub(super) fn differing_replicas(&self) -> Vec<ResourceView> {
         let mut found = Vec::new();
         for replica in &self.drbd.replicas {
             if replica.differs_from_a_peer() && self.allows_two_primaries(&replica.resource) {
@@ -164,7 +164,7 @@ impl HostState {
 
     /// The domUs here that write to a disk on top of this resource, sorted by name.
     fn guests_on(&self, system: &dyn System, name: &ResourceName) -> Vec<DomuName> {
-        let is_on_it = |disk: &DiskSnapshot| {
+        let is_on_it = |disk: &DiskView| {
             let mut below = disk.stack.iter().flat_map(|stack| &stack.resources);
             disk.resource.is_none() && disk.writable && below.any(|resource| resource == name)
         };
@@ -177,15 +177,15 @@ impl HostState {
         Vec::from_iter(guests)
     }
 
-    /// Whether the domU has finished a reboot since the snapshot was taken. The snapshot has no
+    /// Whether the domU has finished a reboot since the view was taken. The view has no
     /// domain of it, but its `xl` monitor now watches one.
     ///
     /// This is checked only where a resource may be shared. DRBD does not show there that the domU
     /// is in use, so another host could take it for stopped, and start it.
-    pub(super) fn has_just_rebooted(&self, system: &dyn System, snapshot: &DomuSnapshot) -> bool {
-        snapshot.domains.is_empty()
+    pub(super) fn has_just_rebooted(&self, system: &dyn System, view: &DomuView) -> bool {
+        view.domains.is_empty()
             && self.may_share_a_resource()
-            && xen::has_waiting_monitor(system, snapshot.domu.as_str())
+            && xen::has_waiting_monitor(system, view.domu.as_str())
     }
 }
 
@@ -221,7 +221,7 @@ pub(super) fn domu_writing_through(domain: &Domain) -> Option<DomuName> {
 /// The resources on which these disks lie, or may appear. A disk that is a resource of its own is
 /// left out.
 pub(super) fn resources_below<'d>(
-    disks: impl IntoIterator<Item = &'d DiskSnapshot>,
+    disks: impl IntoIterator<Item = &'d DiskView>,
 ) -> Vec<&'d ResourceName> {
     let mut names = Vec::new();
     for disk in disks.into_iter().filter(|disk| disk.resource.is_none()) {

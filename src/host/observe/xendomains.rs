@@ -9,7 +9,7 @@ use crate::core::config::settings::shell_value;
 use crate::core::domu_config::BOOT_FOLDER;
 use crate::core::inventory::ConfigSummary;
 use crate::core::inventory::xendomains::{
-    AUTO_SETTING, AutoFolderFix, SAVE_SETTING, USUAL_AUTO_FOLDER, XendomainsSnapshot,
+    AUTO_SETTING, AutoFolderFix, SAVE_SETTING, USUAL_AUTO_FOLDER, XendomainsView,
 };
 use crate::core::paths::file_name;
 use crate::host::observe::config_search::is_named_after;
@@ -65,16 +65,12 @@ impl Xendomains {
     }
 
     /// What `check` needs to know about the domUs of these configs.
-    pub(super) fn snapshot(
-        &self,
-        system: &dyn System,
-        configs: &[ConfigSummary],
-    ) -> XendomainsSnapshot {
+    pub(super) fn view(&self, system: &dyn System, configs: &[ConfigSummary]) -> XendomainsView {
         let save = self.save_setting.as_ref().filter(|it| !it.value.is_empty());
-        let mut observed = XendomainsSnapshot {
+        let mut observed = XendomainsView {
             saving_set_in: save.map(|setting| setting.file.to_string()),
             no_shutdown: guest_shutdown::why_no_shutdown(system),
-            ..XendomainsSnapshot::default()
+            ..XendomainsView::default()
         };
         for path in &self.configs {
             if let Some(config) = find_config(system, configs, path) {

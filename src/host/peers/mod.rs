@@ -4,7 +4,7 @@
 //! The hosts of one question are asked in parallel, so those that are down cost one time limit
 //! together. A host that shows any sign of life no longer counts as dead.
 //!
-//! There are three kinds of question: for snapshots of certain domUs ([`Peers::ask_all`],
+//! There are three kinds of question: for views of certain domUs ([`Peers::ask_all`],
 //! [`Peers::ask_each`]), for [`Peers::inventories`], and a [`Peers::probe`], which only finds out
 //! whether a host is up.
 
@@ -18,7 +18,7 @@ pub(crate) use probe::{ask_witnesses, ping, reachability};
 use crate::core::fleet::model::ProbeResult;
 use crate::core::inventory::{Inventory, InventoryScope, Reachability};
 use crate::core::report::names::{DomuName, HostName};
-use crate::core::snapshot::DomuSnapshot;
+use crate::core::view::DomuView;
 use crate::peer::ssh::{self, SshFailure};
 use crate::peer::{DomuAndResources, PeerError, PeerFault, RemoteHost, retry};
 use crate::system::System;
@@ -68,7 +68,7 @@ struct KnownPeer {
     /// The host has shown a sign of life, even if it is silent now.
     has_responded: bool,
     /// The answer to the last question about domUs.
-    snapshots: Vec<DomuSnapshot>,
+    views: Vec<DomuView>,
 }
 
 impl Peers {
@@ -104,14 +104,12 @@ impl Peers {
     }
 
     /// What the host has answered to the last question about domUs.
-    pub(crate) fn snapshots(&self, host: &HostName) -> &[DomuSnapshot] {
-        self.find(host).map_or(&[], |peer| &peer.snapshots)
+    pub(crate) fn views(&self, host: &HostName) -> &[DomuView] {
+        self.find(host).map_or(&[], |peer| &peer.views)
     }
 
-    pub(crate) fn snapshot(&self, host: &HostName, domu: &DomuName) -> Option<&DomuSnapshot> {
-        self.snapshots(host)
-            .iter()
-            .find(|snapshot| snapshot.domu == *domu)
+    pub(crate) fn view(&self, host: &HostName, domu: &DomuName) -> Option<&DomuView> {
+        self.views(host).iter().find(|view| view.domu == *domu)
     }
 
     /// Notes what the caller knows of a host without asking it. Unlike `record_observed_state`,
@@ -122,25 +120,25 @@ impl Peers {
         peer.state = state;
     }
 
-    /// Asks these hosts about the same domUs, and returns the snapshots of those that answer.
+    /// Asks these hosts about the same domUs, and returns the views of those that answer.
     pub(crate) fn ask_all(
         &mut self,
         system: &dyn System,
         hosts: &[HostName],
         domus: &[DomuAndResources],
-    ) -> Vec<DomuSnapshot> {
+    ) -> Vec<DomuView> {
         let questions = Vec::from_iter(hosts.iter().map(|host| (host.clone(), domus.to_vec())));
         self.ask(system, &questions);
-        let snapshots = hosts.iter().flat_map(|host| self.snapshots(host));
+        let views = hosts.iter().flat_map(|host| self.views(host));
         // The table may have this very host under another name, so that it has asked itself. That
         // answer is left out. It has exactly the name `us`.
-        snapshots
-            .filter(|snapshot| snapshot.host.as_str() != self.us.as_str())
+        views
+            .filter(|view| view.host.as_str() != self.us.as_str())
             .cloned()
             .collect()
     }
 
-    /// Asks each host about the domUs that are listed with it. [`Peers::snapshot`] then has the
+    /// Asks each host about the domUs that are listed with it. [`Peers::view`] then has the
     /// answers.
     pub(crate) fn ask_each(
         &mut self,
@@ -171,29 +169,28 @@ impl Peers {
         // `parts` has the index of its host, and the domUs that it asks about.
         let (mut calls, mut parts) = (Vec::new(), Vec::new());
         for (index, (remote, (_, domus))) in remotes.iter().zip(questions).enumerate() {
-            for (call, part) in remote.snapshot_calls(domus) {
+            for (call, part) in remote.view_calls(domus) {
                 calls.push(call);
                 parts.push((index, part));
             }
         }
-        let mut answers: Vec<Result<Vec<DomuSnapshot>, PeerError>> =
-            vec![Ok(vec![]); remotes.len()];
+        let mut answers: Vec<Result<Vec<DomuView>, PeerError>> = vec![Ok(vec![]); remotes.len()];
         let outputs = retry::run_all(system, &calls, MAX_PARALLEL_HOSTS);
         for ((index, part), output) in parts.into_iter().zip(outputs) {
             // If one request to a host has failed, its other answers do not count.
-            let Ok(snapshots) = &mut answers[index] else {
+            let Ok(views) = &mut answers[index] else {
                 continue;
             };
-            match remotes[index].parse_snapshots(part, output) {
-                Ok(more) => snapshots.extend(more),
+            match remotes[index].parse_views(part, output) {
+                Ok(more) => views.extend(more),
                 Err(error) => answers[index] = Err(error),
             }
         }
         for (remote, answer) in remotes.iter().zip(answers) {
             self.record_observed_state(system, &remote.host, PeerState::of(&answer));
             let peer = self.entry(&remote.host);
-            peer.snapshots = answer.unwrap_or_default();
-            if let Some(first) = peer.snapshots.first() {
+            peer.views = answer.unwrap_or_default();
+            if let Some(first) = peer.views.first() {
                 peer.name = Some(first.host.clone());
             }
         }
@@ -290,7 +287,7 @@ impl Peers {
                 name: None,
                 state: PeerState::NotAsked,
                 has_responded: false,
-                snapshots: Vec::new(),
+                views: Vec::new(),
             }),
         }
     }

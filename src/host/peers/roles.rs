@@ -3,11 +3,11 @@
 use crate::core::drbd::{DrbdVersion, Replica, ResourceConfig};
 use crate::core::replication::unreplicated_writes::consent_path;
 use crate::core::report::names::{HostName, ResourceName};
-use crate::core::snapshot::DomuSnapshot;
 use crate::core::storage::all_resources_of;
 use crate::core::stored::last_primary::{self, SeenRoles, StopSerials};
 use crate::core::stored::state_file::Moment;
 use crate::core::stored::watched_peers;
+use crate::core::view::DomuView;
 use crate::host::act::services::delete_or_log;
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::{DrbdState, HostState};
@@ -30,12 +30,12 @@ pub(crate) fn note_without_domains(system: &dyn System, drbd: &DrbdState) {
 }
 
 /// Notes the roles of one domU's disks, as after its migration.
-pub(crate) fn note_of_domu(system: &dyn System, snapshot: &DomuSnapshot) {
-    let disks = &snapshot.replicas;
+pub(crate) fn note_of_domu(system: &dyn System, view: &DomuView) {
+    let disks = &view.replicas;
     let replicas = Vec::from_iter(disks.iter().map(|it| it.replica.clone()));
     let configured = Vec::from_iter(disks.iter().map(|it| it.configured.clone()));
-    let is_used_here = &|_: &_| snapshot.running_domain().is_some();
-    let is_kept = |name: &_| snapshot.replica(name).is_none();
+    let is_used_here = &|_: &_| view.running_domain().is_some();
+    let is_kept = |name: &_| view.replica(name).is_none();
     save_roles(system, &replicas, &configured, is_used_here, is_kept);
 }
 

@@ -6,9 +6,9 @@ use crate::core::drbd::links::DrbdLink;
 use crate::core::fleet::model::Domu;
 use crate::core::lifecycle::events::PlacementEvent;
 use crate::core::report::names::{DomuName, HostName, add_missing};
-use crate::core::snapshot::DomuSnapshot;
+use crate::core::view::DomuView;
 use crate::host::context::Context;
-use crate::host::observe::inspect::{self, HostState, SnapshotPurpose};
+use crate::host::observe::inspect::{self, HostState, ViewPurpose};
 use crate::host::peers::Peers;
 use crate::host::store::domu_records;
 
@@ -36,18 +36,18 @@ pub(crate) fn relocate_takeovers(context: Context<'_>, before: &HostState, start
         return;
     };
     let host_state = host_state.prefetch_for_many_domus(system);
-    let inspect = |domu| host_state.snapshot(system, domu, &[], SnapshotPurpose::General);
-    let snapshots_here: Vec<DomuSnapshot> = domus.iter().flat_map(inspect).collect();
+    let inspect = |domu| host_state.view(system, domu, &[], ViewPurpose::General);
+    let views_here: Vec<DomuView> = domus.iter().flat_map(inspect).collect();
     // The request names only the domUs, and none of their resources.
-    let wanted = Vec::from_iter(snapshots_here.iter().map(|it| (it.domu.clone(), vec![])));
-    let hosts = connected_hosts(&host_state, &snapshots_here);
+    let wanted = Vec::from_iter(views_here.iter().map(|it| (it.domu.clone(), vec![])));
+    let hosts = connected_hosts(&host_state, &views_here);
     let mut peers = Peers::new(system, &host_state.host);
-    let snapshots_there = peers.ask_all(system, &hosts, &wanted);
+    let views_there = peers.ask_all(system, &hosts, &wanted);
 
     // Save where each of them runs, unless a command or a migration is still at work on it.
-    for here in &snapshots_here {
-        let there = snapshots_there.iter().filter(|it| it.domu == here.domu);
-        let domu = Domu::from_snapshots(here, there);
+    for here in &views_here {
+        let there = views_there.iter().filter(|it| it.domu == here.domu);
+        let domu = Domu::from_views(here, there);
         if !domu.is_busy() && !domu.is_in_migration() {
             record_where_it_runs(context, &host_state, &peers, &domu);
         }
@@ -97,9 +97,9 @@ fn record_where_primary(context: Context<'_>, domu: &Domu<'_>) {
 
 /// The hosts that have all disks of one of these domUs. A host that DRBD does not reach is left
 /// out, because asking it would only waste time.
-fn connected_hosts(host_state: &HostState, snapshots_here: &[DomuSnapshot]) -> Vec<HostName> {
+fn connected_hosts(host_state: &HostState, views_here: &[DomuView]) -> Vec<HostName> {
     let mut hosts = Vec::new();
-    for here in snapshots_here {
+    for here in views_here {
         let names = here.all_replicas().map(|it| &it.replica.resource);
         let absent_links = names.flat_map(|name| host_state.drbd.absent_links(name));
         let absent: Vec<HostName> = absent_links.flat_map(|link| link.hosts).collect();

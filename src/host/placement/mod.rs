@@ -22,8 +22,8 @@ use crate::core::protocol::lifecycle::LifecycleRequest;
 use crate::core::report::exit::{Failure, failed};
 use crate::core::report::message::{Message, ToMessage};
 use crate::core::report::names::{DomuName, HostName};
-use crate::core::snapshot::DomuSnapshot;
 use crate::core::stored::state_file::{Moment, StateEntry};
+use crate::core::view::DomuView;
 use crate::host::context::Context;
 use crate::host::store::{domu_records, history, record, state_file};
 use crate::msg;
@@ -128,10 +128,10 @@ pub(crate) fn save_or_warn(context: Context<'_>, change: &PlacementChange) {
     }
 }
 
-/// Saves what an event changes on this host, of which `here` is a snapshot.
+/// Saves what an event changes on this host, of which `here` is a view.
 pub(crate) fn record_here(
     system: &dyn System,
-    here: &DomuSnapshot,
+    here: &DomuView,
     event: PlacementEvent<'_>,
 ) -> Result<(), Message> {
     // This `Domu` knows no other host, so every write is for this one.

@@ -75,7 +75,7 @@ fn config_file(
     let Some(summary) = state.config_of(system, domu) else {
         return Ok(None);
     };
-    let (snapshot, disks) = state.find_config(system, domu);
+    let (view, disks) = state.find_config(system, domu);
     let local_disk = disks.iter().find(|it| it.is_local() && !it.is_missing());
     let local_disk = local_disk.filter(|_| !state.entry_ignores_disks(domu));
     let mut config = RecordedConfig {
@@ -83,7 +83,7 @@ fn config_file(
         path: summary.path.clone(),
         text: hex(&read(system, &summary.path)?.unwrap_or_default()),
         own_files: Vec::new(),
-        settings: snapshot.and_then(|it| it.settings),
+        settings: view.and_then(|it| it.settings),
         resources: summary.resources.clone(),
         targets: disks.into_iter().map(|disk| disk.target).collect(),
     };

@@ -9,8 +9,8 @@ use crate::core::drbd::Role;
 use crate::core::report::exit::{CommandResult, failed};
 use crate::core::report::message::Message;
 use crate::core::report::names::ResourceName;
-use crate::core::snapshot::DomuSnapshot;
 use crate::core::storage::{Promoter, own_resources_of};
+use crate::core::view::DomuView;
 use crate::host::context::Context;
 use crate::host::store::autostart_files;
 use crate::start::lock::lock_starts;
@@ -23,7 +23,7 @@ pub(super) struct KeptDisks<'a> {
 
 impl<'a> KeptDisks<'a> {
     /// The caller holds the domU's lock, and the guest still runs.
-    pub(super) fn keep(context: Context<'a>, here: &DomuSnapshot) -> CommandResult<KeptDisks<'a>> {
+    pub(super) fn keep(context: Context<'a>, here: &DomuView) -> CommandResult<KeptDisks<'a>> {
         // DRBD 9 demotes what it has promoted by itself, unless the role is confirmed.
         let by_opening = here
             .disks

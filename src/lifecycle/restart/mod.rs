@@ -21,10 +21,10 @@ use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::report::message::Message;
 use crate::core::report::names::DomuName;
-use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::StartCause;
 use crate::core::start::restart::{cause, config_obstacle};
 use crate::core::stored::history::Operation;
+use crate::core::view::DomuView;
 use crate::host::act::actions;
 use crate::host::act::shutdown::{OnSignal, release_disks, shut_down, shut_down_guest};
 use crate::host::context::Context;
@@ -272,7 +272,7 @@ fn shut_down_and_start(
 /// the end of a reboot which the guest has just begun.
 fn destroy_if_forced(
     context: Context<'_>,
-    here: &DomuSnapshot,
+    here: &DomuView,
     ending: Ending,
 ) -> Result<Duration, Message> {
     if let Ending::Shutdown(timeout) = ending {

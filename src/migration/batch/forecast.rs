@@ -8,10 +8,10 @@ use crate::core::migration::{Migration, precheck};
 use crate::core::report::advice::Note;
 use crate::core::report::exit::{CommandResult, Exit};
 use crate::core::report::names::{DomuName, HostName, ResourceName};
-use crate::core::snapshot::DomuSnapshot;
 use crate::core::stored::state_file::Moment;
+use crate::core::view::DomuView;
 use crate::host::context::Context;
-use crate::host::observe::inspect::SnapshotPurpose;
+use crate::host::observe::inspect::ViewPurpose;
 use crate::host::remember::inspect_host;
 use crate::migration::session;
 use crate::msg;
@@ -69,13 +69,13 @@ fn inspect_both_hosts(
     context: Context<'_>,
     us: &HostName,
     visitor: &Visitor,
-) -> CommandResult<(DomuSnapshot, DomuSnapshot)> {
+) -> CommandResult<(DomuView, DomuView)> {
     let (system, domu) = (context.system, &visitor.domu);
-    // The snapshot also shows the resources in `known`, even if that host's config lacks them.
-    let inspect = |host: &HostName, known: &[ResourceName]| -> CommandResult<DomuSnapshot> {
+    // The view also shows the resources in `known`, even if that host's config lacks them.
+    let inspect = |host: &HostName, known: &[ResourceName]| -> CommandResult<DomuView> {
         if host == us {
             let host_state = inspect_host(context)?;
-            return Ok(host_state.snapshot(system, domu, known, SnapshotPurpose::General)?);
+            return Ok(host_state.view(system, domu, known, ViewPurpose::General)?);
         }
         Ok(RemoteHost::new(system, us, host).inspect(domu, known)?)
     };
@@ -90,8 +90,8 @@ fn check_home(
     context: Context<'_>,
     planner: &mut Planner,
     home: &HostName,
-    source: &DomuSnapshot,
-    target: &DomuSnapshot,
+    source: &DomuView,
+    target: &DomuView,
 ) -> TargetOption {
     let migration = Migration {
         home: Some(home.clone()),

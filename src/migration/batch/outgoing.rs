@@ -12,10 +12,10 @@ use crate::core::report::advice::Advice;
 use crate::core::report::check::Check;
 use crate::core::report::event::{SkippedDomu, StayingDomain};
 use crate::core::report::names::{DomuName, HostName};
-use crate::core::snapshot::DomuSnapshot;
 use crate::core::stored::state_file::MigrationState;
+use crate::core::view::DomuView;
 use crate::host::observe::details::{Inquiries, InquiryAnswers};
-use crate::host::observe::inspect::{InspectError, SnapshotPurpose};
+use crate::host::observe::inspect::{InspectError, ViewPurpose};
 use crate::host::peers::Peers;
 use crate::host::store::dead_hosts;
 use crate::migration::batch::candidates::{Candidates, DelayedMigration};
@@ -26,8 +26,8 @@ use crate::msg;
 
 /// A domU that is to leave this host.
 struct LeavingDomu {
-    /// Its snapshot on this host.
-    source: DomuSnapshot,
+    /// Its view on this host.
+    source: DomuView,
     /// The hosts that it may migrate to.
     hosts: Vec<HostName>,
     /// The options of `xl migrate`.
@@ -43,7 +43,7 @@ impl BatchRun<'_> {
             self.add_domains_that_stay(&mut candidates);
         }
 
-        let peers = self.ask_targets_for_snapshots(&leaving);
+        let peers = self.ask_targets_for_views(&leaving);
         let still_declared = dead_hosts::read(self.context.system);
         let dead = targets::hosts_declared_dead(&peers, &still_declared);
         let details = self.ask_for_details(&leaving, &peers);
@@ -73,7 +73,7 @@ impl BatchRun<'_> {
         let (context, here, us) = (self.context, &self.here, &self.here.host);
         let mut leaving: Vec<LeavingDomu> = Vec::new();
         for domu in domus {
-            let source = here.snapshot(context.system, domu, &[], SnapshotPurpose::General)?;
+            let source = here.view(context.system, domu, &[], ViewPurpose::General)?;
             if let Some(why) = nothing_to_do(&source, self.request.empties_host()) {
                 let domu = domu.clone();
                 candidates.nothing_to_do.push(SkippedDomu { domu, why });
@@ -109,8 +109,8 @@ impl BatchRun<'_> {
         }
     }
 
-    /// Asks each host for its snapshots of the domUs that may migrate to it.
-    fn ask_targets_for_snapshots(&self, leaving: &[LeavingDomu]) -> Peers {
+    /// Asks each host for its views of the domUs that may migrate to it.
+    fn ask_targets_for_views(&self, leaving: &[LeavingDomu]) -> Peers {
         let mut questions = Vec::new();
         for LeavingDomu { source, hosts, .. } in leaving {
             let resources = self.request.resources_of(source);
@@ -124,12 +124,12 @@ impl BatchRun<'_> {
     }
 
     /// Asks for the details that some checks need, such as CPUID. This is a second request, because
-    /// only the snapshots show which details matter.
+    /// only the views show which details matter.
     fn ask_for_details(&self, leaving: &[LeavingDomu], peers: &Peers) -> InquiryAnswers {
         let mut inquiries = Inquiries::default();
         for LeavingDomu { source, hosts, .. } in leaving {
             for host in hosts {
-                if let Some(there) = peers.snapshot(host, &source.domu) {
+                if let Some(there) = peers.view(host, &source.domu) {
                     inquiries.add(source, there, host);
                 }
             }
@@ -151,7 +151,7 @@ impl BatchRun<'_> {
             let answer = if *host == self.here.host {
                 Err(precheck::target_is_this_host(host))
             } else {
-                targets::snapshot_or_objection(peers, host, &domu.source.domu)
+                targets::view_or_objection(peers, host, &domu.source.domu)
             };
             let mut there = match answer {
                 Ok(there) => there,
@@ -161,12 +161,11 @@ impl BatchRun<'_> {
                 }
             };
             let mut source = domu.source.clone();
-            details.add_to_snapshots(&mut source, &mut there);
-            // Without this snapshot, it counts as a `reverse` only if the target has asked for it.
-            let target_snapshot = None;
-            let mut migration =
-                send::planned_migration(self.context, &source, target_snapshot, host)
-                    .with_options(&domu.xl_options);
+            details.add_to_views(&mut source, &mut there);
+            // Without this view, it counts as a `reverse` only if the target has asked for it.
+            let target_view = None;
+            let mut migration = send::planned_migration(self.context, &source, target_view, host)
+                .with_options(&domu.xl_options);
             // For a typed `migrate ALL`, the checks refuse a target that has just been emptied
             // itself, and may reboot. At a shutdown such a target is still better than none.
             migration.is_typed_migrate_all |= self.request.is_typed_migrate_all();
@@ -190,7 +189,7 @@ impl BatchRun<'_> {
 
 /// The migrations of a domU whose objections may all go away by themselves.
 fn delays(
-    source: &DomuSnapshot,
+    source: &DomuView,
     target_options: &[TargetOption],
     peers: &Peers,
     dead: &[HostName],
@@ -213,7 +212,7 @@ fn delays(
 
 /// Why a domU needs no migration. One that is away never does. One that does not run here needs
 /// none with `ALL` (`is_all`); if it was named, its objections are printed instead.
-fn nothing_to_do(source: &DomuSnapshot, is_all: bool) -> Option<String> {
+fn nothing_to_do(source: &DomuView, is_all: bool) -> Option<String> {
     if !source.domains.is_empty() {
         return None;
     }

@@ -116,7 +116,7 @@ impl BatchRun<'_> {
         let away = entries.iter().filter(|entry| needs_asking(entry));
         let peers = self.ask_about(away.map(|entry| (&entry.host, &entry.domu)));
         let is_still_expected = |entry: &StateEntry| {
-            let there = peers.snapshot(&entry.host, &entry.domu);
+            let there = peers.view(&entry.host, &entry.domu);
             let on_target = there.and_then(|there| there.state_entry.as_ref());
             on_target
                 .is_some_and(|it| it.state == MigrationState::Arriving && it.host == self.here.host)

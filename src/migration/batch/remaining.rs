@@ -3,8 +3,8 @@
 
 use crate::core::report::names::DomuName;
 use crate::core::report::xen::Domain;
-use crate::core::snapshot::{DomainNameKind, domain_name_kind};
 use crate::core::stored::state_file::StateEntry;
+use crate::core::view::{DomainNameKind, domain_name_kind};
 use crate::migration::batch::run::BatchRun;
 
 /// A domain that is still on this host.

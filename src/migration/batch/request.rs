@@ -3,7 +3,7 @@
 
 use crate::cli::migrate::{DomuSelection, MigrateFlags};
 use crate::core::report::names::{HostName, ResourceName};
-use crate::core::snapshot::DomuSnapshot;
+use crate::core::view::DomuView;
 use std::time::Duration;
 
 /// The arguments of `migrate` or `reverse`.
@@ -56,7 +56,7 @@ impl BatchRequest {
 
     /// The resources of a domU that must be inspected on the target. A cold move starts the domU
     /// from its config there, so it also needs those that only the config names.
-    pub(super) fn resources_of(&self, source: &DomuSnapshot) -> Vec<ResourceName> {
+    pub(super) fn resources_of(&self, source: &DomuView) -> Vec<ResourceName> {
         if self.flags.cold {
             source.resources_with_those_of_config()
         } else {

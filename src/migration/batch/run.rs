@@ -54,7 +54,7 @@ impl<'a> BatchRun<'a> {
         }
     }
 
-    /// Asks each host for a snapshot of a domU, without naming any of its resources.
+    /// Asks each host for a view of a domU, without naming any of its resources.
     pub(super) fn ask_about<'q>(
         &self,
         wanted: impl IntoIterator<Item = (&'q HostName, &'q DomuName)>,

@@ -7,20 +7,20 @@ use crate::core::batch::{TargetOption, obstacle};
 use crate::core::migration::precheck::{self, Objection};
 use crate::core::report::command::OwnCommand;
 use crate::core::report::names::{DomuName, HostName};
-use crate::core::snapshot::DomuSnapshot;
 use crate::core::stored::dead_host::DeadHost;
+use crate::core::view::DomuView;
 use crate::host::peers::{PeerState, Peers};
 use crate::msg;
 use crate::peer::{PeerFault, ssh};
 
 /// What a host has answered about a domU, or why the domU cannot migrate there.
-pub(super) fn snapshot_or_objection(
+pub(super) fn view_or_objection(
     peers: &Peers,
     host: &HostName,
     domu: &DomuName,
-) -> Result<DomuSnapshot, Objection> {
-    if let Some(snapshot) = peers.snapshot(host, domu) {
-        return Ok(snapshot.clone());
+) -> Result<DomuView, Objection> {
+    if let Some(view) = peers.view(host, domu) {
+        return Ok(view.clone());
     }
     Err(match peers.state(host) {
         PeerState::NoKey => precheck::no_key_objection(host, peers.has_narrow_keys),
@@ -39,7 +39,7 @@ pub(super) fn snapshot_or_objection(
 
 /// The hosts that count as dead, here or on a host that has answered.
 pub(super) fn hosts_declared_dead(peers: &Peers, declared_here: &[DeadHost]) -> Vec<HostName> {
-    let answers = peers.addresses().flat_map(|host| peers.snapshots(host));
+    let answers = peers.addresses().flat_map(|host| peers.views(host));
     let declared_there = answers.flat_map(|there| &there.dead_hosts);
     let declared = declared_here.iter().chain(declared_there);
     declared.map(|dead| dead.host.clone()).collect()
@@ -50,14 +50,14 @@ pub(super) fn hosts_declared_dead(peers: &Peers, declared_here: &[DeadHost]) -> 
 pub(super) fn is_worth_waiting(
     peers: &Peers,
     dead: &[HostName],
-    source: &DomuSnapshot,
+    source: &DomuView,
     option: &TargetOption,
 ) -> bool {
-    if let Some(target) = peers.snapshot(&option.host, &source.domu) {
+    if let Some(target) = peers.view(&option.host, &source.domu) {
         let mut objections = option.objections.iter();
         return objections.all(|objection| obstacle::is_temporary(objection, source, target));
     }
-    // The host has sent no snapshot, so the question is whether it may still send one.
+    // The host has sent no view, so the question is whether it may still send one.
     match peers.state(&option.host) {
         PeerState::Silent(_) if dead.contains(&option.host) => false,
         PeerState::Silent(error) | PeerState::Failed(error) => {

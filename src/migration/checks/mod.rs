@@ -8,7 +8,7 @@
 //! * On the source, when the target's `reverse` has asked it to send the domU. Then `is_reverse` is
 //!   set too, and `Context::asked_by` is the target, which prints the output.
 //!
-//! So this host may have either of the snapshots `source` and `target`. `target` is `None` if this
+//! So this host may have either of the views `source` and `target`. `target` is `None` if this
 //! host is the source, and has no migration key to inspect the other one.
 
 mod refusals;
@@ -21,7 +21,7 @@ use crate::core::migration::{Migration, Transfer, plan};
 use crate::core::report::check::{Check, passed_checks};
 use crate::core::report::exit::{CommandResult, Exit, Failure};
 use crate::core::report::names::{join, unique};
-use crate::core::snapshot::{DomuSnapshot, ignored_checks};
+use crate::core::view::{DomuView, ignored_checks};
 use crate::host::context::Context;
 use crate::host::observe::hostname;
 use crate::migration::{events, replicas, session};
@@ -36,8 +36,8 @@ use warnings::print_warnings;
 /// has an `--ignore` for it.
 pub(crate) fn check(
     context: Context<'_>,
-    source: &DomuSnapshot,
-    target: Option<&DomuSnapshot>,
+    source: &DomuView,
+    target: Option<&DomuView>,
     migration: &Migration,
     ignored_by_option: &[Check],
 ) -> Result<(), Failure> {
@@ -76,8 +76,8 @@ pub(crate) fn check(
 /// cannot tell by itself.
 fn ask_thirds(
     context: Context<'_>,
-    source: &DomuSnapshot,
-    target: &DomuSnapshot,
+    source: &DomuView,
+    target: &DomuView,
 ) -> Result<Vec<Objection>, Failure> {
     let thirds = precheck::thirds_to_ask(source, target);
     let hosts = unique(thirds.into_iter().map(|(_resource, host)| host));
@@ -96,8 +96,8 @@ fn ask_thirds(
 /// Runs the checks for `--dry-run`, and prints the steps that the migration would take.
 pub(crate) fn dry_run(
     context: Context<'_>,
-    source: &DomuSnapshot,
-    target: Option<&DomuSnapshot>,
+    source: &DomuView,
+    target: Option<&DomuView>,
     migration: &Migration,
     ignored_by_option: &[Check],
 ) -> CommandResult {

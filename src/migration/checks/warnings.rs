@@ -3,17 +3,17 @@
 use crate::core::migration::{Migration, Transfer, precheck};
 use crate::core::report::message::Message;
 use crate::core::report::names::HostName;
-use crate::core::snapshot::{DomuSnapshot, network};
+use crate::core::view::{DomuView, network};
 use crate::host::context::Context;
-use crate::host::observe::inspect::SnapshotPurpose;
+use crate::host::observe::inspect::ViewPurpose;
 use crate::host::remember::inspect_host;
 use crate::msg;
 use crate::system::To;
 
 pub(super) fn print_warnings(
     context: Context<'_>,
-    source: &DomuSnapshot,
-    target: Option<&DomuSnapshot>,
+    source: &DomuView,
+    target: Option<&DomuView>,
     migration: &Migration,
 ) {
     let is_cold = migration.transfer == Transfer::Cold;
@@ -40,8 +40,8 @@ pub(super) fn print_warnings(
 /// What a person should know of a live migration that is not refused.
 fn warn_of_live_migration(
     context: Context<'_>,
-    source: &DomuSnapshot,
-    target: Option<&DomuSnapshot>,
+    source: &DomuView,
+    target: Option<&DomuView>,
     to: &HostName,
 ) {
     for what in target.map_or(Vec::new(), |target| precheck::cautions(source, target)) {
@@ -69,17 +69,17 @@ fn warn_of_live_migration(
 /// The warning that the source lacks the memory to start the domU again if a cold move fails.
 fn no_room_for_rollback(
     context: Context<'_>,
-    source: &DomuSnapshot,
+    source: &DomuView,
     migration: &Migration,
 ) -> Option<Message> {
     let what = precheck::no_room_for_rollback(source)?;
-    // A cold `reverse` runs on the target, which has only the snapshot that the source has sent.
+    // A cold `reverse` runs on the target, which has only the view that the source has sent.
     if migration.is_reverse {
         return Some(what);
     }
-    // This host is the source, and its snapshot for sending has left out the free memory. So the
-    // warning may be false, and a full snapshot has to confirm it.
+    // This host is the source, and its view for sending has left out the free memory. So the
+    // warning may be false, and a full view has to confirm it.
     let host_state = inspect_host(context).ok()?;
-    let full = host_state.snapshot(context.system, &source.domu, &[], SnapshotPurpose::General);
+    let full = host_state.view(context.system, &source.domu, &[], ViewPurpose::General);
     precheck::no_room_for_rollback(&full.ok()?)
 }

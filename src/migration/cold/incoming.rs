@@ -4,7 +4,7 @@
 //! with [`Session::settle`], which works only on the source. So this file has its own cleanup after
 //! a success, and its own rollback after a failure.
 //!
-//! `source` and `target` are always the snapshots from before the move.
+//! `source` and `target` are always the views from before the move.
 
 use super::{
     ColdFailure, arrival_message, boot_request, halt_and_boot, not_started_again,
@@ -19,9 +19,9 @@ use crate::core::report::advice::Advice;
 use crate::core::report::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::report::message::Message;
 use crate::core::report::names::DomuName;
-use crate::core::snapshot::DomuSnapshot;
 use crate::core::stored::history::Operation;
 use crate::core::stored::state_file::{MigrationState, StateEntry};
+use crate::core::view::DomuView;
 use crate::host::context::Context;
 use crate::host::placement;
 use crate::host::store::history::HistoryRecorder;
@@ -34,8 +34,8 @@ use crate::peer::RemoteHost;
 pub(crate) fn fetch(
     session: &Session<'_>,
     peer: &RemoteHost<'_>,
-    source: &DomuSnapshot,
-    target: &DomuSnapshot,
+    source: &DomuView,
+    target: &DomuView,
     migration: &Migration,
 ) -> CommandResult {
     let (context, domu, us) = (session.context, &source.domu, &target.host);
@@ -81,14 +81,14 @@ pub(crate) fn fetch(
 fn clean_up(
     context: Context<'_>,
     peer: &RemoteHost<'_>,
-    source: &DomuSnapshot,
-    target: &DomuSnapshot,
+    source: &DomuView,
+    target: &DomuView,
 ) -> Result<(), Message> {
     let event = PlacementEvent::RunsOn {
         host: &target.host,
         lost_hosts: &[],
     };
-    placement::record(context, &Domu::from_snapshots(target, [source]), event);
+    placement::record(context, &Domu::from_views(target, [source]), event);
     // A forwarding entry means that the domU was a visitor here, and that this host has sent it on.
     // Now that it is back, it is a visitor again: its home is still another host.
     if let Some(entry) = &target.state_entry
@@ -104,8 +104,8 @@ fn clean_up(
 fn roll_back(
     context: Context<'_>,
     peer: &RemoteHost<'_>,
-    source: &DomuSnapshot,
-    target: &DomuSnapshot,
+    source: &DomuView,
+    target: &DomuView,
     migration: &Migration,
     cause: &ColdFailure,
 ) -> Failure {
@@ -132,7 +132,7 @@ fn roll_back(
 /// Asks the source to start the domU again and to end the move, unless it has nothing to undo.
 fn ensure_running_on_source(
     peer: &RemoteHost<'_>,
-    source: &DomuSnapshot,
+    source: &DomuView,
     migration: &Migration,
 ) -> Result<(), Message> {
     let domu = &source.domu;

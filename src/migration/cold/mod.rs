@@ -24,7 +24,7 @@ use crate::core::protocol::lifecycle::{DEFAULT_TIMEOUT, LifecycleRequest};
 use crate::core::report::command::OwnCommand;
 use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, HostName};
-use crate::core::snapshot::DomuSnapshot;
+use crate::core::view::DomuView;
 use crate::host::context::Context;
 use crate::migration::session::Session;
 use crate::msg;
@@ -56,7 +56,7 @@ impl ColdFailure {
 /// one is done here and the other is a request to the peer.
 fn halt_and_boot(
     context: Context<'_>,
-    source: &DomuSnapshot,
+    source: &DomuView,
     migration: &Migration,
     halt: &dyn Fn() -> Result<(), ColdFailure>,
     boot: &dyn Fn() -> Result<(), Message>,
@@ -119,6 +119,6 @@ fn stayed_message(domu: &DomuName, host: &HostName, cause: Option<&ColdFailure>)
     }
 }
 
-fn not_started_again(source: &DomuSnapshot, why: Message) -> Message {
+fn not_started_again(source: &DomuView, why: Message) -> Message {
     msg!("It was not started on {} again: {}", source.host, why)
 }

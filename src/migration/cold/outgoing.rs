@@ -15,8 +15,8 @@ use crate::core::report::advice::Advice;
 use crate::core::report::exit::{CommandResult, Exit, failed};
 use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, ResourceName};
-use crate::core::snapshot::DomuSnapshot;
 use crate::core::stored::history::Operation;
+use crate::core::view::DomuView;
 use crate::host::act::shutdown::{OnSignal, release_disks, shut_down_guest, wait_for_memory};
 use crate::host::store::history::HistoryRecorder;
 use crate::host::store::shutdown_list;
@@ -26,11 +26,11 @@ use crate::migration::{checks, cold_steps, events, fail_if_move_cancelled};
 use crate::peer::{PeerError, PeerFault, RemoteHost};
 use crate::standby;
 
-/// Moves the domU to the target. `source` and `target` are the snapshots from before the move.
+/// Moves the domU to the target. `source` and `target` are the views from before the move.
 pub(crate) fn send(
     session: &mut Session<'_>,
-    source: &DomuSnapshot,
-    target: &DomuSnapshot,
+    source: &DomuView,
+    target: &DomuView,
     migration: &Migration,
 ) -> CommandResult {
     let (context, domu, to) = (session.context, &source.domu, &migration.to);
@@ -82,19 +82,19 @@ pub(crate) fn send(
 /// differently from this host.
 fn copy_config(
     session: &mut Session<'_>,
-    source: &DomuSnapshot,
-    target: &DomuSnapshot,
+    source: &DomuView,
+    target: &DomuView,
     migration: &Migration,
 ) -> CommandResult<()> {
     let (context, to) = (session.context, &migration.to);
-    // `send_to` adds the copy to the snapshot that it is given. A clone will do for that, because
+    // `send_to` adds the copy to the view that it is given. A clone will do for that, because
     // the target is inspected again.
     standby::configs::send_to(context.system, source, &mut target.clone(), to)
         .map_err(PeerError::into_failure_of_change)?;
 
     let (source, inspected_target) = inspect(session)?;
     // `None`: there is no migration key with which to inspect the target.
-    let target: Option<DomuSnapshot> = inspected_target.transpose()?;
+    let target: Option<DomuView> = inspected_target.transpose()?;
     let ignored = &context.migrate_flags.ignore;
     let mut objections = precheck::objections(&source, target.as_ref(), migration, ignored);
     let still_needs_copy = target.is_some_and(|target| source.should_send_config_to(&target));
@@ -111,7 +111,7 @@ fn copy_config(
 /// source is the one that recovers an interrupted migration.
 fn announce(
     session: &Session<'_>,
-    source: &DomuSnapshot,
+    source: &DomuView,
     migration: &Migration,
     to_disconnect: &[ResourceName],
 ) -> CommandResult<()> {

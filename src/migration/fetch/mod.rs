@@ -18,8 +18,8 @@ use crate::core::migration::{Migration, arrival};
 use crate::core::report::advice::Advice;
 use crate::core::report::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::report::xen::Toolstack;
-use crate::core::snapshot::DomuSnapshot;
 use crate::core::stored::state_file::{MigrationState, Moment};
+use crate::core::view::DomuView;
 use crate::host::act::login_scope;
 use crate::host::store::history::HistoryRecorder;
 use crate::migration::search::DomuSearchResult;
@@ -32,11 +32,11 @@ use preparation::{prepare, undo_preparation};
 use request::{FetchReply, ask_to_send};
 
 /// Asks the host that has the domU to send it, and prints what came of it. `here` is this host
-/// before the migration, and `found` has that peer and its snapshot. The peer gets the
+/// before the migration, and `found` has that peer and its view. The peer gets the
 /// `words`. This host enforces `--timeout`, so the peer need not know of it.
 pub(super) fn fetch_live(
     session: &mut Session<'_>,
-    here: &DomuSnapshot,
+    here: &DomuView,
     found: &DomuSearchResult<'_>,
     words: &[String],
     recording: &mut HistoryRecorder<'_>,
@@ -97,13 +97,13 @@ pub(super) fn fetch_live(
     Ok(Exit::Done)
 }
 
-/// Does what the peer has left to this host after its attempt. Returns the snapshot of this host
+/// Does what the peer has left to this host after its attempt. Returns the view of this host
 /// afterwards, and whether the domU has crashed here. `before` is this host before the attempt.
 fn finish_and_inspect(
     session: &mut Session<'_>,
-    before: &DomuSnapshot,
+    before: &DomuView,
     found: &DomuSearchResult<'_>,
-) -> CommandResult<(DomuSnapshot, bool)> {
+) -> CommandResult<(DomuView, bool)> {
     let context = session.context;
     if !found.there.has_no_key {
         // The peer has cleaned up here, and has watched for a crash.
@@ -146,7 +146,7 @@ fn finish_for_keyless_peer(
 
 /// Fails if a disk of the domU is not Primary here. Without a migration key, nothing has checked
 /// that at the handover.
-fn check_disks(here: &DomuSnapshot) -> Result<(), Failure> {
+fn check_disks(here: &DomuView) -> Result<(), Failure> {
     let domu = Domu::of(here);
     let on_host = domu.here();
     let Some(disk) = on_host
@@ -167,8 +167,8 @@ fn check_disks(here: &DomuSnapshot) -> Result<(), Failure> {
 fn handle_no_arrival(
     session: &Session<'_>,
     peer: &RemoteHost<'_>,
-    before: &DomuSnapshot,
-    after: &DomuSnapshot,
+    before: &DomuView,
+    after: &DomuView,
     reply: FetchReply,
     recording: &mut HistoryRecorder<'_>,
 ) -> CommandResult {

@@ -8,8 +8,8 @@ use crate::core::migration::plan;
 use crate::core::report::advice::Advice;
 use crate::core::report::exit::{CommandResult, failed};
 use crate::core::report::names::{DomuName, HostName};
-use crate::core::snapshot::DomuSnapshot;
 use crate::core::stored::state_file::{MigrationState, Moment, StateEntry};
+use crate::core::view::DomuView;
 use crate::migration::session::Session;
 use crate::msg;
 use crate::peer::RemoteHost;
@@ -20,7 +20,7 @@ use crate::peer::RemoteHost;
 pub(super) fn prepare(
     session: &Session<'_>,
     is_keyless: bool,
-    here: &DomuSnapshot,
+    here: &DomuView,
     source: &HostName,
 ) -> CommandResult<()> {
     let now = Moment::from(session.context.system.now());
@@ -38,7 +38,7 @@ pub(super) fn prepare(
 
 /// The steps that save the `returning` entry, with the resources whose options are to be restored,
 /// and then allow two Primaries for those.
-fn steps_for_keyless_peer(here: &DomuSnapshot, mut entry: StateEntry) -> Vec<Step> {
+fn steps_for_keyless_peer(here: &DomuView, mut entry: StateEntry) -> Vec<Step> {
     let mut resources = plan::resources_needing_dual_primary(here);
     // A resource that is down here is left out. If the guest uses it, the peer refuses the
     // migration anyway.
@@ -62,8 +62,8 @@ fn steps_for_keyless_peer(here: &DomuSnapshot, mut entry: StateEntry) -> Vec<Ste
 pub(super) fn undo_preparation(
     session: &Session<'_>,
     peer: &RemoteHost<'_>,
-    before: &DomuSnapshot,
-    after: &DomuSnapshot,
+    before: &DomuView,
+    after: &DomuView,
     is_peer_unchanged: bool,
 ) -> CommandResult<()> {
     // Something of the domU is here, or may still be arriving.

@@ -22,14 +22,14 @@ use crate::core::report::advice::Advice;
 use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::{CommandResult, Exit, Failure};
 use crate::core::report::names::{DomuName, HostName};
-use crate::core::snapshot::DomuSnapshot;
+use crate::core::view::DomuView;
 use crate::host::context::Context;
-use crate::host::observe::inspect::SnapshotPurpose;
+use crate::host::observe::inspect::ViewPurpose;
 use crate::host::observe::{conflicts, hostname};
 use crate::host::remember::inspect_host;
 use crate::host::store::state_file;
 use crate::migration::route::unlisted_target_objection;
-use crate::migration::session::{BothSnapshots, Session};
+use crate::migration::session::{BothViews, Session};
 use crate::migration::{checks, events, placement, send};
 use crate::msg;
 use crate::system::To;
@@ -46,8 +46,8 @@ pub(crate) fn run(context: Context<'_>, domu: &DomuName, to: Option<&HostName>) 
     // A table entry can name this host too. If it names no other, `start_session_to` refuses.
     let first = other_hosts(&route, &us).next().unwrap_or(&route.hosts[0]);
     let mut session = send::start_session_to(context, &us, domu, first)?;
-    let snapshots = send::inspect(&mut session)?;
-    let (here, there) = &snapshots;
+    let views = send::inspect(&mut session)?;
+    let (here, there) = &views;
     let options = route.options(here.toolstack, transfer);
     let options = options.map_err(|bad| bad_option(&table, &route, &bad))?;
 
@@ -56,22 +56,22 @@ pub(crate) fn run(context: Context<'_>, domu: &DomuName, to: Option<&HostName>) 
     let has_key = there.is_some();
     let is_ready = is_ready_to_leave(here);
     if route.hosts.len() > 1 && has_key && is_ready {
-        let (planned, snapshots) = choose_target(&mut session, &route, snapshots, &options)?;
+        let (planned, views) = choose_target(&mut session, &route, views, &options)?;
         for (host, why) in &planned.rejected_hosts {
             context.warn(msg!("Warning: not to {}: {}", host, why));
         }
-        warn_if_emptied(context, &snapshots);
-        return send::send_inspected(session, snapshots, &planned.to, &options);
+        warn_if_emptied(context, &views);
+        return send::send_inspected(session, views, &planned.to, &options);
     }
 
     // There is nothing to choose, so the first host is tried. A command for several domUs runs this
     // one with a target and `--json`, which does not count as typed. It has warned already.
     let has_caller_warned = to.is_some() && context.typed_command.is_none();
     if is_ready && !has_caller_warned {
-        warn_if_emptied(context, &snapshots);
+        warn_if_emptied(context, &views);
     }
     let second = other_hosts(&route, &us).nth(1);
-    send::send_inspected(session, snapshots, first, &options)
+    send::send_inspected(session, views, first, &options)
         .map_err(|failure| suggest_next_host(failure, domu, second))
 }
 
@@ -93,7 +93,7 @@ fn suggest_next_host(failure: Failure, domu: &DomuName, next: Option<&HostName>)
 }
 
 /// Whether the domU runs here, and its last migration has left nothing for `recover`.
-fn is_ready_to_leave(here: &DomuSnapshot) -> bool {
+fn is_ready_to_leave(here: &DomuView) -> bool {
     here.running_domain().is_some() && here.entry_to_recover().is_none()
 }
 
@@ -143,13 +143,13 @@ fn has_failed_disk(context: Context<'_>, domu: &DomuName) -> bool {
     let Ok(here) = inspect_host(context) else {
         return false;
     };
-    let snapshot = here.snapshot(context.system, domu, &[], SnapshotPurpose::General);
-    snapshot.is_ok_and(|it| DomuOnHost::of(&it).disks.iter().any(DiskOnHost::has_failed))
+    let view = here.view(context.system, domu, &[], ViewPurpose::General);
+    view.is_ok_and(|it| DomuOnHost::of(&it).disks.iter().any(DiskOnHost::has_failed))
 }
 
 /// Warns if `migrate ALL` has emptied the target, which may therefore be about to go down. A
 /// target that shuts down or is in maintenance needs no warning: the checks object to it.
-fn warn_if_emptied(context: Context<'_>, (_, there): &BothSnapshots) {
+fn warn_if_emptied(context: Context<'_>, (_, there): &BothViews) {
     if let Some(Ok(there)) = there
         && there.may_go_down
         && !there.shutting_down
@@ -159,24 +159,24 @@ fn warn_if_emptied(context: Context<'_>, (_, there): &BothSnapshots) {
     }
 }
 
-/// Chooses the target, and returns the move with the snapshots of this host and that target. The
+/// Chooses the target, and returns the move with the views of this host and that target. The
 /// hosts of the route are inspected in turn, until one has no drawbacks. If none is found, the best
-/// is taken. `first_snapshots` are for the first host other than this one, which the caller has
+/// is taken. `first_views` are for the first host other than this one, which the caller has
 /// inspected already.
 fn choose_target(
     session: &mut Session<'_>,
     route: &Route<'_>,
-    first_snapshots: BothSnapshots,
+    first_views: BothViews,
     options: &CheckedOptions,
-) -> CommandResult<(PlannedMigration, BothSnapshots)> {
+) -> CommandResult<(PlannedMigration, BothViews)> {
     let context = session.context;
     let mut planner = Planner::new(PlanRules {
         ignored_checks: [&context.migrate_flags.ignore[..], &options.ignored_checks].concat(),
         ..PlanRules::default()
     });
-    let (source, _) = &first_snapshots;
+    let (source, _) = &first_views;
     let source = source.clone();
-    let mut unused_snapshots = Some(first_snapshots);
+    let mut unused_views = Some(first_views);
     let mut choices = Vec::new();
     for to in &route.hosts {
         if *to == session.us {
@@ -184,9 +184,9 @@ fn choose_target(
             continue;
         }
         session.connect_peer(to);
-        // The first host that gets here is the one of `first_snapshots`.
-        let (here, there) = match unused_snapshots.take() {
-            Some(snapshots) => snapshots,
+        // The first host that gets here is the one of `first_views`.
+        let (here, there) = match unused_views.take() {
+            Some(views) => views,
             None => send::inspect(session)?,
         };
         choices.push(match &there {

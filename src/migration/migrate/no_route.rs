@@ -11,7 +11,7 @@ use crate::core::storage::own_resource_advice;
 use crate::core::stored::state_file::MigrationState;
 use crate::fleet;
 use crate::host::context::Context;
-use crate::host::observe::inspect::{HostState, SnapshotPurpose};
+use crate::host::observe::inspect::{HostState, ViewPurpose};
 use crate::host::store::domu_lock;
 use crate::migration::session;
 use crate::msg;
@@ -45,7 +45,7 @@ pub(crate) fn no_route_failure(
         return match context.system.lock_holder(&domu_lock::lock_name(domu)) {
             Some(holder) => session::locked_failure(domu, &holder),
             None => {
-                let here = host_state.snapshot(context.system, domu, &[], SnapshotPurpose::General);
+                let here = host_state.view(context.system, domu, &[], ViewPurpose::General);
                 session::unfinished_migration_failure(entry, here.as_ref().ok())
             }
         };
@@ -55,11 +55,11 @@ pub(crate) fn no_route_failure(
     }
     // The domU is here. An entry would not help if it may be running twice, or if a disk ties it to
     // this host.
-    let snapshot = host_state.snapshot(context.system, domu, &[], SnapshotPurpose::Sending);
-    if let Ok(snapshot) = snapshot {
-        let only_here = snapshot.why_tied_to_this_host();
+    let view = host_state.view(context.system, domu, &[], ViewPurpose::Sending);
+    if let Ok(view) = view {
+        let only_here = view.why_tied_to_this_host();
         let only_here = only_here.map(|why| Note::new(why, [own_resource_advice()]));
-        if let Some(note) = running_twice_warning(&snapshot).or(only_here) {
+        if let Some(note) = running_twice_warning(&view).or(only_here) {
             return Failure::with_subject(Exit::Usage, domu, note);
         }
     }

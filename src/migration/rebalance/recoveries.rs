@@ -130,8 +130,8 @@ pub(super) fn running_recovery(
     let mut holders = Vec::new();
     for domu in fleet.domus() {
         if away_from_home(&domu).is_some() && !args.except.contains(&domu.name) {
-            let snapshots = domu.hosts.iter().filter_map(|on| on.snapshot);
-            holders.extend(snapshots.filter_map(|it| it.domu_lock_holder.clone()));
+            let views = domu.hosts.iter().filter_map(|on| on.view);
+            holders.extend(views.filter_map(|it| it.domu_lock_holder.clone()));
             holders.extend(system.lock_holder(&domu_lock::lock_name(&domu.name)));
         }
     }

@@ -5,10 +5,10 @@ use crate::core::action::Action;
 use crate::core::migration::authorize::permit;
 use crate::core::report::message::{Message, ToMessage};
 use crate::core::report::names::{DomuName, HostName, ResourceName};
-use crate::core::snapshot::DomuSnapshot;
+use crate::core::view::DomuView;
 use crate::host::act::actions;
 use crate::host::context::Context;
-use crate::host::observe::inspect::{self, SnapshotPurpose};
+use crate::host::observe::inspect::{self, ViewPurpose};
 use crate::host::store::state_file;
 use crate::system::System;
 
@@ -33,11 +33,11 @@ impl FailedReceive {
         let (system, domu) = (context.system, &self.domu);
         let here = inspect::host_state(system, context.toolstack)
             .and_then(|host_state| {
-                host_state.snapshot(system, domu, &self.promoted, SnapshotPurpose::General)
+                host_state.view(system, domu, &self.promoted, ViewPurpose::General)
             })
             .map_err(Message::from);
         // The note is written only if it is certain that no domain of the domU is left here.
-        let is_gone = |here: &DomuSnapshot| here.domains.is_empty() && here.read_errors.is_empty();
+        let is_gone = |here: &DomuView| here.domains.is_empty() && here.read_errors.is_empty();
         if self.never_ran && here.as_ref().is_ok_and(is_gone) {
             self.note_never_ran(system);
         }
@@ -45,11 +45,11 @@ impl FailedReceive {
     }
 
     /// Demotes the disks at once: if the link were cut now, a second Primary would cause a split
-    /// brain. `here` is the domU's snapshot on this host.
+    /// brain. `here` is the domU's view on this host.
     ///
-    /// A disk stays Primary if there is no snapshot, or if [`permit`] refuses, as it does while a
+    /// A disk stays Primary if there is no view, or if [`permit`] refuses, as it does while a
     /// domain of the domU is alive here. `recover` on the source then demotes it.
-    fn demote(&self, context: Context<'_>, here: &Result<DomuSnapshot, Message>) {
+    fn demote(&self, context: Context<'_>, here: &Result<DomuView, Message>) {
         let (system, domu) = (context.system, &self.domu);
         for name in &self.promoted {
             let action = Action::Demote(name.clone());

@@ -8,7 +8,7 @@ use crate::core::fleet::diagnosis::{EntryCorrection, Problem};
 use crate::core::fleet::model::DomuOnHost;
 use crate::core::placement::HostRecords;
 use crate::core::report::exit::{CommandResult, Exit, Failure};
-use crate::core::snapshot::DomuSnapshot;
+use crate::core::view::DomuView;
 use crate::fleet::LocalStatus;
 use crate::host::context::Context;
 use crate::host::remember::inspect_host;
@@ -17,10 +17,10 @@ use crate::migration::session::Session;
 use crate::msg;
 use crate::standby::send::sync_after_command;
 
-/// The snapshots of the other hosts that have all of the domU's disks and answer. If there is only
+/// The views of the other hosts that have all of the domU's disks and answer. If there is only
 /// one such host, it is clear which one matters, and it is asked only if the table entry may have
 /// moved.
-pub(super) fn inspect_replicas(context: Context<'_>, here: &DomuSnapshot) -> Vec<DomuSnapshot> {
+pub(super) fn inspect_replicas(context: Context<'_>, here: &DomuView) -> Vec<DomuView> {
     let hosts = here.hosts_with_all_disks();
     let records = HostRecords::of(here);
     if hosts.len() < 2 && records.is_home() == records.has_own_entry() {
@@ -73,20 +73,20 @@ pub(super) fn end_obsolete_visit(session: Session<'_>, hosts: &[&DomuOnHost<'_>]
 /// name it looks as if it had gone and left its disks Primary.
 pub(super) fn refuse_if_disks_are_taken(
     context: Context<'_>,
-    here: &DomuSnapshot,
+    here: &DomuView,
 ) -> CommandResult<()> {
     let mut replicas = here.replicas.iter();
     let has_primary = replicas.any(|it| it.is_primary());
     if !here.domains.is_empty() || !has_primary {
         return Ok(());
     }
-    // Who else uses the disks of a domU without a domain is not in the snapshot `here`. The
+    // Who else uses the disks of a domU without a domain is not in the view `here`. The
     // inspection that `status` makes does find that out.
     let only_this_domu = std::slice::from_ref(&here.domu);
     let status = LocalStatus::from_host_state(context, inspect_host(context)?, only_this_domu)?;
     let domu = status.fleet.domu(&here.domu);
-    let snapshot = domu.here().snapshot;
-    let Some((resource, user)) = snapshot.and_then(|it| it.resources_used_by_others.iter().next())
+    let view = domu.here().view;
+    let Some((resource, user)) = view.and_then(|it| it.resources_used_by_others.iter().next())
     else {
         return Ok(());
     };

@@ -1,20 +1,20 @@
 //! Decides whether a domU is *in order*, so that `recover` has no migration to settle.
 //!
-//! `here` is this host's snapshot of the domU, and `there` that of the other host of the recovery.
+//! `here` is this host's view of the domU, and `there` that of the other host of the recovery.
 
-use crate::core::snapshot::{DomainNameKind, DomainSnapshot, DomuSnapshot};
 use crate::core::stored::state_file::MigrationState;
+use crate::core::view::{DomainNameKind, DomainView, DomuView};
 
 /// Whether the domU is where the state file here says, and nothing is left of a migration.
-/// Without a snapshot of the peer, only this host is judged.
-pub(super) fn is_in_order(here: &DomuSnapshot, there: Option<&DomuSnapshot>) -> bool {
+/// Without a view of the peer, only this host is judged.
+pub(super) fn is_in_order(here: &DomuView, there: Option<&DomuView>) -> bool {
     is_state_entry_settled(here, there)
         && here.domains.iter().all(has_own_name)
         && there.is_none_or(|there| is_peer_clean(here, there))
 }
 
 /// Whether the state entry here, if there is one, leaves nothing to do and says where the domU is.
-fn is_state_entry_settled(here: &DomuSnapshot, there: Option<&DomuSnapshot>) -> bool {
+fn is_state_entry_settled(here: &DomuView, there: Option<&DomuView>) -> bool {
     let Some(entry) = &here.state_entry else {
         return true;
     };
@@ -34,7 +34,7 @@ fn is_state_entry_settled(here: &DomuSnapshot, there: Option<&DomuSnapshot>) -> 
 }
 
 /// Whether the peer has nothing left of a migration with this host.
-fn is_peer_clean(here: &DomuSnapshot, there: &DomuSnapshot) -> bool {
+fn is_peer_clean(here: &DomuView, there: &DomuView) -> bool {
     // With a domain on each host, one of them may be paused. Unpausing it would make the domU run
     // twice.
     let is_on_both =
@@ -49,6 +49,6 @@ fn is_peer_clean(here: &DomuSnapshot, there: &DomuSnapshot) -> bool {
 }
 
 /// Whether the domain has the domU's own name, and not one that a migration gives.
-fn has_own_name(domain: &DomainSnapshot) -> bool {
+fn has_own_name(domain: &DomainView) -> bool {
     domain.name_kind == DomainNameKind::Plain
 }

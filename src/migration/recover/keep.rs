@@ -15,12 +15,12 @@ use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::{CommandResult, Exit, Failure, combined_exit, failed};
 use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, HostName, ResourceName, join, unique};
-use crate::core::snapshot::DomuSnapshot;
 use crate::core::stored::stale_generations::{Entry, EntryCause, StaleGenerations};
+use crate::core::view::DomuView;
 use crate::drbd::messages;
 use crate::host::act::connections::stuck;
 use crate::host::context::Context;
-use crate::host::observe::inspect::{self, SnapshotPurpose};
+use crate::host::observe::inspect::{self, ViewPurpose};
 use crate::host::peers::Peers;
 use crate::host::remember::inspect_host;
 use crate::host::stale_generations::own_notes;
@@ -198,8 +198,8 @@ impl SplitRepair<'_> {
         Ok(combined_exit(&exits))
     }
 
-    /// The snapshots of this host, and of the other hosts of the disks that answer.
-    fn inspect(&self, domu: &Domu<'_>) -> CommandResult<Vec<DomuSnapshot>> {
+    /// The views of this host, and of the other hosts of the disks that answer.
+    fn inspect(&self, domu: &Domu<'_>) -> CommandResult<Vec<DomuView>> {
         let (system, us) = (self.context.system, &self.fleet.here.host);
         let own = domu.disks().filter(|disk| disk.is_exclusive());
         let resources: Vec<ResourceName> = unique(own.map(|disk| disk.name().clone()));
@@ -214,15 +214,15 @@ impl SplitRepair<'_> {
             }
         }
         let host_state = inspect::host_state(system, self.context.toolstack)?;
-        let here = host_state.snapshot(system, &domu.name, &resources, SnapshotPurpose::Sending)?;
+        let here = host_state.view(system, &domu.name, &resources, ViewPurpose::Sending)?;
         let domus = [(domu.name.clone(), resources)];
         let others = Peers::new(system, us).ask_all(system, &unique(hosts), &domus);
         Ok([here].into_iter().chain(others).collect())
     }
 
-    fn plan(&self, domu: &Domu<'_>, ends: &[DomuSnapshot]) -> Result<KeepPlan, Note> {
+    fn plan(&self, domu: &Domu<'_>, ends: &[DomuView]) -> Result<KeepPlan, Note> {
         let is_keeper =
-            |end: &&DomuSnapshot| end.host == *self.keeper && end.all_replicas().next().is_some();
+            |end: &&DomuView| end.host == *self.keeper && end.all_replicas().next().is_some();
         let Some(keeper) = ends.iter().find(is_keeper) else {
             let what = msg!("{} has not answered, or lacks its disks", self.keeper);
             return Err(Note::new(what, [OwnCommand::Where(&domu.name).as_see()]));
@@ -265,7 +265,7 @@ impl SplitRepair<'_> {
     fn finish(&mut self, domu: &Domu<'_>, plan: &KeepPlan) -> CommandResult<()> {
         let keeper = self.keeper;
         let are_joined =
-            |ends: &[DomuSnapshot]| plan.discards.iter().all(|it| it.has_worked(keeper, ends));
+            |ends: &[DomuView]| plan.discards.iter().all(|it| it.has_worked(keeper, ends));
         let mut ends = self.wait_until(domu, LONGEST_CONNECT, are_joined)?;
         self.check_data_was_kept(plan, &ends)?;
         if !are_joined(&ends) {
@@ -283,7 +283,7 @@ impl SplitRepair<'_> {
             let accepted = left.map(|it| Entry::new(EntryCause::Accepted, it));
             own_notes::note_all(self.context.system, accepted.collect()).map_err(failed)?;
         }
-        let is_idle = |ends: &[DomuSnapshot]| {
+        let is_idle = |ends: &[DomuView]| {
             let mut resources = ends.iter().flat_map(|end| &end.replicas);
             !resources.any(|it| is_resyncing(&it.replica))
         };
@@ -305,7 +305,7 @@ impl SplitRepair<'_> {
     }
 
     /// DRBD has the last word on the direction of a resync.
-    fn check_data_was_kept(&self, plan: &KeepPlan, ends: &[DomuSnapshot]) -> CommandResult<()> {
+    fn check_data_was_kept(&self, plan: &KeepPlan, ends: &[DomuView]) -> CommandResult<()> {
         let mut discards = plan.discards.iter();
         match discards.find(|it| it.is_reversed(self.keeper, ends)) {
             Some(discard) => Err(failed(keep::describe_loss(self.keeper, &discard.resource))),
@@ -313,17 +313,17 @@ impl SplitRepair<'_> {
         }
     }
 
-    /// Returns the last snapshots, also if the time is over or the wait is interrupted.
+    /// Returns the last views, also if the time is over or the wait is interrupted.
     fn wait_until(
         &self,
         domu: &Domu<'_>,
         limit: Duration,
-        is_done: impl Fn(&[DomuSnapshot]) -> bool,
-    ) -> CommandResult<Vec<DomuSnapshot>> {
+        is_done: impl Fn(&[DomuView]) -> bool,
+    ) -> CommandResult<Vec<DomuView>> {
         let poll = self.context.poll(limit, Duration::from_secs(3));
         loop {
             let ends = self.inspect(domu)?;
-            let resources = ends.iter().flat_map(DomuSnapshot::all_replicas);
+            let resources = ends.iter().flat_map(DomuView::all_replicas);
             let replicas = Vec::from_iter(resources.map(|it| &it.replica));
             if is_done(&ends)
                 || poll.is_over()

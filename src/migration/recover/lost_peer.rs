@@ -9,8 +9,8 @@ use crate::core::fleet::model::DomuOnHost;
 use crate::core::migration::cleanup;
 use crate::core::report::exit::{CommandResult, failed};
 use crate::core::report::names::HostName;
-use crate::core::snapshot::DomuSnapshot;
 use crate::core::stored::state_file::Moment;
+use crate::core::view::DomuView;
 use crate::host::context::Context;
 use crate::host::observe::inspect;
 use crate::host::peers::signs_of_life;
@@ -31,7 +31,7 @@ pub(super) enum PeerLoss {
 /// `None`: nothing was done.
 pub(super) fn end_migration(
     session: &mut Session<'_>,
-    here: &DomuSnapshot,
+    here: &DomuView,
     scope: RecoveryScope,
 ) -> CommandResult<Option<PeerLoss>> {
     let (context, system) = (session.context, session.context.system);
@@ -77,7 +77,7 @@ pub(super) fn end_migration(
     Ok(Some(loss))
 }
 
-fn has_nothing_left(there: &DomuSnapshot) -> bool {
+fn has_nothing_left(there: &DomuView) -> bool {
     there.state_entry.is_none()
         && there.domains.is_empty()
         && there.replicas.is_empty()
@@ -86,7 +86,7 @@ fn has_nothing_left(there: &DomuSnapshot) -> bool {
 }
 
 /// Whether the peer is disconnected and was declared dead, here or on a third host.
-fn counts_as_dead(context: Context<'_>, here: &DomuSnapshot, peer: &HostName) -> bool {
+fn counts_as_dead(context: Context<'_>, here: &DomuView, peer: &HostName) -> bool {
     let (system, domu_here) = (context.system, DomuOnHost::of(here));
     let mut links = domu_here.links();
     if links.any(|link| link.leads_to(peer) && link.is_connected()) {

@@ -8,7 +8,7 @@
 //! * There is no migration to settle. This host reports how the domU is.
 //! * This host has to settle the migration after all, which is left to the caller.
 //!
-//! `here` is this host's snapshot of the domU, and `there` the peer's.
+//! `here` is this host's view of the domU, and `there` the peer's.
 
 use super::in_order::is_in_order;
 use super::on_neither_host::was_removed_at_home;
@@ -18,8 +18,8 @@ use crate::core::migration::split_brain;
 use crate::core::report::advice::Advice;
 use crate::core::report::exit::{CommandResult, Exit, Failure};
 use crate::core::report::names::HostName;
-use crate::core::snapshot::DomuSnapshot;
 use crate::core::stored::state_file::MigrationState;
+use crate::core::view::DomuView;
 use crate::migration::reverse;
 use crate::migration::session::{self, Session};
 use crate::msg;
@@ -29,7 +29,7 @@ use crate::peer::RemoteHost;
 /// migration on this host instead.
 pub(super) fn recover_without_settling(
     session: &mut Session<'_>,
-    here: &DomuSnapshot,
+    here: &DomuView,
     peer: &HostName,
     scope: RecoveryScope,
 ) -> CommandResult<Option<Exit>> {
@@ -65,7 +65,7 @@ pub(super) fn recover_without_settling(
     if is_obsolete {
         session.set_entry(None)?;
     }
-    // After either change, the recovery begins again with new snapshots.
+    // After either change, the recovery begins again with new views.
     if is_obsolete
         || (should_reconnect(session, here, there, scope) && reconnect::try_reconnect(session)?)
     {
@@ -87,8 +87,8 @@ pub(super) fn recover_without_settling(
 /// Ends the recovery if the domU is where the state file says, and no migration has left anything.
 fn end_if_in_order(
     session: &Session<'_>,
-    here: &DomuSnapshot,
-    there: Option<&DomuSnapshot>,
+    here: &DomuView,
+    there: Option<&DomuView>,
 ) -> Option<Exit> {
     is_in_order(here, there).then(|| report::report_nothing_to_settle(session, here, there))
 }
@@ -96,8 +96,8 @@ fn end_if_in_order(
 /// Whether replicas are StandAlone, and it is the time to reconnect them.
 fn should_reconnect(
     session: &Session<'_>,
-    here: &DomuSnapshot,
-    there: &DomuSnapshot,
+    here: &DomuView,
+    there: &DomuView,
     scope: RecoveryScope,
 ) -> bool {
     // After an unfinished migration, DRBD's options have to be restored first.
@@ -112,7 +112,7 @@ fn should_reconnect(
 }
 
 /// Whether the peer has to run the recovery.
-fn must_peer_recover(there: &DomuSnapshot, here: &DomuSnapshot) -> bool {
+fn must_peer_recover(there: &DomuView, here: &DomuView) -> bool {
     // The peer accepts that request only from the host that its state entry names.
     let Some(peer_entry) = there.entry_with(&here.host) else {
         return false;
@@ -175,7 +175,7 @@ fn delegate_to_peer(session: &mut Session<'_>, peer: &HostName) -> CommandResult
 ///
 /// That happens if the domU came home, and this host lost its power before it recorded that. The
 /// peer has closed the migration and has no entry any more, and the domU is down on both hosts.
-fn check_away_entry_is_obsolete(session: &Session<'_>, here: &DomuSnapshot) -> bool {
+fn check_away_entry_is_obsolete(session: &Session<'_>, here: &DomuView) -> bool {
     here.entry_state() == Some(MigrationState::Away)
         && here.entry_to_recover().is_none()
         && here.seems_stopped_everywhere()

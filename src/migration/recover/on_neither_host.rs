@@ -10,7 +10,7 @@
 //! In both, the state entries are changed so that the domU can be started like any other that is
 //! down.
 //!
-//! The *peer* is the other host of the migration, and `there` is its snapshot. This host need not
+//! The *peer* is the other host of the migration, and `there` is its view. This host need not
 //! be the source. It may also run the recovery because another host has asked for it, such as the
 //! peer at its boot. `Context::asked_by` then names that host.
 
@@ -25,8 +25,8 @@ use crate::core::replication::thirds;
 use crate::core::report::advice::Advice;
 use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::{CommandResult, Exit, failed};
-use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::core::stored::state_file::StateEntry;
+use crate::core::view::{DomuView, ResourceView};
 use crate::host::context::Context;
 use crate::host::store::autostart_files;
 use crate::migration::session::Session;
@@ -49,13 +49,13 @@ pub(crate) fn end_migration(
     if !matches!(settled.outcome, Outcome::RunsNowhere(_)) {
         return Ok(None);
     }
-    let Some(mut snapshots) = snapshots_if_on_neither_host(session)? else {
+    let Some(mut views) = views_if_on_neither_host(session)? else {
         return Ok(None);
     };
     let (context, domu) = (session.context, session.domu.clone());
     // A guest that reboots has no domain for a moment, and a migration in flight must not be taken
     // back because of that. So wait for as long as a reboot may take, and look again.
-    if snapshots.iter().any(DomuSnapshot::has_migration_in_flight) {
+    if views.iter().any(DomuView::has_migration_in_flight) {
         context.err(msg!(
             "{} is on neither host. Waiting a minute, in case it reboots ...",
             domu
@@ -63,13 +63,13 @@ pub(crate) fn end_migration(
         if context.sleep(Duration::from_secs(REBOOT_GRACE_SECONDS)) == SleepEnd::Interrupted {
             return Ok(None);
         }
-        let Some(after) = snapshots_if_on_neither_host(session)? else {
+        let Some(after) = views_if_on_neither_host(session)? else {
             *settled = session.settle(migration)?;
             return Ok(None);
         };
-        snapshots = after;
+        views = after;
     }
-    let [here, there] = snapshots;
+    let [here, there] = views;
     update_state_files(session, migration, &here, &there)?;
     // The peer may have lost its power while it had the domU, and should then start it at its boot.
     // But a booting host starts no domU that seems to have been shut down on another. That is how
@@ -85,7 +85,7 @@ pub(crate) fn end_migration(
         ));
         return Ok(Some(Exit::Done));
     }
-    if Domu::from_snapshots(&here, [&there]).is_kept_off() {
+    if Domu::from_views(&here, [&there]).is_kept_off() {
         let start = OwnCommand::Start(&domu);
         context.out(msg!("{} is stopped, and stays off until: {}", domu, start));
         return Ok(Some(Exit::Done));
@@ -96,67 +96,64 @@ pub(crate) fn end_migration(
     Ok(Some(Exit::Undecided))
 }
 
-/// Snapshots of this host and the peer, if neither has a domain of the domU and DRBD shows that no
+/// Views of this host and the peer, if neither has a domain of the domU and DRBD shows that no
 /// connected host uses its disks.
 ///
-/// The snapshots leave out the third hosts to which DRBD has lost its link, so that they do not
+/// The views leave out the third hosts to which DRBD has lost its link, so that they do not
 /// keep the migration open: the next start asks about them.
-fn snapshots_if_on_neither_host(
-    session: &mut Session<'_>,
-) -> CommandResult<Option<[DomuSnapshot; 2]>> {
+fn views_if_on_neither_host(session: &mut Session<'_>) -> CommandResult<Option<[DomuView; 2]>> {
     let here = session.inspect_here()?;
     let Some(Ok(there)) = session.inspect_peer() else {
         // There is no migration key, or the peer could not be inspected. It may have the domU.
         return Ok(None);
     };
-    let here = thirds::snapshot_without_lost(&here, &there.host);
-    let there = thirds::snapshot_without_lost(&there, &here.host);
+    let here = thirds::view_without_lost(&here, &there.host);
+    let there = thirds::view_without_lost(&there, &here.host);
     let is_on_neither = is_without_domu(&here, &there) && is_without_domu(&there, &here);
     Ok(is_on_neither.then_some([here, there]))
 }
 
-/// Whether the host of `snapshot` does not have the domU, and nothing is under way that could
+/// Whether the host of `view` does not have the domU, and nothing is under way that could
 /// bring it there. `other` is the other host of the migration.
-fn is_without_domu(snapshot: &DomuSnapshot, other: &DomuSnapshot) -> bool {
+fn is_without_domu(view: &DomuView, other: &DomuView) -> bool {
     // The options in force differ from drbd.conf, or are not known. They may still allow two
     // Primaries, so that the domU could be started on two hosts.
-    let mut replicas = snapshot.replicas.iter();
-    let has_changed_options = replicas.any(ResourceSnapshot::has_changed_options);
-    let was_sent_to_third = snapshot.migrated_to().is_some_and(|to| *to != other.host);
+    let mut replicas = view.replicas.iter();
+    let has_changed_options = replicas.any(ResourceView::has_changed_options);
+    let was_sent_to_third = view.migrated_to().is_some_and(|to| *to != other.host);
     // A domain that is being created has no name yet, and may be the domU's.
-    let may_be_arriving =
-        snapshot.nameless_domain_count != 0 || snapshot.receive_lock_holder.is_some();
+    let may_be_arriving = view.nameless_domain_count != 0 || view.receive_lock_holder.is_some();
     // Another command holds the domU's lock, and may be starting it. A `recover` such as this one
     // does not count, nor does a `reverse`.
-    let is_locked_by_other = refuse_if_locked(snapshot).is_err();
+    let is_locked_by_other = refuse_if_locked(view).is_err();
     // The disks of a domU that its home has renamed are in use, and a standby may still have the
     // old config.
-    let is_down = snapshot.seems_stopped_everywhere()
-        || was_removed(snapshot)
-        || (was_removed_at_home(other, snapshot) && is_idle(snapshot));
+    let is_down = view.seems_stopped_everywhere()
+        || was_removed(view)
+        || (was_removed_at_home(other, view) && is_idle(view));
     is_down
         && !has_changed_options
         && !may_be_arriving
         && !is_locked_by_other
-        && snapshot.read_errors.is_empty()
+        && view.read_errors.is_empty()
         && !was_sent_to_third
 }
 
 /// Whether the operator has removed or renamed the domU on this host, so that at most a state entry
 /// is left. Nothing tells its disks then, and nothing can start it.
-fn was_removed(snapshot: &DomuSnapshot) -> bool {
-    let has_no_config = snapshot.config.known().is_some_and(Option::is_none);
-    has_no_config && snapshot.table_hosts.is_none() && is_idle(snapshot)
+fn was_removed(view: &DomuView) -> bool {
+    let has_no_config = view.config.known().is_some_and(Option::is_none);
+    has_no_config && view.table_hosts.is_none() && is_idle(view)
 }
 
 /// Whether the domU was removed at its `home`, and has not got a new one on the `other` host.
-pub(super) fn was_removed_at_home(home: &DomuSnapshot, other: &DomuSnapshot) -> bool {
+pub(super) fn was_removed_at_home(home: &DomuView, other: &DomuView) -> bool {
     was_removed(home) && HostRecords::of(home).is_home() && !HostRecords::of(other).has_own_entry()
 }
 
 /// Whether the host has neither a domain of the domU nor an unfinished migration.
-fn is_idle(snapshot: &DomuSnapshot) -> bool {
-    snapshot.domains.is_empty() && !snapshot.is_rebooting && snapshot.entry_to_recover().is_none()
+fn is_idle(view: &DomuView) -> bool {
+    view.domains.is_empty() && !view.is_rebooting && view.entry_to_recover().is_none()
 }
 
 /// Ends the peer's entry of an arrival or a visit, and then changes the entry here. In this order,
@@ -164,8 +161,8 @@ fn is_idle(snapshot: &DomuSnapshot) -> bool {
 fn update_state_files(
     session: &mut Session<'_>,
     migration: &Migration,
-    here: &DomuSnapshot,
-    there: &DomuSnapshot,
+    here: &DomuView,
+    there: &DomuView,
 ) -> CommandResult<()> {
     let is_of_migration =
         |entry: &StateEntry| entry.state.is_in_flight() || entry.is_visiting_from(&here.host);
@@ -185,7 +182,7 @@ fn update_state_files(
 }
 
 /// Prints that the domU is down, the state of its disks, and how to start it.
-fn print_stopped(context: Context<'_>, here: &DomuSnapshot, there: &DomuSnapshot, start: &Advice) {
+fn print_stopped(context: Context<'_>, here: &DomuView, there: &DomuView, start: &Advice) {
     let mut replicas = here.all_replicas().map(|resource| &resource.replica);
     let disks = if replicas.all(|it| it.is_up_to_date() && it.peers_are_up_to_date()) {
         msg!("Its disks are UpToDate on both hosts.")

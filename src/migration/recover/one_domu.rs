@@ -1,7 +1,7 @@
 //! The steps of `recover` for one domU: lock it, find the peer, and settle the migration with it.
 //!
 //! The *peer* is the other host of the migration, or without one the host that matters most for the
-//! domU ([`Domu::recovery_peer`]). `here` is this host's snapshot of the domU.
+//! domU ([`Domu::recovery_peer`]). `here` is this host's view of the domU.
 
 use super::in_order::is_in_order;
 use super::lost_peer::{self, PeerLoss};
@@ -14,9 +14,9 @@ use crate::core::report::advice::Advice;
 use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::{CommandResult, Exit, Failure};
 use crate::core::report::names::DomuName;
-use crate::core::snapshot::DomuSnapshot;
 use crate::core::stored::history::Operation;
 use crate::core::stored::state_file::{MigrationState, Moment};
+use crate::core::view::DomuView;
 use crate::host::act::connections::stuck;
 use crate::host::context::Context;
 use crate::host::observe::hostname;
@@ -78,7 +78,7 @@ fn settle_and_repair_replicas(mut session: Session<'_>, scope: RecoveryScope) ->
     if !here.has_three_or_more_replicas() {
         return find_peer_and_settle(session, here, scope);
     }
-    // `find_peer_and_settle` consumes the session and the snapshot, so what the repair needs is
+    // `find_peer_and_settle` consumes the session and the view, so what the repair needs is
     // copied first.
     let (context, us, domu) = (session.context, here.host.clone(), here.domu.clone());
     let exit = find_peer_and_settle(session, here, scope)?;
@@ -106,7 +106,7 @@ fn settle_and_repair_replicas(mut session: Session<'_>, scope: RecoveryScope) ->
 /// 6. This host settles the migration.
 fn find_peer_and_settle(
     mut session: Session<'_>,
-    here: DomuSnapshot,
+    here: DomuView,
     scope: RecoveryScope,
 ) -> CommandResult {
     let (context, domu) = (session.context, &here.domu);
@@ -121,7 +121,7 @@ fn find_peer_and_settle(
     } else {
         hosts::inspect_replicas(context, &here)
     };
-    let domu_on_hosts = Domu::from_snapshots(&here, &others);
+    let domu_on_hosts = Domu::from_views(&here, &others);
     // The state entry says that the domU went to one host, and it runs on another. Only that name
     // has to be corrected.
     if let Some(correction) = domu_on_hosts.state_entry_correction() {
@@ -169,7 +169,7 @@ fn find_peer_and_settle(
 /// migration has left needs a peer, so the operator is asked to name one in the table.
 fn recover_without_peer(
     session: &mut Session<'_>,
-    here: &DomuSnapshot,
+    here: &DomuView,
     scope: RecoveryScope,
 ) -> CommandResult {
     // A migration has left something, or the domU is not where the state file says.

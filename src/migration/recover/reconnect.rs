@@ -10,7 +10,7 @@ use crate::core::migration::reconnect::{self, Reconnect};
 use crate::core::report::exit::CommandResult;
 use crate::core::report::message::Message;
 use crate::core::report::names::HostName;
-use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
+use crate::core::view::{DomuView, ResourceView};
 use crate::migration::recover::hosts;
 use crate::migration::recover::third_replicas::HANDSHAKE_TIME;
 use crate::migration::session::Session;
@@ -30,14 +30,14 @@ pub(super) fn try_reconnect(session: &mut Session<'_>) -> CommandResult<bool> {
     // longer show the split brain by being StandAlone.
     disconnected.retain(|it| {
         let connect = Action::ConnectTo(it.resource.clone(), it.keeper.clone());
-        !taker_shows(ResourceSnapshot::is_standalone_towards, it, &before)
+        !taker_shows(ResourceView::is_standalone_towards, it, &before)
             || act(session, &it.taker, connect)
     });
     disconnected.retain(|it| connect_keeper(session, it));
     // What is disconnected again after the handshake is a split brain.
-    let mut snapshots = inspect_after_handshake(session)?;
+    let mut views = inspect_after_handshake(session)?;
     let mut resolved = Vec::new();
-    for split in reconnect::find(&snapshots) {
+    for split in reconnect::find(&views) {
         let take = Action::TakeDataOf(split.resource.clone(), split.keeper.clone());
         if disconnected.contains(&split)
             && act(session, &split.taker, take)
@@ -47,10 +47,10 @@ pub(super) fn try_reconnect(session: &mut Session<'_>) -> CommandResult<bool> {
         }
     }
     if !resolved.is_empty() {
-        snapshots = inspect_after_handshake(session)?;
+        views = inspect_after_handshake(session)?;
     }
     for reconnect in &disconnected {
-        if taker_shows(ResourceSnapshot::is_connected_to, reconnect, &snapshots) {
+        if taker_shows(ResourceView::is_connected_to, reconnect, &views) {
             let was_split = resolved.contains(reconnect);
             session.context.out(describe(reconnect, was_split));
         }
@@ -63,13 +63,13 @@ fn connect_keeper(session: &Session<'_>, reconnect: &Reconnect) -> bool {
     act(session, &reconnect.keeper, connect)
 }
 
-fn inspect_after_handshake(session: &mut Session<'_>) -> CommandResult<Vec<DomuSnapshot>> {
+fn inspect_after_handshake(session: &mut Session<'_>) -> CommandResult<Vec<DomuView>> {
     session.context.system.sleep_uninterrupted(HANDSHAKE_TIME);
     inspect(session)
 }
 
-/// The snapshots of this host, and of the other hosts of the disks that answer.
-fn inspect(session: &mut Session<'_>) -> CommandResult<Vec<DomuSnapshot>> {
+/// The views of this host, and of the other hosts of the disks that answer.
+fn inspect(session: &mut Session<'_>) -> CommandResult<Vec<DomuView>> {
     let here = session.inspect_here()?;
     let mut others = hosts::inspect_replicas(session.context, &here);
     if let Some(Ok(there)) = session.inspect_peer() {
@@ -104,12 +104,12 @@ fn act(session: &Session<'_>, host: &HostName, action: Action) -> bool {
 
 /// Whether the taker's link to the keeper is in this state.
 fn taker_shows(
-    has_state: fn(&ResourceSnapshot, &HostName) -> bool,
+    has_state: fn(&ResourceView, &HostName) -> bool,
     reconnect: &Reconnect,
-    snapshots: &[DomuSnapshot],
+    views: &[DomuView],
 ) -> bool {
-    let taker = snapshots.iter().find(|it| it.host == reconnect.taker);
-    let resource = taker.and_then(|snapshot| snapshot.any_replica(&reconnect.resource));
+    let taker = views.iter().find(|it| it.host == reconnect.taker);
+    let resource = taker.and_then(|view| view.any_replica(&reconnect.resource));
     resource.is_some_and(|resource| has_state(resource, &reconnect.keeper))
 }
 

@@ -1,7 +1,7 @@
 //! What `recover` prints when it has no migration to settle. Each report returns the exit code
 //! that goes with it.
 //!
-//! `here` is this host's snapshot of the domU, and `there` that of the other host of the recovery.
+//! `here` is this host's view of the domU, and `there` that of the other host of the recovery.
 
 use crate::core::fleet::diagnosis::Problem;
 use crate::core::fleet::model::Domu;
@@ -14,7 +14,7 @@ use crate::core::report::exit::Exit;
 use crate::core::report::message::{Message, ToMessage};
 use crate::core::report::names::HostName;
 use crate::core::report::xen::Domain;
-use crate::core::snapshot::DomuSnapshot;
+use crate::core::view::DomuView;
 use crate::host::context::Context;
 use crate::host::store::disk_jobs;
 use crate::migration::session::{self, Session};
@@ -27,8 +27,8 @@ use crate::system::To;
 /// problems: disconnected replicas, or a cap on the peer.
 pub(super) fn report_nothing_to_settle(
     session: &Session<'_>,
-    here: &DomuSnapshot,
-    there: Option<&DomuSnapshot>,
+    here: &DomuView,
+    there: Option<&DomuView>,
 ) -> Exit {
     let context = session.context;
     let disconnected = split_brain::standalone_problems(here, there);
@@ -49,11 +49,7 @@ pub(super) fn report_nothing_to_settle(
 }
 
 /// Says that there is nothing to recover, or how to get a paused or stopped domU running.
-fn closing_message(
-    session: &Session<'_>,
-    here: &DomuSnapshot,
-    there: Option<&DomuSnapshot>,
-) -> Message {
+fn closing_message(session: &Session<'_>, here: &DomuView, there: Option<&DomuView>) -> Message {
     let context = session.context;
     match sole_paused_domain(here, there) {
         Some((end, domain)) => {
@@ -78,8 +74,8 @@ fn closing_message(
     }
 }
 
-fn missing_peer_or_disk(here: &DomuSnapshot, there: Option<&DomuSnapshot>) -> Option<Note> {
-    let mut problems = Domu::from_snapshots(here, there).problems().into_iter();
+fn missing_peer_or_disk(here: &DomuView, there: Option<&DomuView>) -> Option<Note> {
+    let mut problems = Domu::from_views(here, there).problems().into_iter();
     let found = problems.find(|found| {
         matches!(
             found.problem,
@@ -94,14 +90,14 @@ fn missing_peer_or_disk(here: &DomuSnapshot, there: Option<&DomuSnapshot>) -> Op
     Some(Note::new(found.note(&here.host).what, [see]))
 }
 
-/// The domU's only domain with the snapshot of its host, if it is paused and can safely be
+/// The domU's only domain with the view of its host, if it is paused and can safely be
 /// unpaused. That is what the repair of a split brain leaves: the operator has paused both domains,
 /// and then destroyed one of them.
 fn sole_paused_domain<'a>(
-    here: &'a DomuSnapshot,
-    there: Option<&'a DomuSnapshot>,
-) -> Option<(&'a DomuSnapshot, &'a Domain)> {
-    // Without a snapshot of the peer, it is unknown whether that has a domain too.
+    here: &'a DomuView,
+    there: Option<&'a DomuView>,
+) -> Option<(&'a DomuView, &'a Domain)> {
+    // Without a view of the peer, it is unknown whether that has a domain too.
     let there = there?;
     let (end, domain) = match (&here.domains[..], &there.domains[..]) {
         ([only], []) => (here, &only.domain),
@@ -118,10 +114,10 @@ fn sole_paused_domain<'a>(
 /// that a failover has abandoned, the message describes that problem instead.
 fn stopped_domu_message(
     context: Context<'_>,
-    here: &DomuSnapshot,
-    there: Option<&DomuSnapshot>,
+    here: &DomuView,
+    there: Option<&DomuView>,
 ) -> Message {
-    let domu = Domu::from_snapshots(here, there);
+    let domu = Domu::from_views(here, there);
     if let Some(old) = domu.old_data() {
         let problem = Problem::StoppedOnOldData(old.clone());
         let note = domu.problem_on(domu.here(), problem).note(&here.host);
@@ -138,7 +134,7 @@ fn stopped_domu_message(
 /// Reports that the domU runs here and is in order, but that the peer could not be inspected.
 pub(super) fn report_uninspected_peer(
     context: Context<'_>,
-    here: &DomuSnapshot,
+    here: &DomuView,
     peer: &HostName,
     error: &PeerError,
 ) -> Exit {
@@ -158,8 +154,8 @@ pub(super) fn report_uninspected_peer(
 /// Reports that the domU has migrated to the peer, and does not run there any more.
 pub(super) fn report_not_running_on_peer(
     context: Context<'_>,
-    here: &DomuSnapshot,
-    there: &DomuSnapshot,
+    here: &DomuView,
+    there: &DomuView,
 ) -> Exit {
     context.err(reverse::not_running_failure(here, there).text());
     let disconnected = split_brain::standalone_problems(here, Some(there));

@@ -18,8 +18,8 @@ use crate::core::migration::outcome::{Outcome, Settlement};
 use crate::core::migration::{Migration, describe_unfinished, split_brain};
 use crate::core::report::exit::{CommandResult, Exit, failed};
 use crate::core::report::names::HostName;
-use crate::core::snapshot::DomuSnapshot;
 use crate::core::stored::state_file::MigrationState;
+use crate::core::view::DomuView;
 use crate::migration::search;
 use crate::migration::session::{self, Session};
 use crate::msg;
@@ -29,7 +29,7 @@ use std::slice;
 /// host before the recovery.
 pub(super) fn settle(
     mut session: Session<'_>,
-    before: &DomuSnapshot,
+    before: &DomuView,
     mut migration: Migration,
     scope: RecoveryScope,
 ) -> CommandResult {
@@ -66,11 +66,11 @@ pub(super) fn settle(
     // A disconnected replica normally shows among what could not be cleaned up. It does not if the
     // peer knows nothing of the migration, as when its machine was replaced. The cause need not be
     // the migration then, so only a full recovery looks for it.
-    let is_apart_unnoticed = |there: &DomuSnapshot| {
+    let is_apart_unnoticed = |there: &DomuView| {
         there.state_entry.is_none()
             && !split_brain::standalone_problems(before, Some(there)).is_empty()
     };
-    let there = session.last_peer_snapshot.as_ref();
+    let there = session.last_peer_view.as_ref();
     let may_be_disconnected = !settled.pending.is_empty()
         || (scope == RecoveryScope::Everything && there.is_some_and(is_apart_unnoticed));
     if may_be_disconnected && may_reconnect(&settled) && reconnect::try_reconnect(&mut session)? {
@@ -102,7 +102,7 @@ fn may_reconnect(settled: &Settlement) -> bool {
 /// Prints the outcome and the warnings, and returns the exit code.
 fn finish(
     mut session: Session<'_>,
-    before: &DomuSnapshot,
+    before: &DomuView,
     migration: &Migration,
     mut settled: Settlement,
 ) -> CommandResult {
@@ -149,12 +149,12 @@ fn finish(
 /// reason. It does not matter here if this host cannot be inspected.
 fn report_other_disconnections(
     session: &mut Session<'_>,
-    before: &DomuSnapshot,
+    before: &DomuView,
     settled: &Settlement,
 ) -> Exit {
     // An undecided migration is over only if neither host has a domain or is in a migration.
-    let is_empty = |end: &DomuSnapshot| end.domains.is_empty() && !end.is_in_migration();
-    let there = session.last_peer_snapshot.as_ref();
+    let is_empty = |end: &DomuView| end.domains.is_empty() && !end.is_in_migration();
+    let there = session.last_peer_view.as_ref();
     let are_both_empty = is_empty(before) && there.is_some_and(is_empty);
     if settled.pending.is_empty()
         && (!is_undecided(settled) || are_both_empty)

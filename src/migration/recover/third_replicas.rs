@@ -10,7 +10,7 @@ use crate::core::migration::Migration;
 use crate::core::replication::connect::{ConnectIntent, LinkEnd, may_connect};
 use crate::core::report::exit::CommandResult;
 use crate::core::report::names::{HostName, ResourceName};
-use crate::core::snapshot::DomuSnapshot;
+use crate::core::view::DomuView;
 use crate::migration::session::Session;
 use crate::msg;
 use crate::peer::RemoteHost;
@@ -66,17 +66,17 @@ pub(super) fn connect(session: &mut Session<'_>, migration: &Migration) -> Comma
 /// Each third host to which `here` or `there` is not connected, with the resource of the migration
 /// that lacks the connection.
 fn disconnected_thirds<'a>(
-    here: &'a DomuSnapshot,
-    there: &'a DomuSnapshot,
+    here: &'a DomuView,
+    there: &'a DomuView,
     migration: &Migration,
 ) -> BTreeSet<(HostName, &'a ResourceName)> {
     let mut thirds = BTreeSet::new();
-    for snapshot in here.replicas.iter().chain(&there.replicas) {
-        let resource = snapshot.name();
+    for view in here.replicas.iter().chain(&there.replicas) {
+        let resource = view.name();
         if !migration.affected_resources.contains(resource) {
             continue;
         }
-        for link in snapshot.links() {
+        for link in view.links() {
             // Only DRBD 9 has third replicas, and its kernel module names each connection.
             let is_disconnected = link.has_connection_name() && !link.is_connected();
             let leads_to_third = !link.leads_to(&here.host) && !link.leads_to(&there.host);
@@ -94,7 +94,7 @@ fn disconnected_thirds<'a>(
 /// Whether the operator may have disconnected a third replica on purpose, to keep its older data as
 /// a backup. It is then StandAlone towards both `ends` of the migration. Such a replica is left
 /// alone here. To connect it, the operator runs `recover` once more, for example on its host.
-fn may_be_backup(third: &DomuSnapshot, name: &ResourceName, ends: [&DomuSnapshot; 2]) -> bool {
+fn may_be_backup(third: &DomuView, name: &ResourceName, ends: [&DomuView; 2]) -> bool {
     let Some(resource) = third.replica(name) else {
         return false;
     };
@@ -113,8 +113,8 @@ fn may_be_backup(third: &DomuSnapshot, name: &ResourceName, ends: [&DomuSnapshot
 }
 
 /// Whether `may_connect` lets the third replica connect to both hosts of the migration. `ends`
-/// are their snapshots, with that of this host first.
-fn may_join(third: &DomuSnapshot, name: &ResourceName, ends: [&DomuSnapshot; 2]) -> bool {
+/// are their views, with that of this host first.
+fn may_join(third: &DomuView, name: &ResourceName, ends: [&DomuView; 2]) -> bool {
     ends.iter().all(|end| {
         let towards_third = LinkEnd::of(end, name, &third.host);
         let from_third = LinkEnd::of(third, name, &end.host);

@@ -3,8 +3,8 @@
 use crate::core::lifecycle::events::PlacementWrite;
 use crate::core::placement::HostRecords;
 use crate::core::report::names::HostName;
-use crate::core::snapshot::DomuSnapshot;
 use crate::core::stored::state_file::MigrationState;
+use crate::core::view::DomuView;
 use crate::host::context::Context;
 use crate::host::peers::Peers;
 use crate::host::placement;
@@ -18,7 +18,7 @@ use crate::msg;
 pub(super) fn update_files(
     session: &mut Session<'_>,
     found: &DomuSearchResult<'_>,
-    before: &DomuSnapshot,
+    before: &DomuView,
 ) {
     let (context, domu, there) = (session.context, &before.domu, &found.there);
     // This host has a domU again, so it no longer counts as emptied. That also holds if `rebalance`
@@ -42,7 +42,7 @@ pub(super) fn update_files(
 /// The hosts that have a forwarding entry, or may have one because they did not answer the search.
 fn forwarders(
     context: Context<'_>,
-    before: &DomuSnapshot,
+    before: &DomuView,
     found: &DomuSearchResult<'_>,
 ) -> Vec<HostName> {
     // Without a state entry here, the search began with the hosts of the table. Those need never

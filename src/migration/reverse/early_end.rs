@@ -9,8 +9,8 @@ use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::{CommandResult, Exit, Failure};
 use crate::core::report::names::HostName;
-use crate::core::snapshot::{DomainNameKind, DomuSnapshot};
 use crate::core::stored::state_file::MigrationState;
+use crate::core::view::{DomainNameKind, DomuView};
 use crate::fleet;
 use crate::host::context::Context;
 use crate::host::observe::hostname;
@@ -46,7 +46,7 @@ pub(crate) fn refuse_in_maintenance_or_shutdown(context: Context<'_>) -> Result<
 /// fetched.
 pub(super) fn exit_if_already_here(
     context: Context<'_>,
-    here: &DomuSnapshot,
+    here: &DomuView,
 ) -> CommandResult<Option<Exit>> {
     let domu = &here.domu;
     if let Some(failure) = session::failure_if_being_received(here) {
@@ -96,7 +96,7 @@ pub(super) fn exit_if_already_here(
 /// Fails if this host has no migration key, without which it cannot ask `peer` for the domU.
 pub(super) fn fail_without_key(
     context: Context<'_>,
-    here: &DomuSnapshot,
+    here: &DomuView,
     peer: &HostName,
 ) -> Result<(), Failure> {
     if !here.has_no_key {
@@ -113,7 +113,7 @@ pub(super) fn fail_without_key(
 
 /// The failure if the search has found no running domU. An interrupted migration on the peer is
 /// reported before anything else.
-pub(super) fn nothing_to_fetch_failure(here: &DomuSnapshot, there: &DomuSnapshot) -> Failure {
+pub(super) fn nothing_to_fetch_failure(here: &DomuView, there: &DomuView) -> Failure {
     match &there.state_entry {
         Some(entry) if entry.state.is_in_flight() => {
             session::unfinished_migration_failure(entry, None)
@@ -124,7 +124,7 @@ pub(super) fn nothing_to_fetch_failure(here: &DomuSnapshot, there: &DomuSnapshot
 
 /// The failure for a domU that is not here and does not run on the peer either: its state there,
 /// and what to type.
-pub(crate) fn not_running_failure(here: &DomuSnapshot, there: &DomuSnapshot) -> Failure {
+pub(crate) fn not_running_failure(here: &DomuView, there: &DomuView) -> Failure {
     let (domu, us, host) = (&here.domu, &here.host, &there.host);
     // The peer has a domain that does not run. One with the domU's own name is for the operator to
     // unpause or destroy. Any other name is from a migration, which `recover` finishes.
@@ -163,7 +163,7 @@ pub(crate) fn not_running_failure(here: &DomuSnapshot, there: &DomuSnapshot) -> 
 
 /// Whether the domU was migrated to that host, and has stopped or is paused there. `migrate` and
 /// `recover` then have nothing to do, and only report [`not_running_failure`].
-pub(crate) fn has_ended_away(here: &DomuSnapshot, there: &DomuSnapshot) -> bool {
+pub(crate) fn has_ended_away(here: &DomuView, there: &DomuView) -> bool {
     let Some(entry) = here.entry_with(&there.host) else {
         return false;
     };

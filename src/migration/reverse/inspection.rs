@@ -1,7 +1,7 @@
 //! The first look of a `reverse`: what this host shows, and which hosts to ask for the domU.
 //!
 //! Usually the domU is away on a known host, and that host checks the migration. Little has to be
-//! read here then. So the peer is asked for a short snapshot, and meanwhile this host takes a
+//! read here then. So the peer is asked for a short view, and meanwhile this host takes a
 //! minimal one of itself, which has no disks. [`inspect_here`] says when it reads the disks too.
 
 use crate::core::config::migrate_tab;
@@ -9,26 +9,26 @@ use crate::core::report::advice::Advice;
 use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::{CommandResult, Exit, Failure};
 use crate::core::report::names::{DomuName, HostName, unique};
-use crate::core::snapshot::DomuSnapshot;
 use crate::core::stored::state_file::MigrationState;
+use crate::core::view::DomuView;
 use crate::fleet;
 use crate::host::context::Context;
 use crate::host::observe::inspect::HostState;
 use crate::host::remember::inspect_host;
 use crate::host::store::state_file;
 use crate::migration::migrate;
-use crate::migration::search::{PeerInspection, SnapshotDepth};
+use crate::migration::search::{PeerInspection, ViewDepth};
 use crate::migration::session::Session;
 use crate::msg;
 
-/// How much the first snapshots must show. A dry run and a cold move are checked on this host, and
+/// How much the first views must show. A dry run and a cold move are checked on this host, and
 /// `--json` prints a plan, so these need full ones.
-pub(super) fn needed_depth(context: Context<'_>) -> SnapshotDepth {
+pub(super) fn needed_depth(context: Context<'_>) -> ViewDepth {
     let prints_json = context.events.is_some();
     if context.migrate_flags.dry_run || context.migrate_flags.cold || prints_json {
-        SnapshotDepth::Full
+        ViewDepth::Full
     } else {
-        SnapshotDepth::Short
+        ViewDepth::Short
     }
 }
 
@@ -36,9 +36,9 @@ pub(super) fn needed_depth(context: Context<'_>) -> SnapshotDepth {
 /// key, the peer is asked at the same time. Returns the inspection, and the peer's answer.
 pub(super) fn inspect_while_asking<'a>(
     session: &mut Session<'a>,
-    depth: SnapshotDepth,
+    depth: ViewDepth,
 ) -> (
-    CommandResult<(HostState, DomuSnapshot)>,
+    CommandResult<(HostState, DomuView)>,
     Option<PeerInspection<'a>>,
 ) {
     let (context, us, domu) = (session.context, session.us.clone(), session.domu.clone());
@@ -57,23 +57,23 @@ pub(super) fn inspect_while_asking<'a>(
     });
     // The closure has not run if no host was asked. The domU may then be here, or has to be
     // searched for, so its disks are read in any case.
-    let inspected = inspected.unwrap_or_else(|| inspect_here(session, SnapshotDepth::Full));
+    let inspected = inspected.unwrap_or_else(|| inspect_here(session, ViewDepth::Full));
     (inspected, early_answer)
 }
 
-/// Reads the state of this host, and takes its snapshot of the domU. That is a minimal one, without
+/// Reads the state of this host, and takes its view of the domU. That is a minimal one, without
 /// disks, only if `depth` allows it, the domU is not here, and drbd.conf has only one other host.
 fn inspect_here(
     session: &mut Session<'_>,
-    depth: SnapshotDepth,
-) -> CommandResult<(HostState, DomuSnapshot)> {
+    depth: ViewDepth,
+) -> CommandResult<(HostState, DomuView)> {
     let host_state = inspect_host(session.context)?;
     migrate::print_faults(session.context, &host_state.table, &session.domu);
-    let mut here = session.domains_snapshot_from(&host_state);
+    let mut here = session.domains_view_from(&host_state);
     // With a third host, the disks tell where else the domU may be, or may have been.
     let is_pair = unique(host_state.drbd.peer_names()).len() == 1;
-    if depth == SnapshotDepth::Full || !is_pair || !here.domains.is_empty() {
-        here = session.snapshot_from(&host_state)?;
+    if depth == ViewDepth::Full || !is_pair || !here.domains.is_empty() {
+        here = session.view_from(&host_state)?;
     }
     Ok((host_state, here))
 }
@@ -83,7 +83,7 @@ fn inspect_here(
 pub(super) fn hosts_to_ask(
     context: Context<'_>,
     host_state: &HostState,
-    here: &DomuSnapshot,
+    here: &DomuView,
 ) -> CommandResult<Vec<HostName>> {
     let (domu, us) = (&here.domu, &here.host);
     let hosts = match (&here.state_entry, host_state.table.entry(domu)) {

@@ -24,10 +24,10 @@ use crate::core::migration::{Migration, precheck};
 use crate::core::report::check::Check;
 use crate::core::report::exit::{CommandResult, Exit, Failure};
 use crate::core::report::names::DomuName;
-use crate::core::snapshot::{DomuSnapshot, ignored_checks};
 use crate::core::stored::history::Operation;
+use crate::core::view::{DomuView, ignored_checks};
 use crate::host::context::Context;
-use crate::host::observe::inspect::{HostState, SnapshotPurpose};
+use crate::host::observe::inspect::{HostState, ViewPurpose};
 use crate::host::observe::{conflicts, details, hostname};
 use crate::host::store::history::HistoryRecorder;
 use crate::migration::fetch;
@@ -58,14 +58,14 @@ pub(crate) fn run(context: Context<'_>, domu: &DomuName) -> CommandResult {
     early_end::fail_without_key(context, &here, &hosts[0])?;
     let found = find(context, &here, &hosts, early_answer)?;
     let there = &found.there;
-    // The first snapshot may lack the disks, so it is taken again wherever they are needed: to
+    // The first view may lack the disks, so it is taken again wherever they are needed: to
     // explain why the domU does not run, and to check the migration from here.
     if there.running_domain().is_none() {
-        here = session.snapshot_from(&host_state)?;
+        here = session.view_from(&host_state)?;
         return Err(early_end::nothing_to_fetch_failure(&here, there));
     }
     if is_checked_here(context, there) {
-        here = session.snapshot_from(&host_state)?;
+        here = session.view_from(&host_state)?;
     }
     // The peer sends only this very guest, and only to a host that is allowed to fetch it.
     let objection = precheck::namesake_objection(&here, there);
@@ -93,7 +93,7 @@ pub(crate) fn without_options(context: Context<'_>, domu: &DomuName) -> CommandR
 /// Whether this host checks a live migration itself. Usually the peer does that when it is asked to
 /// send. But in a dry run it is not asked, and a peer that has no migration key cannot inspect this
 /// host.
-fn is_checked_here(context: Context<'_>, there: &DomuSnapshot) -> bool {
+fn is_checked_here(context: Context<'_>, there: &DomuView) -> bool {
     context.migrate_flags.dry_run || there.has_no_key
 }
 
@@ -121,7 +121,7 @@ fn fetch_live(
     session: &mut Session<'_>,
     found: &DomuSearchResult<'_>,
     host_state: &HostState,
-    here: &DomuSnapshot,
+    here: &DomuView,
     ignored: &[Check],
 ) -> CommandResult {
     let (context, us, domu, there) = (session.context, &here.host, &here.domu, &found.there);
@@ -149,20 +149,19 @@ fn fetch_live(
     recording.end_with(fetched)
 }
 
-/// The migration to this host, after the snapshots of its source and its target. The target's is a
+/// The migration to this host, after the views of its source and its target. The target's is a
 /// new, full one, which also has the resources that the domU uses on the source.
 fn migration_to_check(
     context: Context<'_>,
     host_state: &HostState,
     found: &DomuSearchResult<'_>,
-) -> CommandResult<(DomuSnapshot, DomuSnapshot, Migration)> {
+) -> CommandResult<(DomuView, DomuView, Migration)> {
     let (system, mut source) = (context.system, found.there.clone());
     let resources: Vec<_> = source.resources().cloned().collect();
-    let mut target =
-        host_state.snapshot(system, &source.domu, &resources, SnapshotPurpose::General)?;
+    let mut target = host_state.view(system, &source.domu, &resources, ViewPurpose::General)?;
     // This process holds the domU's lock itself, which must not count as an objection.
     target.domu_lock_holder = None;
-    // The checks also need details that no snapshot has, such as the CPUID.
+    // The checks also need details that no view has, such as the CPUID.
     let us = &host_state.host;
     details::inquire_for_migration(system, us, &found.peer, &mut source, &mut target);
     let (is_reverse, transfer) = (true, context.migrate_flags.transfer());

@@ -10,8 +10,8 @@ use crate::core::migration::outcome::{Outcome, Settlement};
 use crate::core::report::exit::{CommandResult, Exit};
 use crate::core::report::message::Message;
 use crate::core::report::names::DomuName;
-use crate::core::snapshot::DomuSnapshot;
 use crate::core::stored::history::Operation;
+use crate::core::view::DomuView;
 use crate::host::context::Context;
 use crate::host::store::history::HistoryRecorder;
 use crate::host::store::{caps, last_migration, shutdown_list};
@@ -29,12 +29,12 @@ const TIME_TO_NOTICE_CUT_LINK: Duration = Duration::from_secs(11);
 /// How the transfer has ended. `Ok` says whether the toolstack has printed that it succeeded.
 type TransferResult = Result<bool, TransferFailure>;
 
-/// Migrates the domU, cleans up, and reports the outcome. `here` and `there` are the snapshots from
+/// Migrates the domU, cleans up, and reports the outcome. `here` and `there` are the views from
 /// before the migration. `there` is `None` without a migration key.
 pub(super) fn send(
     session: &mut Session<'_>,
-    here: &DomuSnapshot,
-    there: Option<&DomuSnapshot>,
+    here: &DomuView,
+    there: Option<&DomuView>,
     migration: &Migration,
     options: &CheckedOptions,
 ) -> CommandResult {
@@ -81,7 +81,7 @@ pub(super) fn send(
     // Report the result. A guest that has arrived may still have crashed on the target.
     let timing = progress.timing_summary();
     let inspect_target = || session.inspect_peer()?.ok();
-    if let (Some(there), Some(now)) = (there, &session.last_peer_snapshot)
+    if let (Some(there), Some(now)) = (there, &session.last_peer_view)
         && crash::has_crashed_on_arrival(context, here, there, now, inspect_target)
     {
         return recording.end_with(report_crash_on_target(session, migration, here, there));
@@ -199,8 +199,8 @@ fn print_transfer_failure(context: Context<'_>, failure: &TransferFailure, arriv
 fn report_crash_on_target(
     session: &mut Session<'_>,
     migration: &Migration,
-    source: &DomuSnapshot,
-    target: &DomuSnapshot,
+    source: &DomuView,
+    target: &DomuView,
 ) -> CommandResult {
     let context = session.context;
     // A `migrate ALL` is told at once, so that it sends no more domUs there.

@@ -1,14 +1,14 @@
 //! The steps of every migration on its source: lock, inspect, check, transfer.
 //!
 //! 1. [`start_session_to`] takes the domU's lock.
-//! 2. [`inspect`] takes the snapshots of both hosts.
+//! 2. [`inspect`] takes the views of both hosts.
 //! 3. [`send_inspected`] makes the checks. It then goes on in `cold/` for a cold move, and in
 //!    `send/live.rs` for a live migration.
 //!
 //! [`send`] and [`send_on_request`] do all three. `xen-migrate migrate` calls the steps itself,
 //! because it may choose among several targets.
 //!
-//! The snapshot of the target, `there`, is `None` if there is no migration key to ask it with.
+//! The view of the target, `there`, is `None` if there is no migration key to ask it with.
 
 mod live;
 
@@ -19,13 +19,13 @@ use crate::core::migration::{Migration, Transfer, precheck};
 use crate::core::report::check::Check;
 use crate::core::report::exit::{CommandResult, Exit, Failure};
 use crate::core::report::names::{DomuName, HostName};
-use crate::core::snapshot::{DomuSnapshot, ignored_checks};
 use crate::core::stored::state_file::{MigrationState, Moment};
+use crate::core::view::{DomuView, ignored_checks};
 use crate::host::act::connections::stuck;
 use crate::host::context::Context;
 use crate::host::observe::details;
 use crate::host::observe::inspect::HostState;
-use crate::migration::session::{BothSnapshots, Session};
+use crate::migration::session::{BothViews, Session};
 use crate::migration::{checks, cold, events, peer_options, replicas, reverse, search, session};
 use crate::msg;
 use crate::peer::PeerError;
@@ -42,8 +42,8 @@ pub(crate) fn send(
 ) -> CommandResult {
     let mut session = start_session_to(context, &this_host.host, domu, to)?;
     session.known_host = Some(this_host.clone());
-    let snapshots = inspect(&mut session)?;
-    send_inspected(session, snapshots, to, options)
+    let views = inspect(&mut session)?;
+    send_inspected(session, views, to, options)
 }
 
 /// Migrates the domU to the peer that has asked for it with `reverse`. `option_words` are the
@@ -58,15 +58,15 @@ pub(crate) fn send_on_request(
 ) -> Result<CommandResult, BadOption> {
     let inspected = start_session_to(context, us, domu, peer)
         .and_then(|mut session| Ok((inspect(&mut session)?, session)));
-    let (snapshots, mut session) = match inspected {
+    let (views, mut session) = match inspected {
         Ok(inspected) => inspected,
         Err(failure) => return Ok(Err(failure)),
     };
     // The options depend on the toolstack, so they can only be checked after the inspection.
-    let (here, _) = &snapshots;
+    let (here, _) = &views;
     let (options, flags) = peer_options::read(here.toolstack, option_words)?;
     session.context.migrate_flags = &flags;
-    Ok(send_inspected(session, snapshots, peer, &options))
+    Ok(send_inspected(session, views, peer, &options))
 }
 
 /// Takes the domU's lock for a migration from this host, `us`. Refuses if `to` is this host.
@@ -87,7 +87,7 @@ pub(super) fn start_session_to<'a>(
 }
 
 /// Inspects both hosts, with all that the checks need.
-pub(super) fn inspect(session: &mut Session<'_>) -> CommandResult<BothSnapshots> {
+pub(super) fn inspect(session: &mut Session<'_>) -> CommandResult<BothViews> {
     let (mut here, mut there) = session.inspect_both()?;
     let replicas = Vec::from_iter(here.all_replicas().map(|it| &it.replica));
     if !session.context.migrate_flags.dry_run
@@ -107,17 +107,17 @@ pub(super) fn inspect(session: &mut Session<'_>) -> CommandResult<BothSnapshots>
         session.include_resources(&config_resources);
         there = session.inspect_peer();
     }
-    // Add what a snapshot leaves out because it is seldom needed, such as the guest's CPUID.
+    // Add what a view leaves out because it is seldom needed, such as the guest's CPUID.
     if let (Some(peer), Some(Ok(there))) = (&session.peer, &mut there) {
         details::inquire_for_migration(session.context.system, &session.us, peer, &mut here, there);
     }
     Ok((here, there))
 }
 
-/// Checks whether the domU may migrate, and migrates it. The snapshots are those of [`inspect`].
+/// Checks whether the domU may migrate, and migrates it. The views are those of [`inspect`].
 pub(super) fn send_inspected(
     mut session: Session<'_>,
-    (here, there): BothSnapshots,
+    (here, there): BothViews,
     to: &HostName,
     options: &CheckedOptions,
 ) -> CommandResult {
@@ -141,10 +141,10 @@ pub(super) fn send_inspected(
         && replicas::resync_marked_blocks(&mut session, &here, there)?
     {
         // That may have taken minutes, so all is checked again.
-        let snapshots = inspect(&mut session)?;
-        return send_inspected(session, snapshots, to, options);
+        let views = inspect(&mut session)?;
+        return send_inspected(session, views, to, options);
     }
-    // A cold move needs the target's snapshot. Without a migration key, the checks have refused it.
+    // A cold move needs the target's view. Without a migration key, the checks have refused it.
     if let (Transfer::Cold, Some(there)) = (migration.transfer, &there) {
         let moved = cold::send(&mut session, &here, there, &migration);
         replicas::renew_absence_proofs(context.system, &here);
@@ -161,8 +161,8 @@ pub(super) fn send_inspected(
 /// migrate. It may be running there, or have stopped there since.
 fn result_if_already_away(
     context: Context<'_>,
-    here: &DomuSnapshot,
-    there: &DomuSnapshot,
+    here: &DomuView,
+    there: &DomuView,
     to: &HostName,
 ) -> Option<CommandResult> {
     let domu = &here.domu;
@@ -190,8 +190,8 @@ fn result_if_already_away(
 /// target needs it.
 fn send_config_to_target(
     context: Context<'_>,
-    here: &DomuSnapshot,
-    there: &mut DomuSnapshot,
+    here: &DomuView,
+    there: &mut DomuView,
     to: &HostName,
 ) -> CommandResult<()> {
     if standby::configs::send(context.system, here, there).is_ok() {
@@ -214,7 +214,7 @@ fn send_config_to_target(
 /// The failure when the target cannot be inspected.
 fn target_unreachable(
     session: &Session<'_>,
-    here: &DomuSnapshot,
+    here: &DomuView,
     to: &HostName,
     error: PeerError,
 ) -> Failure {
@@ -237,12 +237,12 @@ fn target_unreachable(
         .fold(error.into(), Failure::with_advice)
 }
 
-/// Describes the migration from `here` to `to`. The target's snapshot helps to tell whether it is
+/// Describes the migration from `here` to `to`. The target's view helps to tell whether it is
 /// a `reverse`, and which host is the domU's home.
 pub(crate) fn planned_migration(
     context: Context<'_>,
-    here: &DomuSnapshot,
-    there: Option<&DomuSnapshot>,
+    here: &DomuView,
+    there: Option<&DomuView>,
     to: &HostName,
 ) -> Migration {
     // A target that wants the domU back with `reverse` has the state entry `Returning`. If it

@@ -1,7 +1,7 @@
 //! [`Session`] is what every migration and every recovery works with. It holds the domU's lock, and
 //! gives access to the domU on this host and on the *peer*, the other end of the migration.
 //!
-//! * `snapshots`: inspects the domU on both hosts.
+//! * `views`: inspects the domU on both hosts.
 //! * `steps`: does steps on either host.
 //! * `settle`: inspects, decides and acts until nothing is left to do.
 //! * `report`: prints the last decision: where the domU is, and the cleanup that is still pending.
@@ -13,8 +13,8 @@
 mod refusals;
 mod report;
 mod settle;
-mod snapshots;
 mod steps;
+mod views;
 
 pub(crate) use refusals::{
     failure_if_being_received, locked_failure, unfinished_migration_failure,
@@ -26,7 +26,7 @@ use crate::core::fleet::model::Domu;
 use crate::core::report::advice::Note;
 use crate::core::report::exit::{Failure, failed};
 use crate::core::report::names::{DomuName, HostName, ResourceName};
-use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
+use crate::core::view::{DomuView, ResourceView};
 use crate::host::context::Context;
 use crate::host::observe::inspect::{DrbdState, HostState};
 use crate::host::store::domu_lock;
@@ -40,9 +40,9 @@ use std::time::Duration;
 /// connected to either.
 const DEAD_PEER_LIMIT: Duration = Duration::from_secs(15);
 
-/// The snapshots of the domU on this host and on the peer. The second is `None` without a migration
+/// The views of the domU on this host and on the peer. The second is `None` without a migration
 /// key.
-pub(crate) type BothSnapshots = (DomuSnapshot, Option<Result<DomuSnapshot, PeerError>>);
+pub(crate) type BothViews = (DomuView, Option<Result<DomuView, PeerError>>);
 
 /// Access to one domU on this host and on its peer. Holds the domU's lock.
 ///
@@ -61,20 +61,20 @@ pub(crate) struct Session<'a> {
     pub has_key: bool,
 
     // What the inspections of this host have left for later.
-    /// The resources that the snapshots of both hosts have to show. [`Session::snapshot_from`] adds
+    /// The resources that the views of both hosts have to show. [`Session::view_from`] adds
     /// those that it finds here, so a resource stays in view when the domain has gone.
     resources: Vec<ResourceName>,
     /// The last state of this host. The next inspection reuses parts of it, such as drbd.conf.
     pub known_host: Option<HostState>,
-    /// DRBD as of the last snapshot that included the disks. It saves the steps here some reading.
+    /// DRBD as of the last view that included the disks. It saves the steps here some reading.
     drbd: Option<DrbdState>,
-    /// The domU's replicas from the same snapshot, also for the steps here. Their options follow
+    /// The domU's replicas from the same view, also for the steps here. Their options follow
     /// what the peer has changed since.
-    replicas: RefCell<Vec<ResourceSnapshot>>,
+    replicas: RefCell<Vec<ResourceView>>,
 
     // What is known of the peer.
     /// The peer, as [`Session::settle`] saw it last.
-    pub last_peer_snapshot: Option<DomuSnapshot>,
+    pub last_peer_view: Option<DomuView>,
     /// The last inspection of the peer failed to reach it.
     peer_unreachable: Cell<bool>,
 
@@ -106,7 +106,7 @@ impl<'a> Session<'a> {
             known_host: None,
             drbd: None,
             replicas: RefCell::default(),
-            last_peer_snapshot: None,
+            last_peer_view: None,
             may_have_changed: Cell::new(false),
             peer_unreachable: Cell::new(false),
             has_warned_of_lost_peer: Cell::new(false),
@@ -151,7 +151,7 @@ pub(crate) fn print_note(context: Context<'_>, domu: &DomuName, note: &Note) {
 
 /// Warns if the domU has lost the `xl` process that monitors it. Nothing then restarts it when the
 /// guest reboots.
-pub(crate) fn warn_if_xl_monitor_lost(context: Context<'_>, here: &DomuSnapshot) {
+pub(crate) fn warn_if_xl_monitor_lost(context: Context<'_>, here: &DomuView) {
     if here.lacks_xl_monitor() {
         let domu = Domu::of(here);
         let found = domu.problem_on(domu.here(), Problem::NoXlMonitor);

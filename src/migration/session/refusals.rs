@@ -8,8 +8,8 @@ use crate::core::report::advice::Advice;
 use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::{Exit, Failure};
 use crate::core::report::names::DomuName;
-use crate::core::snapshot::DomuSnapshot;
 use crate::core::stored::state_file::StateEntry;
+use crate::core::view::DomuView;
 use crate::host::store::domu_lock;
 use crate::msg;
 use crate::system::{LockHolder, LockHolderState};
@@ -34,12 +34,9 @@ pub(crate) fn locked_failure(domu: &DomuName, holder: &LockHolder) -> Failure {
     failure.with_advice(Advice::If(msg!("it hangs"), fuser))
 }
 
-/// The refusal for a domU whose last migration is unfinished. `here` is this host's snapshot, unless
+/// The refusal for a domU whose last migration is unfinished. `here` is this host's view, unless
 /// the other host of the migration is known to answer.
-pub(crate) fn unfinished_migration_failure(
-    entry: &StateEntry,
-    here: Option<&DomuSnapshot>,
-) -> Failure {
+pub(crate) fn unfinished_migration_failure(entry: &StateEntry, here: Option<&DomuView>) -> Failure {
     let text = msg!("{}: {}.", entry.domu, describe_unfinished(entry));
     let failure = Failure::new(Exit::Refused, text);
     let Some(here) = here else {
@@ -54,7 +51,7 @@ pub(crate) fn unfinished_migration_failure(
 }
 
 /// The failure of a command while this host receives the domU.
-pub(crate) fn failure_if_being_received(here: &DomuSnapshot) -> Option<Failure> {
+pub(crate) fn failure_if_being_received(here: &DomuView) -> Option<Failure> {
     here.receive_lock_holder.as_ref()?;
     let (domu, us) = (&here.domu, &here.host);
     let text = msg!("{} is being migrated to {}.\nNo changes made.", domu, us);

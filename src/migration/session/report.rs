@@ -94,7 +94,7 @@ impl Session<'_> {
     /// target. The target's run ended after our checks, and before it knew of this domU. So its
     /// operator takes it for empty, and may reboot it with the domU on it.
     fn has_arrived_on_emptied_host(&self, migration: &Migration, outcome: &Outcome) -> bool {
-        let target = self.last_peer_snapshot.as_ref();
+        let target = self.last_peer_view.as_ref();
         migration.is_typed_migrate_all
             && matches!(outcome, Outcome::Arrived(_))
             && target.is_some_and(|target| target.was_just_emptied)

@@ -9,7 +9,7 @@
 //! a lost connection. Only such a peer is waited for. If it denies the key, for instance, waiting
 //! would not help.
 
-use super::{BothSnapshots, DEAD_PEER_LIMIT, Session};
+use super::{BothViews, DEAD_PEER_LIMIT, Session};
 use crate::core::action::{Action, Side, Step};
 use crate::core::migration::outcome::{self, Outcome, PeerView, Settlement};
 use crate::core::migration::{Migration, Transfer};
@@ -17,8 +17,8 @@ use crate::core::report::advice::Advice;
 use crate::core::report::exit::CommandResult;
 use crate::core::report::message::Message;
 use crate::core::report::names::{join, unique};
-use crate::core::snapshot::DomuSnapshot;
 use crate::core::stored::state_file::Moment;
+use crate::core::view::DomuView;
 use crate::host::peers::roles;
 use crate::migration::placement;
 use crate::msg;
@@ -51,7 +51,7 @@ const MAX_ATTEMPTS: u32 = 20;
 const MAX_FAILED_ATTEMPTS: u32 = 3;
 
 /// What inspecting the peer has given. `None`: there is no migration key to ask it with.
-type PeerInspectionResult = Option<Result<DomuSnapshot, PeerError>>;
+type PeerInspectionResult = Option<Result<DomuView, PeerError>>;
 
 /// Something that still needs time.
 struct ReasonToWait {
@@ -88,9 +88,9 @@ impl Session<'_> {
     /// A shortcut after `xl` has reported success: writes the state file here, and asks the target
     /// to clean up its own side. That saves an inspection of both hosts and an attempt.
     ///
-    /// Returns the snapshots that both hosts take afterwards, or `None` if the shortcut was not
+    /// Returns the views that both hosts take afterwards, or `None` if the shortcut was not
     /// taken.
-    fn finish_on_target(&mut self, migration: &Migration) -> CommandResult<Option<BothSnapshots>> {
+    fn finish_on_target(&mut self, migration: &Migration) -> CommandResult<Option<BothViews>> {
         // A cold move has no dual-primary mode to end, and without a key the target cannot be
         // asked.
         let is_live_success = migration.success_reported && migration.transfer == Transfer::Live;
@@ -116,8 +116,8 @@ impl Session<'_> {
     }
 
     /// Whether DRBD is still connected after the steps of `settlement`. If all of them were on this
-    /// host, the snapshot `here` from before them is recent enough. Otherwise DRBD is asked again.
-    fn is_connected_after(&self, settlement: &Settlement, here: &DomuSnapshot) -> bool {
+    /// host, the view `here` from before them is recent enough. Otherwise DRBD is asked again.
+    fn is_connected_after(&self, settlement: &Settlement, here: &DomuView) -> bool {
         if settlement.steps.iter().all(|step| step.side == Side::Here) {
             here.replicas.iter().all(|r| r.replica.is_connected())
         } else {
@@ -168,13 +168,13 @@ impl SettleLoop<'_, '_> {
     /// Runs the loop, and returns its last decision.
     fn run(&mut self) -> CommandResult<Settlement> {
         let system = self.session.context.system;
-        let mut first_snapshots = self.session.finish_on_target(&self.migration)?;
+        let mut first_views = self.session.finish_on_target(&self.migration)?;
         loop {
-            let (here, there) = match first_snapshots.take() {
-                Some(snapshots) => snapshots,
+            let (here, there) = match first_views.take() {
+                Some(views) => views,
                 None => (self.session.inspect_here()?, self.session.inspect_peer()),
             };
-            self.session.last_peer_snapshot = there.clone().and_then(Result::ok);
+            self.session.last_peer_view = there.clone().and_then(Result::ok);
             let waited = system.clock().saturating_sub(self.start);
             // A domain without a name may be this domU, so nothing is decided while there is one.
             let is_nameless_there = matches!(&there, Some(Ok(it)) if it.nameless_domain_count > 0);
@@ -229,11 +229,11 @@ impl SettleLoop<'_, '_> {
         }
     }
 
-    /// Decides from the snapshots. If that settles where the domU runs, and the peer has answered,
+    /// Decides from the views. If that settles where the domU runs, and the peer has answered,
     /// it also moves the record of the domU's takeover to that host, once.
     fn decide_and_save_placement(
         &mut self,
-        here: &DomuSnapshot,
+        here: &DomuView,
         there: &PeerInspectionResult,
         waited: Duration,
     ) -> Settlement {
@@ -255,7 +255,7 @@ impl SettleLoop<'_, '_> {
     fn reason_to_wait(
         &self,
         settlement: &Settlement,
-        here: &DomuSnapshot,
+        here: &DomuView,
         is_peer_temporarily_unreachable: bool,
     ) -> Option<ReasonToWait> {
         let (what, limit) = match &settlement.outcome {
@@ -271,7 +271,7 @@ impl SettleLoop<'_, '_> {
         Some(ReasonToWait { what, limit })
     }
 
-    fn limit_for_unreachable_peer(&self, here: &DomuSnapshot) -> Duration {
+    fn limit_for_unreachable_peer(&self, here: &DomuView) -> Duration {
         let peer = &self.migration.to;
         let mut replicas = here.replicas.iter();
         // A peer to which DRBD is connected is up, and so is worth the longer wait.
@@ -285,7 +285,7 @@ impl SettleLoop<'_, '_> {
 
     /// Does the steps of the decision. `Break` ends the loop: all is done, or it gives up with
     /// `step_error`.
-    fn attempt_steps(&mut self, settlement: &Settlement, here: &DomuSnapshot) -> ControlFlow<()> {
+    fn attempt_steps(&mut self, settlement: &Settlement, here: &DomuView) -> ControlFlow<()> {
         let session = &*self.session;
         self.attempts += 1;
         if self.attempts > MAX_ATTEMPTS {
@@ -354,9 +354,9 @@ fn note_steps_tried(migration: &mut Migration, steps: &[Step]) {
     }
 }
 
-/// The decision from both snapshots. If anything is left to do and the peer could not be inspected,
+/// The decision from both views. If anything is left to do and the peer could not be inspected,
 /// the first advice says how to reach it.
-fn decide(here: &DomuSnapshot, there: &PeerInspectionResult, migration: &Migration) -> Settlement {
+fn decide(here: &DomuView, there: &PeerInspectionResult, migration: &Migration) -> Settlement {
     let error = there.as_ref().and_then(|there| there.as_ref().err());
     let reason = error.map(PeerError::message).unwrap_or_default();
     let peer = match there {

@@ -16,7 +16,7 @@ use crate::core::migration::{Migration, plan};
 use crate::core::report::message::Message;
 use crate::core::report::names::HostName;
 use crate::core::report::xen::Toolstack;
-use crate::core::snapshot::DomuSnapshot;
+use crate::core::view::DomuView;
 use crate::host::act::hotplug_tasks;
 use crate::host::context::Context;
 use crate::host::store::{domu_lock, settings};
@@ -51,8 +51,8 @@ const SUSPEND_LIMIT: Duration = Duration::from_secs(140);
 /// account. Where the domU is after a failure, only an inspection of both hosts can tell.
 pub(crate) fn run<'a>(
     session: &Session<'a>,
-    here: &DomuSnapshot,
-    there: Option<&DomuSnapshot>,
+    here: &DomuView,
+    there: Option<&DomuView>,
     migration: &Migration,
     options: &CheckedOptions,
     progress: &mut Progress<'a>,
@@ -101,8 +101,8 @@ pub(crate) fn run<'a>(
 /// `-s`. Otherwise the result is `None`, with a warning for each option that then has no effect.
 fn own_transport(
     session: &Session<'_>,
-    here: &DomuSnapshot,
-    there: Option<&DomuSnapshot>,
+    here: &DomuView,
+    there: Option<&DomuView>,
     migration: &Migration,
     checks: &ReceiveChecks,
 ) -> Option<String> {
@@ -136,12 +136,7 @@ fn own_transport(
 
 /// The call of `xl migrate` or `xm migrate`, with its time limits and its log. `transport` is our
 /// own command for `xl migrate -s`, if that is used.
-fn migrate_call(
-    here: &DomuSnapshot,
-    to: &HostName,
-    words: &[String],
-    transport: Option<&str>,
-) -> Call {
+fn migrate_call(here: &DomuView, to: &HostName, words: &[String], transport: Option<&str>) -> Call {
     let domu = &here.domu;
     let mut call = xen::argv::migrate(here.toolstack, words, transport, domu, to);
     call.silence_limit = Some(STALL_LIMIT);

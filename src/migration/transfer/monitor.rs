@@ -21,7 +21,7 @@ use crate::core::report::event::Event;
 use crate::core::report::message::Message;
 use crate::core::report::names::HostName;
 use crate::core::report::xen::Toolstack;
-use crate::core::snapshot::DomuSnapshot;
+use crate::core::view::DomuView;
 use crate::drbd;
 use crate::host::context::Context;
 use crate::migration::early_demotion::EarlyDemotion;
@@ -46,7 +46,7 @@ const TARGET_EXIT_TIME: Duration = Duration::from_secs(1);
 /// Follows a running migration.
 pub(super) struct TransferMonitor<'a, 'p> {
     context: Context<'a>,
-    here: &'p DomuSnapshot,
+    here: &'p DomuView,
     to: &'p HostName,
 
     // What is shown to the operator.
@@ -80,7 +80,7 @@ impl<'a, 'p> TransferMonitor<'a, 'p> {
     /// The time for the `timeout` counts from now.
     pub(super) fn new(
         context: Context<'a>,
-        here: &'p DomuSnapshot,
+        here: &'p DomuView,
         to: &'p HostName,
         timeout: Option<Duration>,
         progress: &'p mut Progress<'a>,

@@ -35,7 +35,7 @@ impl Standby<'_> {
         self.check_shared_with_peer(listed.resources.iter())?;
         // It could name resources of its own for another host's domU. So if the domU has a config
         // here already, the peer must also share one of the resources in that config.
-        permit_config(&self.snapshot(domu), self.peer)
+        permit_config(&self.view(domu), self.peer)
     }
 
     /// Checks that drbd.conf here has each resource, and that the peer may be one of its hosts.

@@ -17,11 +17,11 @@ use crate::core::placement::{Home, Keeper};
 use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, HostName};
 use crate::core::report::xen::Toolstack;
-use crate::core::snapshot::DomuSnapshot;
 use crate::core::standby::accept::{AcceptedList, accept};
 use crate::core::stored::domu_list::{
     ConfigTexts, DomuList, ListReceipt, ListTransfer, MAX_LIST_BYTES,
 };
+use crate::core::view::DomuView;
 use crate::fleet::memory;
 use crate::host::context::Context;
 use crate::host::observe::inspect::{self, HostState};
@@ -149,10 +149,10 @@ impl Standby<'_> {
     }
 
     /// The domU on this host, with the disks of its config here.
-    fn snapshot(&self, domu: &DomuName) -> DomuSnapshot {
+    fn view(&self, domu: &DomuName) -> DomuView {
         let (system, host_state) = (self.system, self.host_state);
         let (_, disks) = host_state.find_config(system, domu);
-        host_state.minimal_snapshot_for_disks(system, domu, &disks)
+        host_state.minimal_view_for_disks(system, domu, &disks)
     }
 
     /// Whether this host is the domU's home, and no other host keeps it or writes to its disks.

@@ -29,8 +29,8 @@ impl Standby<'_> {
         // The list alone is not trusted: DRBD must show that the peer uses one of those disks.
         let mut in_use = listed.resources_in_use.iter();
         if in_use.any(|name| self.is_used_by_peer(name)) {
-            let here = host_state.minimal_snapshot_for_disks(system, domu, &[]);
-            // "Unasked": there is no snapshot of the peer, only its list.
+            let here = host_state.minimal_view_for_disks(system, domu, &[]);
+            // "Unasked": there is no view of the peer, only its list.
             let event = PlacementEvent::RunsOnUnasked {
                 host: self.peer,
                 is_home_by_its_list: true,
@@ -58,7 +58,7 @@ impl Standby<'_> {
         let Some(mark) = listed.mark.as_ref().filter(|mark| mark.is_well_formed()) else {
             return Ok(());
         };
-        let here = self.snapshot(domu);
+        let here = self.view(domu);
         let request = LifecycleRequest::Mark(mark.clone());
         if mark.replaces(here.mark()) && permit(&request, &here, self.peer).is_ok() {
             placement::record_here(system, &here, PlacementEvent::MarkReceived(mark))?;

@@ -9,8 +9,8 @@ use crate::core::report::advice::Advice;
 use crate::core::report::command::OwnCommand;
 use crate::core::report::message::Message;
 use crate::core::report::names::DomuName;
-use crate::core::snapshot::ConfigSnapshot;
 use crate::core::stored::domu_list::{ListTransfer, ListedDomu};
+use crate::core::view::ConfigView;
 use crate::host::context::Context;
 use crate::msg;
 use crate::system::To;
@@ -32,7 +32,7 @@ pub(crate) struct RestoredConfig {
 
 impl RestorationPlanner<'_> {
     /// The config file that this host has for the domU, be it the operator's or a copy.
-    pub(super) fn config_here(&self, domu: &DomuName) -> Option<ConfigSnapshot> {
+    pub(super) fn config_here(&self, domu: &DomuName) -> Option<ConfigView> {
         let (config, _disks) = self.host_state.find_config(self.system, domu);
         config
     }

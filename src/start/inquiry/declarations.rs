@@ -3,8 +3,8 @@
 
 use super::PeerQuery;
 use crate::core::report::names::{ResourceName, add_missing};
-use crate::core::snapshot::DomuSnapshot;
 use crate::core::stored::dead_host::DeadHost;
+use crate::core::view::DomuView;
 use crate::fleet::{namesakes, survivors};
 use crate::host::observe::inventory;
 use crate::host::peers::{PeerState, signs_of_life};
@@ -37,19 +37,19 @@ impl PeerQuery<'_> {
         self.probe_dead_hosts(&still_declared, resources);
     }
 
-    /// Returns the declarations in the other hosts' `snapshots` that still hold, because they count
+    /// Returns the declarations in the other hosts' `views` that still hold, because they count
     /// here too. If a host that was declared dead responds, the host that has declared it is told.
     pub(super) fn check_peer_declarations(
         &mut self,
-        snapshots: &[DomuSnapshot],
+        views: &[DomuView],
         resources: &[&ResourceName],
     ) -> Vec<DeadHost> {
-        let declared_by_peers = snapshots.iter().flat_map(|there| there.dead_hosts.clone());
+        let declared_by_peers = views.iter().flat_map(|there| there.dead_hosts.clone());
         let mut declared: Vec<DeadHost> = declared_by_peers.collect();
         self.probe_dead_hosts(&declared, resources);
         declared.retain(|dead| !self.peers.has_responded(&dead.host));
         let us = &self.host_state.host;
-        for there in snapshots {
+        for there in views {
             for dead in &there.dead_hosts {
                 if self.peers.has_responded(&dead.host) {
                     signs_of_life::report_to_peer(self.system, us, &there.host, &dead.host);

@@ -17,7 +17,7 @@ use crate::core::report::names::{DomuName, HostName, unique};
 use crate::core::start::{Decision, PeerAnswers, StartCause};
 use crate::core::storage::{all_resources_of, is_shared_only, own_resources_of};
 use crate::core::stored::state_file::Moment;
-use crate::host::observe::inspect::{DrbdState, HostState, SnapshotPurpose};
+use crate::host::observe::inspect::{DrbdState, HostState, ViewPurpose};
 use crate::host::peers::PeerState;
 use crate::host::start_facts::WantedStart;
 use crate::host::store::autostart_files::PlannedStart;
@@ -161,10 +161,10 @@ fn has_absent_and_connected_peer(drbd: &DrbdState, planned: &PlannedStart) -> bo
 /// Records that a domU that is off has ended. If it was away and now runs nowhere, that removes its
 /// state entry here, so that it counts as at home again.
 fn record_end(system: &dyn System, host_state: &HostState, domu: &DomuName) {
-    // No migration follows. This kind of snapshot is chosen because it does not read the block
+    // No migration follows. This kind of view is chosen because it does not read the block
     // devices, which are not needed here.
-    let purpose = SnapshotPurpose::Sending;
-    if let Ok(here) = host_state.snapshot(system, domu, &[], purpose) {
+    let purpose = ViewPurpose::Sending;
+    if let Ok(here) = host_state.view(system, domu, &[], purpose) {
         let recorded = placement::record_here(system, &here, PlacementEvent::Ended);
         log_error(system, domu, recorded);
     }

@@ -7,8 +7,8 @@
 use super::{PeerQuery, log_error};
 use crate::core::lifecycle::events::PlacementWrite;
 use crate::core::report::names::{DomuName, ResourceName};
-use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::core::storage::{all_resources_of, own_resources_of};
+use crate::core::view::{DomuView, ResourceView};
 use crate::host::observe::inspect::HostState;
 use crate::host::observe::inventory;
 use crate::host::placement;
@@ -44,12 +44,12 @@ impl PeerQuery<'_> {
         self.ask_hosts(inventory::peers(host_state), &domus, &[]);
     }
 
-    /// Saves the mark in another host's snapshot, if drbd.conf gives that host one of the resources
+    /// Saves the mark in another host's view, if drbd.conf gives that host one of the resources
     /// that `domus` has for the domU. A host without its disks must not turn a domU off or on, nor
     /// may the mark of another guest of that name.
     pub(super) fn save_trusted_mark(
         &self,
-        there: &DomuSnapshot,
+        there: &DomuView,
         domus: &[(&DomuName, Vec<&ResourceName>)],
     ) {
         let (system, host_state) = (self.system, self.host_state);
@@ -74,7 +74,7 @@ fn is_unused(host_state: &HostState, name: &ResourceName) -> bool {
     let resource = host_state.drbd.resource_without_options(name);
     resource
         .as_ref()
-        .is_some_and(ResourceSnapshot::is_secondary_everywhere)
+        .is_some_and(ResourceView::is_secondary_everywhere)
 }
 
 /// Whether there is an unused resource that belongs to none of the `planned` starts.

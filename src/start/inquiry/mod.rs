@@ -17,10 +17,10 @@ mod under_lock;
 use crate::core::fleet::model::{Domu, Fleet};
 use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, HostName, ResourceName, add_missing};
-use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::core::start::PeerAnswers;
 use crate::core::storage::{all_resources_of, own_resources_of, shared_resources_of};
 use crate::core::stored::remembered_fleet::RememberedFleet;
+use crate::core::view::{DomuView, ResourceView};
 use crate::host::observe::inspect::HostState;
 use crate::host::observe::inventory;
 use crate::host::old_copies;
@@ -46,9 +46,9 @@ pub(crate) struct PeerQuery<'a> {
     /// At a boot, an absent host has answered that it has lost replicas.
     has_blank_peer: bool,
     /// In a restart: the answers of the hosts that are not asked again.
-    kept_snapshots: Vec<DomuSnapshot>,
+    kept_views: Vec<DomuView>,
     /// The answers about the domU that was asked about last.
-    pub last_snapshots: Vec<DomuSnapshot>,
+    pub last_views: Vec<DomuView>,
 }
 
 impl<'a> PeerQuery<'a> {
@@ -61,8 +61,8 @@ impl<'a> PeerQuery<'a> {
             disconnected_for_move: Vec::new(),
             fleet: None,
             has_blank_peer: false,
-            kept_snapshots: Vec::new(),
-            last_snapshots: Vec::new(),
+            kept_views: Vec::new(),
+            last_views: Vec::new(),
         }
     }
 
@@ -93,7 +93,7 @@ impl<'a> PeerQuery<'a> {
         self
     }
 
-    /// Does not ask the hosts again that have no disk of the domU. `fleet` has their snapshots,
+    /// Does not ask the hosts again that have no disk of the domU. `fleet` has their views,
     /// taken under the lock that the caller still holds. They stay good: a host that wants to start
     /// a domU of this name from other disks asks this one, and gives way to that lock.
     pub(crate) fn keeping_answers_of_bystanders(
@@ -118,11 +118,11 @@ impl<'a> PeerQuery<'a> {
                 Err(no_answer) if no_answer.is_silence() && !may_have_disk(&asked.host) => {}
                 Ok(there) if !may_have_disk(&there.host) => {
                     let on_host = domu.on(&there.host);
-                    let snapshot = on_host.and_then(|on_host| on_host.snapshot);
-                    let Some(snapshot) = snapshot.filter(|it| it.lock_holder().is_none()) else {
+                    let view = on_host.and_then(|on_host| on_host.view);
+                    let Some(view) = view.filter(|it| it.lock_holder().is_none()) else {
                         continue;
                     };
-                    self.kept_snapshots.push(snapshot.clone());
+                    self.kept_views.push(view.clone());
                 }
                 _ => continue,
             }
@@ -158,22 +158,22 @@ impl<'a> PeerQuery<'a> {
         let mut cut_off = Vec::from_iter(own_resources_of(&planned.disks).into_iter().cloned());
         cut_off.retain(|name| !drbd.absent_links(name).is_empty());
         let domus = [(&planned.domu, resources.clone())];
-        let mut snapshots = self.ask_hosts(hosts.clone(), &domus, &cut_off);
+        let mut views = self.ask_hosts(hosts.clone(), &domus, &cut_off);
         cut_off.retain(|name| {
-            let mut answered = snapshots.iter().map(|there| &there.host);
+            let mut answered = views.iter().map(|there| &there.host);
             answered.any(|host| drbd.is_cut_off_from(name, host))
         });
-        snapshots.extend_from_slice(&self.kept_snapshots);
-        let declared_dead = self.check_peer_declarations(&snapshots, &resources);
+        views.extend_from_slice(&self.kept_views);
+        let declared_dead = self.check_peer_declarations(&views, &resources);
         let mut unanswered_hosts = hosts;
         // Without a migration key no host could be asked, so none has failed to answer.
-        let has_answered = |host: &HostName| snapshots.iter().any(|there| there.host == *host);
+        let has_answered = |host: &HostName| views.iter().any(|there| there.host == *host);
         unanswered_hosts.retain(|host| self.peers.has_key() && !has_answered(host));
-        self.last_snapshots.clone_from(&snapshots);
+        self.last_views.clone_from(&views);
         PeerAnswers {
             were_asked: true,
             has_narrow_keys: self.peers.has_narrow_keys,
-            snapshots,
+            views,
             not_sent_to: self.not_sent_to(&unanswered_hosts),
             unsupported_hosts: self.unsupported_hosts(),
             unanswered_hosts,
@@ -196,7 +196,7 @@ impl<'a> PeerQuery<'a> {
         }
         for name in shared_resources_of(&planned.disks) {
             let resource = self.host_state.drbd.resource_without_options(name);
-            for link in resource.iter().flat_map(ResourceSnapshot::links) {
+            for link in resource.iter().flat_map(ResourceView::links) {
                 // A host that DRBD shows as Secondary cannot run the domU.
                 if link.is_diskless && !link.is_secondary() {
                     add_missing(&mut hosts, link.hosts);
@@ -233,15 +233,15 @@ impl<'a> PeerQuery<'a> {
         found
     }
 
-    /// Asks `hosts` about these domUs, saves their marks here, and returns their snapshots. The
+    /// Asks `hosts` about these domUs, saves their marks here, and returns their views. The
     /// resources beside each domU are not sent: they only decide whose marks are trusted. The
-    /// snapshots have the `named` ones in any case.
+    /// views have the `named` ones in any case.
     fn ask_hosts(
         &mut self,
         mut hosts: Vec<HostName>,
         domus: &[(&DomuName, Vec<&ResourceName>)],
         named: &[ResourceName],
-    ) -> Vec<DomuSnapshot> {
+    ) -> Vec<DomuView> {
         let Some((first, _)) = domus.first() else {
             return Vec::new();
         };
@@ -251,7 +251,7 @@ impl<'a> PeerQuery<'a> {
             .iter()
             .map(|(domu, _)| ((*domu).clone(), named.to_vec()))
             .collect();
-        let snapshots = self.peers.ask_all(system, &hosts, &wanted);
+        let views = self.peers.ask_all(system, &hosts, &wanted);
         // One line of the log for each host that has failed, under the name of the first domU.
         for host in &hosts {
             if let PeerState::Failed(error) | PeerState::Silent(error) = self.peers.state(host) {
@@ -259,10 +259,10 @@ impl<'a> PeerQuery<'a> {
                 system.log(&format!("{first}: cannot ask whether it runs there: {why}"));
             }
         }
-        for there in &snapshots {
+        for there in &views {
             self.save_trusted_mark(there, domus);
         }
-        snapshots
+        views
     }
 
     /// Whether to ask the host, given what has come of earlier attempts.

@@ -61,19 +61,19 @@ impl PeerQuery<'_> {
         }
         let here = self
             .host_state
-            .minimal_snapshot(self.system, &planned.domu, &[]);
+            .minimal_view(self.system, &planned.domu, &[]);
         let has_rival_to_wait_for =
-            |it: &PeerAnswers| shared::should_wait_for_rivals(&here, &it.snapshots, cause);
+            |it: &PeerAnswers| shared::should_wait_for_rivals(&here, &it.views, cause);
         let poll =
             Poll::new(self.system, RIVAL_TIMEOUT, Duration::from_secs(1)).interruptible(None);
         loop {
             if !has_rival_to_wait_for(&first) {
-                if shared::first_answers_forbid_start(&here, &first.snapshots, cause) {
+                if shared::first_answers_forbid_start(&here, &first.views, cause) {
                     return first;
                 }
                 let mut second = self.ask(planned);
                 if !has_rival_to_wait_for(&second) {
-                    second.first_snapshots = first.snapshots;
+                    second.first_views = first.views;
                     return second;
                 }
             }

@@ -162,10 +162,10 @@ fn local_state_and_host<'a>(
 fn local_facts(status: &LocalStatus, domu: &Domu<'_>, faults: &[Fault]) -> Vec<Message> {
     let here = domu.here();
     let mut facts = Vec::new();
-    if let Some(snapshot) = here.snapshot {
-        let holder = snapshot.active_lock_holder();
+    if let Some(view) = here.view {
+        let holder = view.active_lock_holder();
         facts.extend(holder.map(|holder| msg!("locked by {}", holder)));
-        for disk in snapshot.disks.iter().filter(|disk| disk.is_local()) {
+        for disk in view.disks.iter().filter(|disk| disk.is_local()) {
             let (vdev, target) = (&disk.vdev, &disk.target);
             facts.push(msg!("disk {} ({}) is not replicated by DRBD", vdev, target));
         }

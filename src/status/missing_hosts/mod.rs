@@ -281,7 +281,7 @@ fn why_some_are_skipped(dead: &HostName, orphans: &Orphans) -> Vec<Advice> {
 /// Whether the domU that runs on `runner` would wait for `dead` at its next start, unless that host
 /// is declared dead. False with DRBD 8.3, where a declaration does not help.
 fn would_wait_for(runner: &DomuOnHost<'_>, dead: &HostName) -> bool {
-    let version = runner.snapshot.and_then(|snapshot| snapshot.drbd_version);
+    let version = runner.view.and_then(|view| view.drbd_version);
     // Only the disks in use count, not one that is only in the config so far. So the question is
     // put to a copy of `runner` that has no others.
     let mut in_use = runner.clone();

@@ -20,8 +20,8 @@ use crate::core::drbd::{DrbdVersion, Peer, Replica, Replication};
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;
 use crate::core::report::size::{MIB, Size};
-use crate::core::snapshot::verify_is_owed;
 use crate::core::storage::lvm::LvmVolume;
+use crate::core::view::verify_is_owed;
 use crate::msg;
 
 /// Whether the disk is smaller than `size`. One that is plainly larger is refused.

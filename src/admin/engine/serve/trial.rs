@@ -8,7 +8,7 @@ use crate::core::protocol::decode_hex;
 use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, HostName};
 use crate::core::report::stored_note::StoredMessage;
-use crate::core::snapshot::Inquiry;
+use crate::core::view::Inquiry;
 use crate::host::act::services::{delete, write};
 use crate::host::context::Context;
 use crate::host::observe::details::answer_inquiry;

@@ -57,8 +57,8 @@ pub(super) fn check_linstor(dom0: &CheckedHost<'_>, findings: &mut Findings) {
         used.push(&resource.replica.resource);
     }
     // The resources that lie below a disk through other layers, such as LVM, count too.
-    let snapshots = dom0.health.snapshots.iter();
-    for disk in snapshots.flat_map(|snapshot| &snapshot.disks) {
+    let views = dom0.health.views.iter();
+    for disk in views.flat_map(|view| &view.disks) {
         if let Some(stack) = &disk.stack {
             used.extend(&stack.resources);
         }

@@ -13,7 +13,7 @@ use super::names_where;
 use super::safe_advice::change_drbd_conf;
 use crate::check::decide::{CheckedHost, Findings};
 use crate::core::drbd::{ConfiguredPeer, DrbdVersion, Fencing, ResourceConfig};
-use crate::core::snapshot::ResourceSnapshot;
+use crate::core::view::ResourceView;
 use crate::msg;
 
 /// Runs all checks of fencing on one host.
@@ -118,7 +118,7 @@ fn check_stonith_has_handler(dom0: &CheckedHost<'_>, findings: &mut Findings) {
     findings.warn(dom0.host, "fencing", what, [advice]);
 }
 
-fn is_connected_with_stonith(resource: &ResourceSnapshot) -> bool {
+fn is_connected_with_stonith(resource: &ResourceView) -> bool {
     resource.replica.is_connected() && resource.configured.options.fencing == Fencing::Stonith
 }
 

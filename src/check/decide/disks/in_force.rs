@@ -9,7 +9,7 @@ use crate::check::decide::{CheckedHost, Findings};
 use crate::core::fleet::diagnosis::how_to_bring_up;
 use crate::core::report::advice::Advice;
 use crate::core::report::names::{ResourceName, join, unique};
-use crate::core::snapshot::ResourceSnapshot;
+use crate::core::view::ResourceView;
 use crate::msg;
 
 /// The name in `--json` of the check of the options in force.
@@ -18,7 +18,7 @@ const OPTIONS_CHECK: &str = "window";
 /// Warns of options that differ from drbd.conf or cannot be read, with one warning for each kind of
 /// problem.
 pub(super) fn check_options(dom0: &CheckedHost<'_>, findings: &mut Findings) {
-    let names_with = |has_problem: fn(&ResourceSnapshot) -> bool| {
+    let names_with = |has_problem: fn(&ResourceView) -> bool| {
         names_where(&dom0.health.resources, |resource| {
             resource.replica.is_up()
                 && !is_change_expected(dom0, &resource.replica.resource)
@@ -29,11 +29,11 @@ pub(super) fn check_options(dom0: &CheckedHost<'_>, findings: &mut Findings) {
         let fix = dom0.fix(format!("drbdadm adjust {names}"));
         if_safe_to_connect(dom0, fix)
     };
-    if let Some(names) = names_with(ResourceSnapshot::is_temporarily_dual_primary) {
+    if let Some(names) = names_with(ResourceView::is_temporarily_dual_primary) {
         let what = msg!("dual-primary mode of {} was left enabled", names);
         findings.warn(dom0.host, OPTIONS_CHECK, what, [adjust(&names)]);
     }
-    let is_otherwise_changed = |it: &ResourceSnapshot| {
+    let is_otherwise_changed = |it: &ResourceView| {
         it.options.is_some() && it.has_changed_options() && !it.is_temporarily_dual_primary()
     };
     if let Some(names) = names_with(is_otherwise_changed) {
@@ -51,9 +51,9 @@ pub(super) fn check_options(dom0: &CheckedHost<'_>, findings: &mut Findings) {
 /// domU, or the state file says that they are still to be restored. The latter is reported with the
 /// domU.
 fn is_change_expected(dom0: &CheckedHost<'_>, name: &ResourceName) -> bool {
-    let mut snapshots = dom0.health.snapshots.iter();
-    let its_domu = snapshots.find(|snapshot| snapshot.replica(name).is_some());
-    let is_locked = its_domu.is_some_and(|snapshot| snapshot.lock_holder().is_some());
+    let mut views = dom0.health.views.iter();
+    let its_domu = views.find(|view| view.replica(name).is_some());
+    let is_locked = its_domu.is_some_and(|view| view.lock_holder().is_some());
     let mut entries = dom0.inventory.state_entries.iter();
     is_locked || entries.any(|entry| entry.resources_to_restore.contains(name))
 }

@@ -22,7 +22,7 @@ mod sectors;
 
 use crate::check::decide::{CheckedHost, Findings, HostFacts};
 use crate::core::report::names::{join, unique};
-use crate::core::snapshot::ResourceSnapshot;
+use crate::core::view::ResourceView;
 use crate::msg;
 
 /// Runs all checks of DRBD: first on each host that has answered, then those that compare hosts.
@@ -65,20 +65,20 @@ fn check_host(dom0: &CheckedHost<'_>, findings: &mut Findings) {
 
 impl<'a> CheckedHost<'a> {
     /// The shared resources below the domUs' disks. Each appears once for every domU on it.
-    fn shared_resources(&self) -> impl Iterator<Item = &'a ResourceSnapshot> {
-        let snapshots = self.health.snapshots.iter();
-        snapshots.flat_map(|snapshot| &snapshot.shared_replicas)
+    fn shared_resources(&self) -> impl Iterator<Item = &'a ResourceView> {
+        let views = self.health.views.iter();
+        views.flat_map(|view| &view.shared_replicas)
     }
 
     /// The resources that are themselves a disk of a domU, and the shared ones.
-    fn all_resources(&self) -> impl Iterator<Item = &'a ResourceSnapshot> {
+    fn all_resources(&self) -> impl Iterator<Item = &'a ResourceView> {
         self.health.resources.iter().chain(self.shared_resources())
     }
 
     /// The resources that are themselves a disk of a domU. A config may name the DRBD device of a
     /// shared resource directly, so those that any config shows to be shared are left out.
-    fn own_resources(&self) -> Vec<&'a ResourceSnapshot> {
-        let mut own: Vec<&'a ResourceSnapshot> = self.health.resources.iter().collect();
+    fn own_resources(&self) -> Vec<&'a ResourceView> {
+        let mut own: Vec<&'a ResourceView> = self.health.resources.iter().collect();
         for config in &self.inventory.configs {
             // If the path of a disk does not exist, `shared_resources` also has the resources on
             // which that disk may yet appear. It is not certain that those are shared.
@@ -94,8 +94,8 @@ impl<'a> CheckedHost<'a> {
 
 /// The names of the resources that match, each once, separated by spaces. `None`: none does.
 fn names_where<'a>(
-    resources: impl IntoIterator<Item = &'a ResourceSnapshot>,
-    matches: impl Fn(&ResourceSnapshot) -> bool,
+    resources: impl IntoIterator<Item = &'a ResourceView>,
+    matches: impl Fn(&ResourceView) -> bool,
 ) -> Option<String> {
     let matching = resources.into_iter().filter(|&resource| matches(resource));
     let names = unique(matching.map(|resource| &resource.replica.resource));

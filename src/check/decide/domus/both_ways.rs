@@ -9,7 +9,7 @@ use crate::core::report::check::Check;
 use crate::core::report::command::OwnCommand;
 use crate::core::report::finding::{Finding, Severity, Subject};
 use crate::core::report::names::add_missing;
-use crate::core::snapshot::{DomuSnapshot, network};
+use crate::core::view::{DomuView, network};
 use crate::msg;
 
 /// The objections to a migration. `target` is `None` if that host did not answer.
@@ -17,11 +17,11 @@ use crate::msg;
 /// A target that is in maintenance is checked as if it were not. The operator wants that
 /// maintenance, so it gets one warning about the host, and is no fault of each domU.
 pub(super) fn objections(
-    source: &DomuSnapshot,
-    target: Option<&DomuSnapshot>,
+    source: &DomuView,
+    target: Option<&DomuView>,
     migration: &Migration,
 ) -> Vec<Objection> {
-    let target = target.map(|target| DomuSnapshot {
+    let target = target.map(|target| DomuView {
         maintenance: None,
         ..target.clone()
     });
@@ -36,7 +36,7 @@ pub(super) fn objections(
 
 /// The one objection to a target that has lost the domU's replicas. It lacks the config too, and the
 /// rebuild brings it.
-pub(super) fn blank_target(source: &DomuSnapshot, target: &DomuSnapshot) -> Option<Objection> {
+pub(super) fn blank_target(source: &DomuView, target: &DomuView) -> Option<Objection> {
     let lost = &target.lost_replicas;
     if lost.may_have_volumes() || !source.resources().any(|it| lost.contains(it)) {
         return None;
@@ -67,8 +67,8 @@ pub(super) fn finding(about: impl Into<Subject>, objection: &Objection) -> Findi
 /// Warns of the changes here of which `there` has not been told, and that a sync would send.
 pub(super) fn warn_of_missed_changes(
     about: &Subject,
-    here: &DomuSnapshot,
-    there: &DomuSnapshot,
+    here: &DomuView,
+    there: &DomuView,
     findings: &mut Findings,
 ) {
     for what in configs::missed_changes(here, there) {
@@ -79,8 +79,8 @@ pub(super) fn warn_of_missed_changes(
 
 /// Warns of the settings of bridges, each once, however many domUs are on it.
 pub(super) fn warn_of_bridge_settings(
-    source: &DomuSnapshot,
-    target: &DomuSnapshot,
+    source: &DomuView,
+    target: &DomuView,
     findings: &mut Findings,
 ) {
     for note in network::bridge_warnings(source, target) {

@@ -13,7 +13,7 @@ impl DomuCheck<'_> {
         let domu = &self.checked.domu;
         let requirements = self.here.config_requirements();
         let in_config = requirements.map_or(&[][..], |it| &it.needs.exposures);
-        let running = self.running_snapshot();
+        let running = self.running_view();
         let in_domain = running.map_or(&[][..], |it| &it.needs.exposures);
         let restart = || OwnCommand::Restart(domu).as_fix_if(msg!("a restart is acceptable"));
 

@@ -26,21 +26,21 @@ use crate::core::report::command::OwnCommand;
 use crate::core::report::finding::{Finding, Subject};
 use crate::core::report::names::HostName;
 use crate::core::report::similar::did_you_mean;
-use crate::core::snapshot::{DomuSnapshot, network};
 use crate::core::storage::own_resource_advice;
+use crate::core::view::{DomuView, network};
 use crate::msg;
 use std::ops::ControlFlow;
 
 /// Checks each domU that `check` was asked about.
 pub(crate) fn check_domus(facts: &HostFacts<'_>, findings: &mut Findings) {
     for checked in &facts.domus {
-        if let Some(here) = facts.snapshot_here(checked) {
-            let there = facts.snapshots_of_peers(checked);
+        if let Some(here) = facts.view_here(checked) {
+            let there = facts.views_of_peers(checked);
             let check = DomuCheck {
                 facts,
                 checked,
                 here,
-                on_all_hosts: Domu::from_snapshots(here, there).without_namesakes(),
+                on_all_hosts: Domu::from_views(here, there).without_namesakes(),
             };
             check.run(findings);
         }
@@ -51,7 +51,7 @@ pub(crate) fn check_domus(facts: &HostFacts<'_>, findings: &mut Findings) {
 struct DomuCheck<'a> {
     facts: &'a HostFacts<'a>,
     checked: &'a CheckedDomu,
-    here: &'a DomuSnapshot,
+    here: &'a DomuView,
     on_all_hosts: Domu<'a>,
 }
 
@@ -64,7 +64,7 @@ impl DomuCheck<'_> {
         if self.report_problems(&problems, findings).is_break() {
             return;
         }
-        let running = self.on_all_hosts.current_host().and_then(|it| it.snapshot);
+        let running = self.on_all_hosts.current_host().and_then(|it| it.view);
         if let Some(running) = running.filter(|it| it.host != here.host)
             && let Some(blank) = both_ways::blank_target(running, here)
         {
@@ -124,7 +124,7 @@ impl DomuCheck<'_> {
         let (checked, domu) = (self.checked, &self.checked.domu);
         // The domU runs on another host, so its next migration is the return.
         if self.here.domains.is_empty()
-            && let Some(there) = self.running_snapshot()
+            && let Some(there) = self.running_view()
         {
             return self.check_return(there, findings);
         }
@@ -188,8 +188,8 @@ impl DomuCheck<'_> {
     /// The warning for a running domU that has disks, network cards or memory that its config here
     /// lacks.
     fn warning_of_loss_at_restart(&self) -> Option<Finding> {
-        let (here, running) = (self.here, self.running_snapshot()?);
-        // The snapshot has the path of the config, and the inventory has its DRBD resources.
+        let (here, running) = (self.here, self.running_view()?);
+        // The view has the path of the config, and the inventory has its DRBD resources.
         let config = here.config.found()?;
         let resources = &self.facts.here.config(&here.domu)?.resources;
         let lost = configs::lost_at_next_start(running, here, resources)?;
@@ -202,25 +202,21 @@ impl DomuCheck<'_> {
         Some(Finding::warning(&here.domu, "config", note))
     }
 
-    /// The snapshot of the first host that runs the domU.
-    fn running_snapshot(&self) -> Option<&DomuSnapshot> {
+    /// The view of the first host that runs the domU.
+    fn running_view(&self) -> Option<&DomuView> {
         let mut hosts = self.on_all_hosts.hosts.iter();
-        hosts.find(|on| on.running_domain().is_some())?.snapshot
+        hosts.find(|on| on.running_domain().is_some())?.view
     }
 }
 
 impl HostFacts<'_> {
-    pub(super) fn snapshot_here(&self, checked: &CheckedDomu) -> Option<&DomuSnapshot> {
-        self.here.health.as_deref()?.snapshot_of(&checked.domu)
+    pub(super) fn view_here(&self, checked: &CheckedDomu) -> Option<&DomuView> {
+        self.here.health.as_deref()?.view_of(&checked.domu)
     }
 
-    /// The snapshot of a domU on a host. `None`: the host did not answer.
-    pub(super) fn snapshot_on(
-        &self,
-        host: &HostName,
-        checked: &CheckedDomu,
-    ) -> Option<&DomuSnapshot> {
-        self.answer(host)?.health.snapshot_of(&checked.domu)
+    /// The view of a domU on a host. `None`: the host did not answer.
+    pub(super) fn view_on(&self, host: &HostName, checked: &CheckedDomu) -> Option<&DomuView> {
+        self.answer(host)?.health.view_of(&checked.domu)
     }
 
     /// Whether no domU can return from that host. That is a finding about the host.
@@ -229,8 +225,8 @@ impl HostFacts<'_> {
         peer.is_some_and(|it| it.health.reverse_ssh_error.is_some())
     }
 
-    fn snapshots_of_peers(&self, checked: &CheckedDomu) -> impl Iterator<Item = &DomuSnapshot> {
+    fn views_of_peers(&self, checked: &CheckedDomu) -> impl Iterator<Item = &DomuView> {
         let hosts = self.peer_answers.iter().map(|asked| &asked.host);
-        hosts.filter_map(|host| self.snapshot_on(host, checked))
+        hosts.filter_map(|host| self.view_on(host, checked))
     }
 }

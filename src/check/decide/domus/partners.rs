@@ -13,8 +13,8 @@ use crate::core::migration::precheck::{self, Objection};
 use crate::core::report::check::Check;
 use crate::core::report::finding::Subject;
 use crate::core::report::names::HostName;
-use crate::core::snapshot::{DomuSnapshot, has_other_disks_in_copy};
 use crate::core::stored::state_file::MigrationState;
+use crate::core::view::{DomuView, has_other_disks_in_copy};
 use crate::msg;
 
 impl DomuCheck<'_> {
@@ -88,12 +88,7 @@ impl DomuCheck<'_> {
     }
 
     /// Warns of what does not prevent the migration to `partner`, but may cause trouble afterwards.
-    fn warn_about_partner(
-        &self,
-        partner: &HostName,
-        there: &DomuSnapshot,
-        findings: &mut Findings,
-    ) {
+    fn warn_about_partner(&self, partner: &HostName, there: &DomuView, findings: &mut Findings) {
         let (domu, here) = (&self.checked.domu, self.here);
         let about = Subject::Migration(domu.clone(), partner.clone());
         warn_of_missed_changes(&about, here, there, findings);
@@ -139,14 +134,14 @@ fn common_objections<'a>(partners: &'a [PartnerCheck<'_>]) -> Vec<&'a Objection>
 struct PartnerCheck<'a> {
     host: &'a HostName,
     /// The domU on that host. `None`: the host did not answer.
-    there: Option<&'a DomuSnapshot>,
+    there: Option<&'a DomuView>,
     objections: Vec<Objection>,
 }
 
 impl<'a> PartnerCheck<'a> {
     fn new(check: &DomuCheck<'a>, host: &'a HostName) -> PartnerCheck<'a> {
         let (facts, checked, here) = (check.facts, check.checked, check.here);
-        let there = facts.snapshot_on(host, checked);
+        let there = facts.view_on(host, checked);
         let migration = Migration {
             has_custom_transport: checked.has_custom_transport,
             ..Migration::to(host, facts.here.now)

@@ -5,12 +5,12 @@ use super::both_ways::{finding, objections, warn_of_bridge_settings, warn_of_mis
 use crate::check::decide::{Findings, READY};
 use crate::core::migration::{Migration, precheck};
 use crate::core::report::finding::Subject;
-use crate::core::snapshot::DomuSnapshot;
+use crate::core::view::DomuView;
 use crate::msg;
 
 impl DomuCheck<'_> {
     /// Checks the migration back home from the host of `there`.
-    pub(super) fn check_return(&self, there: &DomuSnapshot, findings: &mut Findings) {
+    pub(super) fn check_return(&self, there: &DomuView, findings: &mut Findings) {
         let (here, host) = (self.here, &there.host);
         let about = Subject::Return(self.checked.domu.clone(), host.clone());
         let this_host = &here.host;

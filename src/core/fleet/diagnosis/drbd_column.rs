@@ -112,8 +112,8 @@ impl<'a> Domu<'a> {
     /// Whether a migration has enabled dual-primary mode on a host. A setting in drbd.conf does not
     /// count.
     fn is_dual_primary_enabled(&self) -> bool {
-        self.hosts.iter().any(|on_host| match on_host.snapshot {
-            Some(snapshot) => snapshot.is_dual_primary_enabled(),
+        self.hosts.iter().any(|on_host| match on_host.view {
+            Some(view) => view.is_dual_primary_enabled(),
             None => on_host
                 .state_entry
                 .is_some_and(|entry| !entry.resources_to_restore.is_empty()),
@@ -125,9 +125,9 @@ impl DomuOnHost<'_> {
     /// Whether the domU runs here and writes to this disk, which is Secondary.
     pub fn runs_on_secondary(&self, disk: &DiskOnHost<'_>) -> bool {
         let is_written = self
-            .snapshot
+            .view
             .iter()
-            .flat_map(|snapshot| &snapshot.disks)
+            .flat_map(|view| &view.disks)
             .any(|attached| attached.writable && attached.resource.as_ref() == Some(disk.name()));
         is_written && self.running_domain().is_some() && disk.replica.role == Role::Secondary
     }

@@ -8,7 +8,7 @@ use crate::core::report::names::{DomuName, HostName};
 
 impl DomuOnHost<'_> {
     pub(super) fn can_ask_others(&self) -> bool {
-        self.snapshot.is_none_or(|it| !it.has_no_key)
+        self.view.is_none_or(|it| !it.has_no_key)
     }
 
     /// The other host of an unfinished migration, if DRBD has lost it.
@@ -28,7 +28,7 @@ impl DomuOnHost<'_> {
 
     /// For an unfinished migration whose other host is not known to answer.
     pub(crate) fn how_to_end_migration(&self, name: &DomuName) -> Advice {
-        let declared = self.snapshot.map_or(&[][..], |it| &it.dead_hosts);
+        let declared = self.view.map_or(&[][..], |it| &it.dead_hosts);
         let is_needed = |host: &&HostName| {
             let is_lost = self.is_retired(host) || self.is_declared_dead(host, declared);
             !is_lost || self.entry_recoverable_without_peer().is_none()

@@ -8,7 +8,7 @@ use crate::core::fleet::model::{DiskOnHost, DomuOnHost};
 use crate::core::report::advice::{Advice, indented_lines};
 use crate::core::report::command::OwnCommand;
 use crate::core::report::names::{DomuName, HostName};
-use crate::core::snapshot::DomuSnapshot;
+use crate::core::view::DomuView;
 use crate::msg;
 
 impl DomuOnHost<'_> {
@@ -22,7 +22,7 @@ impl DomuOnHost<'_> {
                 OwnCommand::Start(name)
             ));
         }
-        let config = self.snapshot.and_then(|snapshot| snapshot.config.found());
+        let config = self.view.and_then(|view| view.config.found());
         if let Some(config) = config.filter(|it| it.read_error.is_some() || it.has_foreign_disk) {
             return Advice::Do(msg!(
                 "Correct {} on {}, then run there: {}",
@@ -74,8 +74,8 @@ impl DomuOnHost<'_> {
     }
 }
 
-impl DomuSnapshot {
-    /// How the domU gets started on the host of this snapshot, for a reader on any host.
+impl DomuView {
+    /// How the domU gets started on the host of this view, for a reader on any host.
     pub(crate) fn how_to_start(&self) -> Advice {
         let on = DomuOnHost::of(self);
         let start = on.how_to_start(&self.domu).on(&self.host);

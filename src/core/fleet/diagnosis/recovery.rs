@@ -146,7 +146,7 @@ fn disconnected_table_host<'a>(domu: &'a Domu<'_>) -> Option<&'a HostName> {
 
 /// The other host that has all the domU's disks, if there is exactly one.
 fn only_other_host_with_all_disks(domu: &Domu<'_>) -> Option<HostName> {
-    sole(&domu.here().snapshot?.hosts_with_all_disks()).cloned()
+    sole(&domu.here().view?.hosts_with_all_disks()).cloned()
 }
 
 /// The first of the other hosts that has a domain of the domU.

@@ -28,10 +28,10 @@ impl<'a> Domu<'a> {
 
     /// The problems of a running domU whose bridges have lost their uplink.
     pub(super) fn uplink_problems(&self, on_host: &DomuOnHost<'a>) -> Vec<Problem> {
-        let (Some(snapshot), Some(_)) = (on_host.snapshot, on_host.running_domain()) else {
+        let (Some(view), Some(_)) = (on_host.view, on_host.running_domain()) else {
             return Vec::new();
         };
-        let used = snapshot.bridges_used.iter().as_slice();
+        let used = view.bridges_used.iter().as_slice();
         let lost = self.lost_uplinks(on_host, used);
         let is_cut_off = lost.len() == used.len();
         lost.into_iter()

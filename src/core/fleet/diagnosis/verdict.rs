@@ -9,7 +9,7 @@ use crate::core::drbd::links::DrbdLink;
 use crate::core::fleet::model::{Domu, Fleet, Location, NoAnswerKind};
 use crate::core::host_facts::lock_holder::LockHolderState;
 use crate::core::report::names::{DomuName, HostName};
-use crate::core::snapshot::DomuSnapshot;
+use crate::core::view::DomuView;
 use std::collections::BTreeSet;
 
 /// Whether a guest does its work, and if not, whether that is in order.
@@ -65,9 +65,7 @@ impl Domu<'_> {
 
     /// A process that was suspended, as by Ctrl-Z, keeps its lock and does nothing.
     fn is_worked_on(&self) -> bool {
-        let mut holders = self
-            .snapshots()
-            .filter_map(DomuSnapshot::active_lock_holder);
+        let mut holders = self.views().filter_map(DomuView::active_lock_holder);
         self.is_busy() && holders.all(|holder| holder.state != LockHolderState::Suspended)
     }
 

@@ -10,9 +10,9 @@ use crate::core::inventory::Inventory;
 use crate::core::placement::{DesiredState, HostRecords, Placement};
 use crate::core::report::names::{DomuName, HostName, ResourceName};
 use crate::core::report::xen::Domain;
-use crate::core::snapshot::DomuSnapshot;
 use crate::core::stored::domu_record::StopMark;
 use crate::core::stored::state_file::{MigrationState, StateEntry};
+use crate::core::view::DomuView;
 use crate::msg;
 
 /// One domU on all hosts that have answered.
@@ -26,7 +26,7 @@ pub struct Domu<'a> {
     pub placement: Placement,
     /// The other guests with this name. Their hosts count as having nothing of this one.
     pub namesakes: Vec<Namesake>,
-    /// The fleet that the domU is part of. `None`: there are only the snapshots in `hosts`.
+    /// The fleet that the domU is part of. `None`: there are only the views in `hosts`.
     pub fleet: Option<&'a Fleet>,
 }
 
@@ -86,21 +86,21 @@ impl<'a> Domu<'a> {
     }
 
     /// The domU as one host sees it.
-    pub fn of(here: &'a DomuSnapshot) -> Domu<'a> {
-        Domu::from_snapshots(here, [])
+    pub fn of(here: &'a DomuView) -> Domu<'a> {
+        Domu::from_views(here, [])
     }
 
-    /// The domU as this host and others see it in their snapshots.
-    pub(crate) fn from_snapshots(
-        here: &'a DomuSnapshot,
-        others: impl IntoIterator<Item = &'a DomuSnapshot>,
+    /// The domU as this host and others see it in their views.
+    pub(crate) fn from_views(
+        here: &'a DomuView,
+        others: impl IntoIterator<Item = &'a DomuView>,
     ) -> Domu<'a> {
         let hosts = [here].into_iter().chain(others).map(DomuOnHost::of);
         Domu::new(here.domu.clone(), hosts.collect(), None)
     }
 
-    /// This domU with a new snapshot of this host.
-    pub(crate) fn with_local_snapshot(&self, here: &'a DomuSnapshot) -> Domu<'a> {
+    /// This domU with a new view of this host.
+    pub(crate) fn with_local_view(&self, here: &'a DomuView) -> Domu<'a> {
         let mut hosts = self.hosts.clone();
         hosts[0] = DomuOnHost::of(here);
         Domu {
@@ -149,8 +149,8 @@ impl<'a> Domu<'a> {
         self.fleet.map_or(Vec::new(), Fleet::inventories)
     }
 
-    pub(in crate::core::fleet) fn snapshots(&self) -> impl Iterator<Item = &'a DomuSnapshot> {
-        self.hosts.iter().filter_map(|on_host| on_host.snapshot)
+    pub(in crate::core::fleet) fn views(&self) -> impl Iterator<Item = &'a DomuView> {
+        self.hosts.iter().filter_map(|on_host| on_host.view)
     }
 
     /// The hosts with a domain under any of its names.
@@ -278,7 +278,7 @@ impl<'a> Domu<'a> {
             let could_start = on_host.has_config && !is_tiebreaker;
             // An unreadable mark may well be the latest.
             let shows_its_mark = on_host.stop_mark_error.is_none()
-                && on_host.snapshot.is_none_or(|it| it.lost_notes.is_none());
+                && on_host.view.is_none_or(|it| it.lost_notes.is_none());
             could_start && shows_its_mark && on_host.is_kept_off() != is_kept_off
         })
     }

@@ -9,11 +9,11 @@ use crate::core::placement::{Placement, runner_passes_for_home};
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::message::Message;
 use crate::core::report::names::{HostName, ResourceName, join};
-use crate::core::snapshot::DomuSnapshot;
 use crate::core::storage::all_resources_of;
 use crate::core::storage::volumes::{first_not_in, written_shared_volumes};
 use crate::core::stored::domu_list::ListedDomu;
 use crate::core::stored::remembered_fleet::OwnGuest;
+use crate::core::view::DomuView;
 use crate::msg;
 
 /// Another guest with a domU's name, on one host.
@@ -27,7 +27,7 @@ pub struct Namesake {
 
 impl Namesake {
     /// The guest of `other`, if it is not the one that `one` has under that name.
-    pub(crate) fn on_other_host(one: &DomuSnapshot, other: &DomuSnapshot) -> Option<Namesake> {
+    pub(crate) fn on_other_host(one: &DomuView, other: &DomuView) -> Option<Namesake> {
         separate(&mut [DomuOnHost::of(one), DomuOnHost::of(other)], None).pop()
     }
 
@@ -126,11 +126,11 @@ fn home_by_files(hosts: &[DomuOnHost<'_>]) -> Option<HostName> {
     placement.home_name(hosts.first()?.host).cloned()
 }
 
-/// The resources that the host itself knows as the domU's. A snapshot also has the replicas that
+/// The resources that the host itself knows as the domU's. A view also has the replicas that
 /// were named in the request for it, so there only the disks count.
 fn resources_of<'a>(on: &DomuOnHost<'a>) -> Vec<&'a ResourceName> {
-    match on.snapshot {
-        Some(snapshot) => all_resources_of(snapshot.disks.iter().as_slice()),
+    match on.view {
+        Some(view) => all_resources_of(view.disks.iter().as_slice()),
         None => on.disks.iter().map(|disk| disk.name()).collect(),
     }
 }
@@ -150,10 +150,10 @@ fn has_only_other_disks(one: &DomuOnHost<'_>, other: &DomuOnHost<'_>) -> bool {
     !others.iter().any(is_common)
 }
 
-/// Whether the two may use the same volume of a shared resource. Only snapshots can rule that out.
+/// Whether the two may use the same volume of a shared resource. Only views can rule that out.
 fn may_have_same_volume(one: &DomuOnHost<'_>, other: &DomuOnHost<'_>) -> bool {
-    let [own, others] = [one, other].map(|on| match on.snapshot {
-        Some(snapshot) => written_shared_volumes(snapshot.disks.iter().as_slice()),
+    let [own, others] = [one, other].map(|on| match on.view {
+        Some(view) => written_shared_volumes(view.disks.iter().as_slice()),
         None => Vec::new(),
     });
     let is_common = |volume| first_not_in(std::slice::from_ref(volume), &others).is_none();
@@ -161,7 +161,7 @@ fn may_have_same_volume(one: &DomuOnHost<'_>, other: &DomuOnHost<'_>) -> bool {
 }
 
 impl Domu<'_> {
-    /// Tells the namesakes apart in a domU that was made from snapshots. A recovery does not do
+    /// Tells the namesakes apart in a domU that was made from views. A recovery does not do
     /// that, because Xen would confuse the two domains all the same.
     pub(crate) fn without_namesakes(mut self) -> Self {
         let namesakes = separate(&mut self.hosts, self.fleet);

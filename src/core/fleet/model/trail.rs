@@ -1,16 +1,16 @@
 //! Chooses the hosts to ask, one after the other, in the search for a domU that has left this host.
 //!
-//! The caller asks [`Trail::next_host`] for its snapshot. If the domU is not there, the caller
-//! passes that snapshot to [`Trail::follow`], which adds the hosts that it points to.
+//! The caller asks [`Trail::next_host`] for its view. If the domU is not there, the caller
+//! passes that view to [`Trail::follow`], which adds the hosts that it points to.
 //!
 //! The inventories of a [`Fleet`](super::Fleet) cannot replace this search, because a migration
-//! needs a snapshot that was taken under the domU's lock.
+//! needs a view that was taken under the domU's lock.
 //!
 //! If neither of two hosts has the domU, [`third_primary`] tells where DRBD shows it instead.
 
 use crate::core::drbd::links::DrbdLink;
 use crate::core::report::names::{HostName, unique};
-use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
+use crate::core::view::{DomuView, ResourceView};
 
 /// How many hosts the answers may add to a trail. Without a limit they could name any number.
 const MAX_FOLLOWED_HOSTS: usize = 16;
@@ -39,7 +39,7 @@ pub(crate) struct Trail {
 
 impl Trail {
     /// A trail that begins with the hosts in `first`, and then those that DRBD here points to.
-    pub(crate) fn new(here: &DomuSnapshot, first: &[HostName], sources: TrailSources) -> Trail {
+    pub(crate) fn new(here: &DomuView, first: &[HostName], sources: TrailSources) -> Trail {
         let mut hosts = unique([first, &primary_hosts(here, sources)].concat());
         hosts.retain(|host| *host != here.host);
         Trail {
@@ -58,9 +58,9 @@ impl Trail {
         Some(host)
     }
 
-    /// Takes the snapshot of a host that does not have the domU, and adds the hosts that it points
+    /// Takes the view of a host that does not have the domU, and adds the hosts that it points
     /// to. Returns those that are new on the trail. They are asked next.
-    pub(crate) fn follow(&mut self, there: &DomuSnapshot) -> Vec<HostName> {
+    pub(crate) fn follow(&mut self, there: &DomuView) -> Vec<HostName> {
         let mut new = Vec::new();
         let primaries = primary_hosts(there, self.sources);
         for host in there.migrated_to().into_iter().chain(&primaries) {
@@ -79,19 +79,18 @@ impl Trail {
 ///
 /// A resource with only two hosts is left out. The caller knows its only peer from the table, and
 /// begins the trail with it, perhaps under a name that drbd.conf does not have.
-fn primary_hosts(snapshot: &DomuSnapshot, sources: TrailSources) -> Vec<HostName> {
+fn primary_hosts(view: &DomuView, sources: TrailSources) -> Vec<HostName> {
     if sources == TrailSources::StateFiles {
         return Vec::new();
     }
     // A shared resource is Primary for other domUs too, so it counts only if there is no better
     // hint: if the domU writes to no resource of its own.
-    let shared = snapshot.shared_replicas.iter();
-    snapshot
-        .replicas
+    let shared = view.shared_replicas.iter();
+    view.replicas
         .iter()
-        .chain(shared.filter(|_| snapshot.is_shared_only()))
+        .chain(shared.filter(|_| view.is_shared_only()))
         .filter(|resource| resource.replica.peers.len() > 1)
-        .flat_map(ResourceSnapshot::links)
+        .flat_map(ResourceView::links)
         .filter(DrbdLink::is_primary)
         .filter_map(|link| link.host().cloned())
         .collect()
@@ -99,14 +98,11 @@ fn primary_hosts(snapshot: &DomuSnapshot, sources: TrailSources) -> Vec<HostName
 
 /// The link to a Primary that is neither of these two hosts. A connection without a name does not
 /// count: it is one of DRBD 8, which has only two replicas.
-pub(crate) fn third_primary<'a>(
-    here: &'a DomuSnapshot,
-    there: &'a DomuSnapshot,
-) -> Option<DrbdLink<'a>> {
+pub(crate) fn third_primary<'a>(here: &'a DomuView, there: &'a DomuView) -> Option<DrbdLink<'a>> {
     here.replicas
         .iter()
         .chain(&there.replicas)
-        .flat_map(ResourceSnapshot::links)
+        .flat_map(ResourceView::links)
         .filter(|link| link.is_primary() && link.has_connection_name())
         .find(|link| !link.leads_to(&here.host) && !link.leads_to(&there.host))
 }

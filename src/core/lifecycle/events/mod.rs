@@ -48,7 +48,7 @@ pub(crate) enum PlacementEvent<'a> {
         /// them, a takeover begins.
         lost_hosts: &'a [HostName],
     },
-    /// The domU runs on a host that was not asked, so there is no snapshot of it.
+    /// The domU runs on a host that was not asked, so there is no view of it.
     RunsOnUnasked {
         host: &'a HostName,
         /// The list of domUs that the host has sent shows a table entry, which makes it the home.

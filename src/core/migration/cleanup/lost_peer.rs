@@ -4,16 +4,12 @@
 use super::resources_with_changed_options;
 use crate::core::action::{Action, Step};
 use crate::core::migration::Migration;
-use crate::core::snapshot::DomuSnapshot;
 use crate::core::stored::state_file::{MigrationState, Moment, StateEntry};
+use crate::core::view::DomuView;
 
 /// The steps that restore DRBD's options here, and finish the domU's state `entry`. The usual
 /// cleanup restores the options on both hosts or on neither, but this peer is no longer waited for.
-pub(crate) fn steps_without_peer(
-    here: &DomuSnapshot,
-    entry: &StateEntry,
-    now: Moment,
-) -> Vec<Step> {
+pub(crate) fn steps_without_peer(here: &DomuView, entry: &StateEntry, now: Moment) -> Vec<Step> {
     let mut actions = Vec::new();
     for name in resources_with_changed_options(here) {
         actions.push(Action::RestoreOptions(name));

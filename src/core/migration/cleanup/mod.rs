@@ -37,15 +37,15 @@ use crate::core::migration::Migration;
 use crate::core::migration::outcome::{Outcome, PeerView, Settlement};
 use crate::core::migration::split_brain::is_either_standalone;
 use crate::core::report::names::ResourceName;
-use crate::core::snapshot::{DomainNameKind, DomainSnapshot, DomuSnapshot, ResourceSnapshot};
 use crate::core::stored::state_file::MigrationState;
+use crate::core::view::{DomainNameKind, DomainView, DomuView, ResourceView};
 
 /// Adds the cleanup steps to `settlement`. What a person has to do for the cleanup is put before
 /// the advice that `settlement` already has, because DRBD has to be connected before the domU is
 /// started.
 pub(crate) fn clean_up(
     settlement: Settlement,
-    here: &DomuSnapshot,
+    here: &DomuView,
     peer: PeerView<'_>,
     migration: &Migration,
 ) -> Settlement {
@@ -80,10 +80,10 @@ pub(crate) fn clean_up(
 /// The cleanup steps for one inspection of both hosts, while they are being collected. The methods
 /// only add steps and advice to `settlement`; they change nothing on a host.
 struct Cleanup<'a> {
-    here: &'a DomuSnapshot,
+    here: &'a DomuView,
     peer: PeerView<'a>,
     /// The peer, if it could be inspected.
-    there: Option<&'a DomuSnapshot>,
+    there: Option<&'a DomuView>,
     migration: &'a Migration,
     settlement: Settlement,
 }
@@ -95,7 +95,7 @@ impl Cleanup<'_> {
         self.write_interim_entry(entry.clone());
         // Only a domain that the migration has renamed is its leftover. One that is dying goes by
         // itself, and one that executes is never destroyed.
-        let is_stale = |domain: &&DomainSnapshot| {
+        let is_stale = |domain: &&DomainView| {
             let state = &domain.domain.state;
             domain.name_kind != DomainNameKind::Plain && !state.dying && !state.is_executing()
         };
@@ -197,11 +197,11 @@ impl Cleanup<'_> {
 }
 
 /// Whether that host has a domain of the domU that is not dying.
-fn has_live_domain(end: &DomuSnapshot) -> bool {
+fn has_live_domain(end: &DomuView) -> bool {
     end.domains.iter().any(|domain| !domain.domain.state.dying)
 }
 
-fn destroy(domain: &DomainSnapshot) -> Action {
+fn destroy(domain: &DomainView) -> Action {
     Action::Destroy {
         name_kind: domain.name_kind,
         id: domain.domain.id,
@@ -209,8 +209,8 @@ fn destroy(domain: &DomainSnapshot) -> Action {
 }
 
 /// The steps that demote all of the domU's resources on that host.
-fn demote_steps(side: Side, end: &DomuSnapshot) -> impl Iterator<Item = Step> {
-    let primaries = end.resources_where(ResourceSnapshot::is_primary);
+fn demote_steps(side: Side, end: &DomuView) -> impl Iterator<Item = Step> {
+    let primaries = end.resources_where(ResourceView::is_primary);
     let actions = primaries.into_iter().map(Action::Demote);
     actions.map(move |action| Step { side, action })
 }

@@ -11,7 +11,7 @@ use crate::core::report::advice::Advice;
 use crate::core::report::command::OwnCommand;
 use crate::core::report::message::Message;
 use crate::core::report::names::ResourceName;
-use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
+use crate::core::view::{DomuView, ResourceView};
 use crate::msg;
 
 impl Cleanup<'_> {
@@ -32,7 +32,7 @@ impl Cleanup<'_> {
     /// that the target has kept its domain.
     pub(super) fn report_primary_target(&mut self) {
         let (to, tool) = (&self.migration.to, self.here.toolstack);
-        let is_primary_there = |resource: &&ResourceSnapshot| {
+        let is_primary_there = |resource: &&ResourceView| {
             let mut links = resource.links_towards(to).into_iter();
             links.any(|link| link.is_connected() && link.is_primary())
         };
@@ -47,14 +47,14 @@ impl Cleanup<'_> {
     }
 
     /// Reports a resource that stays StandAlone, with advice that is complete by itself.
-    pub(super) fn report_split(&mut self, resource: &ResourceSnapshot, there: &DomuSnapshot) {
+    pub(super) fn report_split(&mut self, resource: &ResourceView, there: &DomuView) {
         let was_tried = self.has_tried_to_connect(resource.name());
         let split = split_brain::split_between_two(resource, self.here, Some(there), was_tried);
         self.report(split.note.what, split.note.advice);
     }
 
     /// Reports the resources of this migration that are not connected again, with advice.
-    pub(super) fn report_disconnected(&mut self, there: &DomuSnapshot) {
+    pub(super) fn report_disconnected(&mut self, there: &DomuView) {
         for name in &self.migration.affected_resources {
             // The link is down, or the resource is down on one of the hosts.
             if !self.is_connected_to_peer(name) && !self.is_standalone_with_peer(name) {
@@ -71,7 +71,7 @@ impl Cleanup<'_> {
 
     /// The advice for a resource that is neither connected nor StandAlone: to bring it up on the
     /// host where it is down, or else to repair the link.
-    fn how_to_reconnect(&self, name: &ResourceName, there: &DomuSnapshot) -> Advice {
+    fn how_to_reconnect(&self, name: &ResourceName, there: &DomuView) -> Advice {
         for end in [self.here, there] {
             let is_up = end.replica(name).is_some_and(|r| r.replica.is_up());
             if !is_up {

@@ -16,8 +16,8 @@ use crate::core::drbd::DrbdVersion;
 use crate::core::migration::outcome::{Outcome, PeerView};
 use crate::core::replication::connect::{ConnectIntent, LinkEnd, may_connect};
 use crate::core::report::names::{ResourceName, unique};
-use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::core::stored::state_file::MigrationState;
+use crate::core::view::{DomuView, ResourceView};
 
 impl<'a> Cleanup<'a> {
     /// Restores the options and connections, as far as the peer can take part.
@@ -39,7 +39,7 @@ impl<'a> Cleanup<'a> {
     }
 
     /// Restores the options, and then connects these resources: on the peer, and then here.
-    fn restore_and_connect(&mut self, standalone: &[&ResourceSnapshot], there: &DomuSnapshot) {
+    fn restore_and_connect(&mut self, standalone: &[&ResourceView], there: &DomuView) {
         // A host removes an entry in the state `Cleanup` when its last resource has been restored.
         let restoring_clears_peer_entry = there.entry_state() == Some(MigrationState::Cleanup);
         let (mut before_restoring, mut after_restoring) = (Vec::new(), Vec::new());
@@ -60,7 +60,7 @@ impl<'a> Cleanup<'a> {
         self.add_steps(after_restoring);
     }
 
-    fn restore_options_on_both_ends(&mut self, there: &DomuSnapshot) {
+    fn restore_options_on_both_ends(&mut self, there: &DomuView) {
         let changed_here = resources_with_changed_options(self.here);
         let changed_there = resources_with_changed_options(there);
         for name in unique(changed_here.iter().chain(&changed_there)) {
@@ -87,7 +87,7 @@ impl<'a> Cleanup<'a> {
 
     /// The StandAlone resources of this migration. Those that must not be connected are reported
     /// instead.
-    fn standalone_to_connect(&mut self, there: &DomuSnapshot) -> Vec<&'a ResourceSnapshot> {
+    fn standalone_to_connect(&mut self, there: &DomuView) -> Vec<&'a ResourceView> {
         let mut to_connect = Vec::new();
         for resource in &self.here.replicas {
             let name = resource.name();
@@ -113,14 +113,14 @@ impl<'a> Cleanup<'a> {
 
     /// Whether the state entry of either end lists the resource, or the cleanup has tried to
     /// connect it. After that attempt the entries may lack it, because its options were restored.
-    fn is_of_this_migration(&self, name: &ResourceName, there: &DomuSnapshot) -> bool {
+    fn is_of_this_migration(&self, name: &ResourceName, there: &DomuView) -> bool {
         self.has_tried_to_connect(name)
             || self.here.has_to_restore(name)
             || there.has_to_restore(name)
     }
 
     /// Whether the two hosts may connect, in the roles that they have after the steps so far.
-    fn may_connect_after_steps(&self, name: &ResourceName, there: &DomuSnapshot) -> bool {
+    fn may_connect_after_steps(&self, name: &ResourceName, there: &DomuView) -> bool {
         let after_steps = |side: Side, end: LinkEnd| {
             let action = Action::Demote(name.clone());
             let is_demoted = self.settlement.steps.contains(&Step { side, action });
@@ -162,7 +162,7 @@ impl<'a> Cleanup<'a> {
 
 /// The resources on that host for which `RestoreOptions` has something to do: a migration has
 /// changed their options or disconnected a third host, and that is not undone yet.
-pub(crate) fn resources_with_changed_options(end: &DomuSnapshot) -> Vec<ResourceName> {
+pub(crate) fn resources_with_changed_options(end: &DomuView) -> Vec<ResourceName> {
     let Some(entry) = end.state_entry.as_ref() else {
         return vec![];
     };

@@ -37,7 +37,7 @@ use crate::core::migration::{Migration, cleanup};
 use crate::core::report::advice::Advice;
 use crate::core::report::command::OwnCommand;
 use crate::core::report::message::Message;
-use crate::core::snapshot::{DomainNameKind, DomainSnapshot, DomuSnapshot, ResourceSnapshot};
+use crate::core::view::{DomainNameKind, DomainView, DomuView, ResourceView};
 use crate::msg;
 
 /// Where the domU is.
@@ -113,7 +113,7 @@ impl Settlement {
 /// What is known of the peer.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum PeerView<'a> {
-    Inspected(&'a DomuSnapshot),
+    Inspected(&'a DomuView),
     /// The peer could not be inspected just now, for this reason.
     Unavailable(&'a Message),
     /// There is no migration key, so it can never be inspected. Nothing was changed there either.
@@ -121,14 +121,10 @@ pub(crate) enum PeerView<'a> {
 }
 
 /// Decides where the domU is, and which steps come next.
-pub(crate) fn settle(
-    here: &DomuSnapshot,
-    there: PeerView<'_>,
-    migration: &Migration,
-) -> Settlement {
+pub(crate) fn settle(here: &DomuView, there: PeerView<'_>, migration: &Migration) -> Settlement {
     let read_errors;
     let there = match there {
-        // An incomplete snapshot must not permit anything.
+        // An incomplete view must not permit anything.
         PeerView::Inspected(there) if !there.read_errors.is_empty() => {
             read_errors = Message::plain(there.read_errors.join("; "));
             PeerView::Unavailable(&read_errors)
@@ -185,17 +181,17 @@ enum Liveness {
 /// The domains of the domU on one host, by their names. Those that are being destroyed are only in
 /// `dying`.
 struct DomainsByName<'a> {
-    plain: Option<(&'a DomainSnapshot, Liveness)>,
-    incoming: Option<(&'a DomainSnapshot, Liveness)>,
+    plain: Option<(&'a DomainView, Liveness)>,
+    incoming: Option<(&'a DomainView, Liveness)>,
     /// The sender's domain after the toolstack has renamed it: `NAME--migratedaway` with `xl`,
     /// `migrating-NAME` with `xm`.
-    sent: Option<(&'a DomainSnapshot, Liveness)>,
-    dying: Option<&'a DomainSnapshot>,
+    sent: Option<(&'a DomainView, Liveness)>,
+    dying: Option<&'a DomainView>,
 }
 
 impl<'a> DomainsByName<'a> {
-    /// Sorts the domains of a snapshot by their names.
-    fn of(end: &'a DomuSnapshot) -> DomainsByName<'a> {
+    /// Sorts the domains of a view by their names.
+    fn of(end: &'a DomuView) -> DomainsByName<'a> {
         let find = |names: &[DomainNameKind]| {
             let mut domains = end.domains.iter();
             let domain = domains
@@ -229,10 +225,10 @@ impl<'a> DomainsByName<'a> {
     }
 }
 
-/// The snapshots of both hosts of a migration, with their domains sorted by name.
+/// The views of both hosts of a migration, with their domains sorted by name.
 struct BothHosts<'a> {
-    here: &'a DomuSnapshot,
-    there: &'a DomuSnapshot,
+    here: &'a DomuView,
+    there: &'a DomuView,
     migration: &'a Migration,
     /// The domains on this host.
     on_source: DomainsByName<'a>,
@@ -240,7 +236,7 @@ struct BothHosts<'a> {
     on_target: DomainsByName<'a>,
 }
 
-fn advice_to_destroy(end: &DomuSnapshot, domain: &DomainSnapshot) -> Advice {
+fn advice_to_destroy(end: &DomuView, domain: &DomainView) -> Advice {
     let command = format!("{} destroy {}", end.toolstack, domain.domain.id);
     Advice::Fix(command).on(&end.host)
 }
@@ -252,7 +248,7 @@ fn still_in_progress(what: Message) -> Settlement {
 /// The outcome when the guest executes as `migrating-NAME`, which normally means that xend is still
 /// sending it. But xend can fail to rename the domain back, if the guest reboots during the
 /// migration. The advice is for that case.
-fn still_sending(here: &DomuSnapshot, domain: &DomainSnapshot) -> Settlement {
+fn still_sending(here: &DomuView, domain: &DomainView) -> Settlement {
     let domu = &here.domu;
     let rename = format!("xm rename {} {domu}", domain.domain.name);
     let advice = vec![
@@ -264,21 +260,21 @@ fn still_sending(here: &DomuSnapshot, domain: &DomainSnapshot) -> Settlement {
 }
 
 /// The state of a domain in a sentence: `web is shut down on dom0-beta.`
-fn state_of(end: &DomuSnapshot, domain: &DomainSnapshot) -> Message {
+fn state_of(end: &DomuView, domain: &DomainView) -> Message {
     let state = domain.domain.state.to_message();
     msg!("{} is {} on {}.", end.domu, state, end.host)
 }
 
 /// The outcome when the domU is still on the source: its `domain` there has the plain name, and is
 /// not suspended.
-fn stayed(here: &DomuSnapshot, domain: &DomainSnapshot, liveness: Liveness) -> Settlement {
+fn stayed(here: &DomuView, domain: &DomainView, liveness: Liveness) -> Settlement {
     let state = (liveness != Liveness::Executing).then(|| state_of(here, domain));
     Settlement::new(Outcome::Stayed(state), vec![])
 }
 
 /// Whether a domU that executes here may also run on another host. The state file here says that it
 /// is on another host (`Away` or `Passed`), and DRBD does not prove that wrong.
-fn may_be_elsewhere(here: &DomuSnapshot) -> bool {
+fn may_be_elsewhere(here: &DomuView) -> bool {
     if here.migrated_to().is_none() {
         return false;
     }
@@ -288,7 +284,7 @@ fn may_be_elsewhere(here: &DomuSnapshot) -> bool {
     }
     // The proof is that all other hosts are connected and Secondary.
     let mut replicas = here.replicas.iter();
-    !replicas.all(ResourceSnapshot::is_secondary_elsewhere)
+    !replicas.all(ResourceView::is_secondary_elsewhere)
 }
 
 #[cfg(test)]

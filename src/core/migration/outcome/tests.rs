@@ -17,7 +17,7 @@ const MIGRATED_AWAY: WebCopy = (DomainNameKind::MigratedAway, "---ss-");
 
 /// During a migration: both state files have it, two Primaries are allowed, and both hosts are
 /// Primary.
-fn migrating(ours: &[WebCopy], theirs: &[WebCopy]) -> (DomuSnapshot, DomuSnapshot) {
+fn migrating(ours: &[WebCopy], theirs: &[WebCopy]) -> (DomuView, DomuView) {
     let (mut here, mut there) = pair();
     here.state_entry = Some(entry_with_r0(MigrationState::Leaving));
     there.state_entry = Some(entry_with_r0(MigrationState::Arriving));
@@ -30,16 +30,16 @@ fn migrating(ours: &[WebCopy], theirs: &[WebCopy]) -> (DomuSnapshot, DomuSnapsho
 }
 
 /// Both hosts are seen, and xl has reported no success.
-fn settle_both(here: &DomuSnapshot, there: &DomuSnapshot) -> Settlement {
+fn settle_both(here: &DomuView, there: &DomuView) -> Settlement {
     settle(here, PeerView::Inspected(there), &migration())
 }
 
 /// Like [`settle_both`], but the target does not answer.
-fn settle_alone(here: &DomuSnapshot) -> Settlement {
+fn settle_alone(here: &DomuView) -> Settlement {
     settle_alone_after(here, &migration())
 }
 
-fn settle_alone_after(here: &DomuSnapshot, migration: &Migration) -> Settlement {
+fn settle_alone_after(here: &DomuView, migration: &Migration) -> Settlement {
     let no_answer = Message::plain("no answer");
     settle(here, PeerView::Unavailable(&no_answer), migration)
 }
@@ -280,7 +280,7 @@ fn options_are_restored_on_both_hosts_or_on_neither() {
         s.pending.len() == 1 && count(&s, Action::RemoveStateEntry) == 0,
         "there may be a split brain"
     );
-    let without_key = |here: &DomuSnapshot| settle(here, PeerView::NoMigrationKey, &migration());
+    let without_key = |here: &DomuView| settle(here, PeerView::NoMigrationKey, &migration());
     for s in [settle_alone(&here), without_key(&here)] {
         assert_eq!((count(&s, restore()), s.pending.len()), (0, 1));
         assert_eq!(count(&s, Action::RemoveStateEntry), 0, "{s:?}");
@@ -431,14 +431,14 @@ fn every_combination_of_copies_is_safe() {
     assert_eq!(observed, 2 * 7 * 5 * 7 * 5);
 }
 
-fn assert_safe(here: &DomuSnapshot, there: &DomuSnapshot, s: &Settlement) {
+fn assert_safe(here: &DomuView, there: &DomuView, s: &Settlement) {
     let (ours, theirs) = (here.describe_domains(), there.describe_domains());
     let steps = words(&s.steps);
     let case = format!("{ours:?} | {theirs:?} -> {:?} {steps:?}", s.outcome);
-    let executes = |end: &DomuSnapshot| end.domains.iter().any(|c| c.domain.state.is_executing());
-    let is_empty = |end: &DomuSnapshot| end.domains.iter().all(|c| c.domain.state.dying);
-    let has_plain = |end: &DomuSnapshot| end.domain_named(DomainNameKind::Plain).is_some();
-    let keeps_plain = |end: &DomuSnapshot| {
+    let executes = |end: &DomuView| end.domains.iter().any(|c| c.domain.state.is_executing());
+    let is_empty = |end: &DomuView| end.domains.iter().all(|c| c.domain.state.dying);
+    let has_plain = |end: &DomuView| end.domain_named(DomainNameKind::Plain).is_some();
+    let keeps_plain = |end: &DomuView| {
         let plain = end.domain_named(DomainNameKind::Plain);
         plain.is_some_and(|c| !c.domain.state.dying)
     };
@@ -494,7 +494,7 @@ fn the_source_resumes_its_copy_if_that_on_the_target_never_ran() {
     here.domains = vec![copy(DomainNameKind::MigratedAway, "---ss-")];
     there.domains.clear();
     there.state_entry = Some(state_entry(MigrationState::Arriving));
-    let resumes = |here: &DomuSnapshot, there: &DomuSnapshot| {
+    let resumes = |here: &DomuView, there: &DomuView| {
         let name_kind = DomainNameKind::MigratedAway;
         let resume = Action::Resume { name_kind, id: 7 };
         count(&settle_both(here, there), resume) > 0

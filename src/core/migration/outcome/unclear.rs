@@ -8,7 +8,7 @@ use crate::core::migration::by_hand::{
 };
 use crate::core::report::advice::Advice;
 use crate::core::report::message::Message;
-use crate::core::snapshot::DomuSnapshot;
+use crate::core::view::DomuView;
 use crate::msg;
 
 impl BothHosts<'_> {
@@ -22,7 +22,7 @@ impl BothHosts<'_> {
 
     /// One line for each host, with its domains.
     pub(super) fn describe_both_hosts(&self) -> Message {
-        let line = |end: &DomuSnapshot| msg!("\n  {}: {}", end.host, end.describe_domains());
+        let line = |end: &DomuView| msg!("\n  {}: {}", end.host, end.describe_domains());
         Message::join([self.here, self.there].map(line), "")
     }
 
@@ -60,8 +60,7 @@ impl BothHosts<'_> {
     /// The general advice: look at both hosts, destroy whichever domain is wrong, and `recover`.
     fn advice_to_destroy_wrong_domain(&self) -> Vec<Advice> {
         let (here, there) = (self.here, self.there);
-        let list =
-            |end: &DomuSnapshot| Advice::See(format!("{} list", end.toolstack)).on(&end.host);
+        let list = |end: &DomuView| Advice::See(format!("{} list", end.toolstack)).on(&end.host);
         let mut advice = vec![list(here), list(there)];
         for end in [here, there] {
             for domain in &end.domains {

@@ -13,11 +13,11 @@ use crate::core::migration::by_hand::{
 use crate::core::report::advice::{Advice, advice_to_pause_all};
 use crate::core::report::command::OwnCommand;
 use crate::core::report::xen::Toolstack;
-use crate::core::snapshot::{DomainNameKind, DomainSnapshot, DomuSnapshot};
+use crate::core::view::{DomainNameKind, DomainView, DomuView};
 use crate::msg;
 
 /// The domain that a host has under one name, if it has one.
-type DomainUnderName<'a> = Option<(&'a DomainSnapshot, Liveness)>;
+type DomainUnderName<'a> = Option<(&'a DomainView, Liveness)>;
 
 impl BothHosts<'_> {
     /// Decides where the domU is. The first rule that applies gives the outcome.
@@ -38,7 +38,7 @@ impl BothHosts<'_> {
     /// whatever the domains are called, and whoever holds the lock.
     fn running_twice(&self) -> Option<Settlement> {
         let (here, there, domu) = (self.here, self.there, &self.here.domu);
-        let executes = |end: &DomuSnapshot| {
+        let executes = |end: &DomuView| {
             let mut domains = end.domains.iter();
             domains.any(|found| found.domain.state.is_executing())
         };
@@ -246,7 +246,7 @@ impl BothHosts<'_> {
 
     /// The outcome when the source has a suspended domain: it is resumed if that is safe.
     /// `incoming` is the target's `NAME--incoming`.
-    fn suspended_here(&self, domain: &DomainSnapshot, incoming: DomainUnderName<'_>) -> Settlement {
+    fn suspended_here(&self, domain: &DomainView, incoming: DomainUnderName<'_>) -> Settlement {
         let (here, may_resume) = (self.here, self.may_resume(domain));
         let (name_kind, id) = (domain.name_kind, domain.domain.id);
         match incoming {
@@ -265,14 +265,14 @@ impl BothHosts<'_> {
         }
     }
 
-    fn destroy_incoming(&self, domain: &DomainSnapshot) -> Settlement {
+    fn destroy_incoming(&self, domain: &DomainView) -> Settlement {
         let (name_kind, id) = (DomainNameKind::Incoming, domain.domain.id);
         single_step(self.here, Step::there(Action::Destroy { name_kind, id }))
     }
 
     /// Whether the source's suspended domain may be resumed. The domU must not have run anywhere
     /// since, or the domain's memory is older than the disk.
-    fn may_resume(&self, domain: &DomainSnapshot) -> bool {
+    fn may_resume(&self, domain: &DomainView) -> bool {
         let (here, there) = (self.here, self.there);
         // Only with `xl` do the names of the domains tell whether the target could run the domU.
         if here.toolstack != Toolstack::Xl {
@@ -294,7 +294,7 @@ impl BothHosts<'_> {
 
     /// The outcome when the domU is on a third host, by the peer's state file or by DRBD. `None`
     /// if neither says so. `stale` is its domain here, which can never run again.
-    fn on_third_host(&self, stale: Option<&DomainSnapshot>) -> Option<Settlement> {
+    fn on_third_host(&self, stale: Option<&DomainView>) -> Option<Settlement> {
         let (here, there, domu) = (self.here, self.there, &self.here.domu);
         let what = match there.migrated_to() {
             Some(next) if *next != here.host => {
@@ -315,7 +315,7 @@ impl BothHosts<'_> {
 }
 
 /// A decision with a single step, which must be done before anything else can be decided.
-fn single_step(here: &DomuSnapshot, step: Step) -> Settlement {
+fn single_step(here: &DomuView, step: Step) -> Settlement {
     Settlement {
         steps: vec![step],
         ..still_in_progress(msg!("{} is not running yet", here.domu))

@@ -18,7 +18,7 @@ use crate::core::migration::by_hand::{recover_afterwards, resume_command};
 use crate::core::report::advice::Advice;
 use crate::core::report::message::Message;
 use crate::core::report::xen::Toolstack;
-use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
+use crate::core::view::{DomuView, ResourceView};
 use crate::msg;
 
 /// Whether DRBD shows that `xm migrate` has succeeded. `xm` does not report that reliably, so for a
@@ -27,20 +27,20 @@ use crate::msg;
 /// After a success the target is Primary for every disk of the guest. It would have given the disks
 /// up again if its domain had failed. The role here tells nothing: a `phy:` disk that was promoted by
 /// a command stays Primary.
-pub(super) fn xend_has_handed_over(here: &DomuSnapshot, migration: &Migration) -> bool {
-    let is_handed_over = |resource: &ResourceSnapshot| {
+pub(super) fn xend_has_handed_over(here: &DomuView, migration: &Migration) -> bool {
+    let is_handed_over = |resource: &ResourceView| {
         let mut links = resource.links().into_iter();
         links.any(|link| link.may_lead_to(&migration.to) && link.is_primary())
     };
     // A config may name further disks, which the guest does not use.
-    let is_unused = |resource: &ResourceSnapshot| {
+    let is_unused = |resource: &ResourceView| {
         let replica = &resource.replica;
         !migration.affected_resources.contains(&replica.resource)
             && replica.role != Role::Primary
             && !replica.peer_is_primary()
     };
     let is_handed_over_or_unused =
-        |resource: &ResourceSnapshot| is_handed_over(resource) || is_unused(resource);
+        |resource: &ResourceView| is_handed_over(resource) || is_unused(resource);
     here.toolstack == Toolstack::Xm
         && here.replicas.iter().any(is_handed_over)
         && here.replicas.iter().all(is_handed_over_or_unused)
@@ -49,7 +49,7 @@ pub(super) fn xend_has_handed_over(here: &DomuSnapshot, migration: &Migration) -
 /// Decides where the domU is when only this host could be inspected. `why_not_inspected` is about
 /// the target. `has_arrived`: `xl` or DRBD has shown that the target took the domU.
 pub(super) fn decide_without_peer(
-    here: &DomuSnapshot,
+    here: &DomuView,
     why_not_inspected: &Message,
     migration: &Migration,
     has_arrived: bool,
@@ -90,7 +90,7 @@ pub(super) fn decide_without_peer(
 
 /// The outcome for a domU that the target may or may not have taken, with advice for each case.
 fn may_run_on_target(
-    here: &DomuSnapshot,
+    here: &DomuView,
     on_source: &DomainsByName<'_>,
     why_not_inspected: &Message,
     migration: &Migration,

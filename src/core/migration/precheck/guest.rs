@@ -14,7 +14,7 @@ use crate::core::report::check::Check;
 use crate::core::report::message::Message;
 use crate::core::report::names::join;
 use crate::core::report::xen::{DEFAULT_BRIDGE, Toolstack, is_older_xen};
-use crate::core::snapshot::{DomainNameKind, DomuSnapshot, network};
+use crate::core::view::{DomainNameKind, DomuView, network};
 use crate::msg;
 
 impl Checks<'_> {
@@ -68,7 +68,7 @@ impl Checks<'_> {
     }
 
     /// Checks that the target has all that the domU needs.
-    pub(super) fn check_guest_fits_target(&mut self, there: &DomuSnapshot) {
+    pub(super) fn check_guest_fits_target(&mut self, there: &DomuView) {
         self.check_memory(there);
         self.check_xen_version(there);
         self.check_cpu(there);
@@ -78,7 +78,7 @@ impl Checks<'_> {
         self.check_files(there);
     }
 
-    fn check_memory(&mut self, there: &DomuSnapshot) {
+    fn check_memory(&mut self, there: &DomuView) {
         let (here, to) = (self.here, &there.host);
         let (needed, free) = (here.memory_needed(), there.memory_available());
         let has_domain_to_send = here.domain_named(DomainNameKind::Plain).is_some();
@@ -95,7 +95,7 @@ impl Checks<'_> {
         }
     }
 
-    fn check_xen_version(&mut self, there: &DomuSnapshot) {
+    fn check_xen_version(&mut self, there: &DomuView) {
         let (here, to) = (self.here, &there.host);
         if is_older_xen(&there.xen_version, &here.xen_version) {
             let what = msg!(
@@ -110,7 +110,7 @@ impl Checks<'_> {
     }
 
     /// Checks that the target's CPU has all that the domU booted with.
-    fn check_cpu(&mut self, there: &DomuSnapshot) {
+    fn check_cpu(&mut self, there: &DomuView) {
         let (domu, to) = (&self.here.domu, &there.host);
         let Some(mismatch) =
             cpuids(self.here, there).and_then(|(of_domu, offered)| of_domu.mismatch(offered))
@@ -131,7 +131,7 @@ impl Checks<'_> {
         self.add_objection(Check::Cpu, what, Advice::Do(advice));
     }
 
-    fn check_cpu_pool(&mut self, there: &DomuSnapshot) {
+    fn check_cpu_pool(&mut self, there: &DomuView) {
         let (here, to) = (self.here, &there.host);
         let Some(offers) = &there.offers else { return };
         if let (Some(pool), Some(pools)) = (&here.needs.pool, &offers.details.pools)
@@ -145,7 +145,7 @@ impl Checks<'_> {
 
     /// Checks that the target has the CPUs to which the domU is pinned. Xen cannot build a domain
     /// with a vCPU that has no CPU to run on (`libxl__build_pre`).
-    fn check_cpu_pinning(&mut self, there: &DomuSnapshot) {
+    fn check_cpu_pinning(&mut self, there: &DomuView) {
         let (domu, to) = (&self.here.domu, &there.host);
         // Each vCPU needs the lowest of its CPUs. With one pinned to 2-3 and one to 6-7, this is 6.
         let needed_cpu = self.here.needs.needed_cpu_number;
@@ -163,7 +163,7 @@ impl Checks<'_> {
     }
 
     /// Checks that the target has the domU's bridges, with their uplinks.
-    fn check_bridges(&mut self, there: &DomuSnapshot) {
+    fn check_bridges(&mut self, there: &DomuView) {
         let (here, to) = (self.here, &there.host);
         for bridge in &here.bridges_used {
             // A card without `bridge=` is listed with the default bridge. If this host lacks that
@@ -186,7 +186,7 @@ impl Checks<'_> {
 
     /// Checks that the target has the files and programs that the domU needs, to arrive and to
     /// reboot.
-    fn check_files(&mut self, there: &DomuSnapshot) {
+    fn check_files(&mut self, there: &DomuView) {
         let (here, domu, to) = (self.here, &self.here.domu, &there.host);
         let Some(offers) = &there.offers else { return };
         let is_missing = |path: &&String| offers.details.files.get(*path) == Some(&false);
@@ -219,7 +219,7 @@ impl Checks<'_> {
 }
 
 /// What is unwise about a migration, but will not make it fail.
-pub(crate) fn cautions(here: &DomuSnapshot, there: &DomuSnapshot) -> Vec<Message> {
+pub(crate) fn cautions(here: &DomuView, there: &DomuView) -> Vec<Message> {
     let (domu, to) = (&here.domu, &there.host);
     let mut warnings = Vec::new();
     if let Some((of_domu, offered)) = cpuids(here, there)
@@ -257,20 +257,20 @@ pub(crate) fn cautions(here: &DomuSnapshot, there: &DomuSnapshot) -> Vec<Message
 }
 
 /// The CPUID of the domU, and the most that the target can give it.
-fn cpuids<'a>(here: &'a DomuSnapshot, there: &'a DomuSnapshot) -> Option<(&'a Cpuid, &'a Cpuid)> {
+fn cpuids<'a>(here: &'a DomuView, there: &'a DomuView) -> Option<(&'a Cpuid, &'a Cpuid)> {
     let offered = there.details()?.cpuid.for_kind(guest_type(here)?)?;
     Some((here.needs.cpuid.as_ref()?, offered))
 }
 
 /// `pv`, `pvh` or `hvm`, if it is known.
-fn guest_type(here: &DomuSnapshot) -> Option<&str> {
+fn guest_type(here: &DomuView) -> Option<&str> {
     here.domain_named(DomainNameKind::Plain)?
         .guest_type
         .as_deref()
 }
 
 /// The advice for a file or device of the domU that the target lacks.
-fn how_to_provide(here: &DomuSnapshot, there: &DomuSnapshot, path: &str) -> Advice {
+fn how_to_provide(here: &DomuView, there: &DomuView, path: &str) -> Advice {
     let drive = here
         .disks
         .iter()

@@ -1,4 +1,4 @@
-//! Decides from the snapshots of both hosts whether a migration may begin. A failed check becomes
+//! Decides from the views of both hosts whether a migration may begin. A failed check becomes
 //! an [`Objection`]. All checks are made, so that the operator sees all problems at once. Only an
 //! objection that may be the cause of the others hides them.
 //!
@@ -36,14 +36,14 @@ use crate::core::migration::{Migration, Transfer};
 use crate::core::report::advice::Advice;
 use crate::core::report::check::Check;
 use crate::core::report::message::Message;
-use crate::core::snapshot::{DomuSnapshot, ignored_checks};
+use crate::core::view::{DomuView, ignored_checks};
 use objection::{fix_that_and_retry, try_later};
 
 /// The checks that fail for a migration from `here` to `there`. Without a migration key `there` is
 /// `None`, and the target is only checked as far as DRBD on this host shows it.
 pub(crate) fn objections(
-    here: &DomuSnapshot,
-    there: Option<&DomuSnapshot>,
+    here: &DomuView,
+    there: Option<&DomuView>,
     migration: &Migration,
     ignored_by_option: &[Check],
 ) -> Vec<Objection> {
@@ -55,8 +55,8 @@ pub(crate) fn objections(
 
 /// All objections to the migration, the ignored ones included.
 pub(crate) fn all_objections(
-    here: &DomuSnapshot,
-    there: Option<&DomuSnapshot>,
+    here: &DomuView,
+    there: Option<&DomuView>,
     migration: &Migration,
 ) -> Vec<Objection> {
     let mut found = match (migration.transfer, there) {
@@ -66,7 +66,7 @@ pub(crate) fn all_objections(
                 checks.check_config_differences(there);
             }
             // Without `there`, this host is the source and has no migration key. In a `reverse` the
-            // source is the peer, and its snapshot says whether it has one.
+            // source is the peer, and its view says whether it has one.
             let source_has_no_key = there.is_none() || here.has_no_key;
             if source_has_no_key {
                 checks.check_disks_without_key();
@@ -91,7 +91,7 @@ pub(crate) fn all_objections(
 }
 
 /// The objection that the other host has a guest of its own under the domU's name.
-pub(crate) fn namesake_objection(here: &DomuSnapshot, there: &DomuSnapshot) -> Option<Objection> {
+pub(crate) fn namesake_objection(here: &DomuView, there: &DomuView) -> Option<Objection> {
     let namesake = Namesake::on_other_host(here, there)?;
     let (what, advice) = (namesake.describe(), Namesake::advice());
     Some(Objection::new(Check::Name, what, advice))
@@ -100,8 +100,8 @@ pub(crate) fn namesake_objection(here: &DomuSnapshot, there: &DomuSnapshot) -> O
 /// The two hosts of a migration, and the objections found so far. Each method that checks something
 /// adds to `objections`.
 struct Checks<'a> {
-    here: &'a DomuSnapshot,
-    there: Option<&'a DomuSnapshot>,
+    here: &'a DomuView,
+    there: Option<&'a DomuView>,
     migration: &'a Migration,
     objections: Vec<Objection>,
 }
@@ -109,8 +109,8 @@ struct Checks<'a> {
 impl<'a> Checks<'a> {
     /// Makes the checks that live migrations and cold moves have in common.
     fn run_common(
-        here: &'a DomuSnapshot,
-        there: Option<&'a DomuSnapshot>,
+        here: &'a DomuView,
+        there: Option<&'a DomuView>,
         migration: &'a Migration,
     ) -> Checks<'a> {
         let mut checks = Checks {
@@ -140,11 +140,7 @@ impl<'a> Checks<'a> {
 }
 
 /// The memory that the domU needs on `there`, in MiB. After a cold move that is what it boots with.
-pub(crate) fn memory_needed(
-    here: &DomuSnapshot,
-    there: &DomuSnapshot,
-    migration: &Migration,
-) -> u64 {
+pub(crate) fn memory_needed(here: &DomuView, there: &DomuView, migration: &Migration) -> u64 {
     match migration.transfer {
         Transfer::Live => here.memory_needed(),
         Transfer::Cold => cold::as_it_will_boot(here, there, migration).memory_needed(),

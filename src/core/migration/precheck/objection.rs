@@ -6,7 +6,7 @@ use crate::core::report::check::Check;
 use crate::core::report::command::OwnCommand;
 use crate::core::report::message::{Message, ToMessage};
 use crate::core::report::names::{DomuName, HostName};
-use crate::core::snapshot::{ConfigSnapshot, DomuSnapshot};
+use crate::core::view::{ConfigView, DomuView};
 use crate::msg;
 
 /// A failed check.
@@ -84,8 +84,8 @@ pub(crate) fn no_key_objection(host: &HostName, has_narrow_keys: bool) -> Object
 
 /// The objection that the target `to` lacks the config that the source has.
 pub(crate) fn no_config_objection(
-    here: &DomuSnapshot,
-    source_config: &ConfigSnapshot,
+    here: &DomuView,
+    source_config: &ConfigView,
     to: &HostName,
 ) -> Objection {
     Objection::new(

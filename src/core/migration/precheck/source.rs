@@ -10,7 +10,7 @@ use crate::core::migration::precheck::{
 use crate::core::report::advice::Advice;
 use crate::core::report::check::Check;
 use crate::core::report::command::OwnCommand;
-use crate::core::snapshot::{DomainNameKind, DomuSnapshot};
+use crate::core::view::{DomainNameKind, DomuView};
 use crate::msg;
 
 impl Checks<'_> {
@@ -22,7 +22,7 @@ impl Checks<'_> {
         }
         self.check_source_is_idle();
         self.check_source_domain();
-        self.check_snapshots_are_complete();
+        self.check_views_are_complete();
         for what in &here.read_errors {
             let what = msg!("{}: {}", here.host, what);
             self.add_objection(Check::Domu, what, fix_that_and_retry());
@@ -84,19 +84,16 @@ impl Checks<'_> {
         }
     }
 
-    /// Objects if the snapshot of the source, or that of the target, lacks the disks or the config.
-    /// The other checks would find nothing wrong with such a snapshot, and that must not count as
+    /// Objects if the view of the source, or that of the target, lacks the disks or the config.
+    /// The other checks would find nothing wrong with such a view, and that must not count as
     /// having passed them. If there is another objection or a read error, that is enough.
-    fn check_snapshots_are_complete(&mut self) {
+    fn check_views_are_complete(&mut self) {
         let (here, domu) = (self.here, &self.here.domu);
-        for snapshot in [here].into_iter().chain(self.there) {
-            if self.objections.is_empty()
-                && snapshot.read_errors.is_empty()
-                && !snapshot.is_complete()
-            {
+        for view in [here].into_iter().chain(self.there) {
+            if self.objections.is_empty() && view.read_errors.is_empty() && !view.is_complete() {
                 let what = msg!(
                     "{} has not shown the disks and the config of {}",
-                    snapshot.host,
+                    view.host,
                     domu
                 );
                 self.add_objection(Check::Domu, what, try_later());
@@ -107,7 +104,7 @@ impl Checks<'_> {
 
 /// The advice for a domU that is not running here: how to start it if it is down everywhere, else
 /// how to find it.
-fn how_to_start(here: &DomuSnapshot) -> Advice {
+fn how_to_start(here: &DomuView) -> Advice {
     if here.config.found().is_some() && here.state_entry.is_none() && here.is_stopped_everywhere() {
         here.how_to_start()
     } else {

@@ -1,7 +1,7 @@
 //! The checks of the target before a migration: it is the right host, has no domain of the domU,
 //! and has the same config.
 //!
-//! `here` is the source's snapshot of the domU, and `there` the target's. [`Checks`] holds the
+//! `here` is the source's view of the domU, and `there` the target's. [`Checks`] holds the
 //! planned migration and collects the objections. A check that fails adds one, which is a reason to
 //! refuse the migration, with advice. The later checks still run.
 
@@ -16,15 +16,15 @@ use crate::core::report::advice::Advice;
 use crate::core::report::check::Check;
 use crate::core::report::command::OwnCommand;
 use crate::core::report::xen::Toolstack;
-use crate::core::snapshot::{ConfigSnapshot, DomainNameKind, DomuSnapshot};
 use crate::core::storage::Promoter;
 use crate::core::stored::state_file::MigrationState;
+use crate::core::view::{ConfigView, DomainNameKind, DomuView};
 use crate::msg;
 
 impl Checks<'_> {
     /// Runs the checks of this file, except [`Self::check_config_differences`]. That one is called
     /// separately, because a cold move skips it if a config is wrong in itself.
-    pub(super) fn check_target(&mut self, there: &DomuSnapshot) {
+    pub(super) fn check_target(&mut self, there: &DomuView) {
         self.check_disk_promoters(there);
         self.check_target_host(there);
         self.check_listed_home(there);
@@ -36,7 +36,7 @@ impl Checks<'_> {
 
     /// Checks that something will promote each disk on the target: `migrate2` for a `phy:` disk,
     /// and the hotplug script `block-drbd` for a `drbd:` disk.
-    fn check_disk_promoters(&mut self, there: &DomuSnapshot) {
+    fn check_disk_promoters(&mut self, there: &DomuView) {
         let here = self.here;
 
         // Xen does not promote a `phy:` disk, so `migrate2` has to. But with the operator's own
@@ -68,7 +68,7 @@ impl Checks<'_> {
 
     /// Checks that the target is still the home, if only its list sends the domU there. That list
     /// may be from before the domU got another home.
-    fn check_listed_home(&mut self, there: &DomuSnapshot) {
+    fn check_listed_home(&mut self, there: &DomuView) {
         let goes_by_list = !self.migration.is_reverse
             && self.here.takeover().is_none()
             && self.here.listed_homes.contains(&there.host);
@@ -80,7 +80,7 @@ impl Checks<'_> {
     }
 
     /// Checks the target itself: it is the right host, fits this one, and accepts domUs.
-    fn check_target_host(&mut self, there: &DomuSnapshot) {
+    fn check_target_host(&mut self, there: &DomuView) {
         let (here, to) = (self.here, &self.migration.to);
         // The name in the table may lead to another machine than is meant, or to this one. An
         // address cannot be compared with the target's names.
@@ -130,7 +130,7 @@ impl Checks<'_> {
     }
 
     /// Checks that the target has no domain with the domU's name.
-    fn check_domains_on_target(&mut self, there: &DomuSnapshot) {
+    fn check_domains_on_target(&mut self, there: &DomuView) {
         let (here, domu, to) = (self.here, &self.here.domu, &there.host);
         // Both hosts have a domain under the domU's own name, and these use the same disks.
         let exists_twice = here.exists_twice_with(there);
@@ -170,7 +170,7 @@ impl Checks<'_> {
     }
 
     /// Checks that no other command works on the domU on the target, or was interrupted there.
-    fn check_no_other_command_on_target(&mut self, there: &DomuSnapshot) {
+    fn check_no_other_command_on_target(&mut self, there: &DomuView) {
         let (here, domu, to) = (self.here, &self.here.domu, &there.host);
         if there.receive_lock_holder.is_some() {
             let what = msg!("{} is being migrated to {}", domu, to);
@@ -201,7 +201,7 @@ impl Checks<'_> {
     }
 
     /// Checks that the configs of both hosts can be read, and that the target has one that fits.
-    fn check_configs(&mut self, there: &DomuSnapshot) {
+    fn check_configs(&mut self, there: &DomuView) {
         let here = self.here;
         for end in [here, there] {
             if let Some(config) = end.config.found()
@@ -227,7 +227,7 @@ impl Checks<'_> {
     }
 
     /// Whether the target is known to be the domU's home.
-    fn comes_home_to(&self, there: &DomuSnapshot) -> bool {
+    fn comes_home_to(&self, there: &DomuView) -> bool {
         if self.migration.home.as_ref() != Some(&there.host) {
             return false;
         }
@@ -244,14 +244,13 @@ impl Checks<'_> {
     /// * If the domU comes home, the file there is authoritative. It may differ, but must have all
     ///   of the domU's disks.
     /// * On any other target, every difference is an objection.
-    pub(super) fn check_config_differences(&mut self, there: &DomuSnapshot) {
+    pub(super) fn check_config_differences(&mut self, there: &DomuView) {
         let here = self.here;
         let Some(difference) = configs::difference(here, there) else {
             return;
         };
         let comes_home = self.comes_home_to(there);
-        let has_config_copy =
-            |end: &DomuSnapshot| end.config.found().is_some_and(ConfigSnapshot::is_copy);
+        let has_config_copy = |end: &DomuView| end.config.found().is_some_and(ConfigView::is_copy);
         let is_harmless = match self.migration.transfer {
             // A copy of the config is only for an emergency and may be old, so it may differ. The
             // exception is a domU that was started from a copy and now comes home: it may have

@@ -5,11 +5,11 @@ use crate::core::host_facts::lock_holder::LockHolder;
 use crate::core::migration::testing::*;
 use crate::core::report::check::passed_checks;
 use crate::core::report::xen::{Toolstack, is_older_xen};
-use crate::core::snapshot::{DomainNameKind, ResourceSnapshot};
 use crate::core::storage::Promoter;
 use crate::core::stored::state_file::MigrationState;
+use crate::core::view::{DomainNameKind, ResourceView};
 
-fn checks(here: &DomuSnapshot, there: Option<&DomuSnapshot>) -> Vec<Check> {
+fn checks(here: &DomuView, there: Option<&DomuView>) -> Vec<Check> {
     objections(here, there, &migration(), &[])
         .iter()
         .map(|o| o.check)
@@ -25,7 +25,7 @@ fn a_healthy_pair_passes_all_checks() {
 
 #[test]
 fn each_problem_fails_its_check() {
-    fn set_state(host: &mut DomuSnapshot, letters: &str) {
+    fn set_state(host: &mut DomuView, letters: &str) {
         host.domains[0].domain.state = state(letters);
     }
     let cases: [(&str, Check, Spoil); 29] = [
@@ -136,7 +136,7 @@ fn what_would_certainly_fail_cannot_be_ignored() {
 fn no_command_is_printed_that_starts_a_second_copy() {
     let (mut here, mut there) = pair();
     here.domains[0].domain.state = state("--p---");
-    let advised = |here: &DomuSnapshot, there: &DomuSnapshot| {
+    let advised = |here: &DomuView, there: &DomuView| {
         let objections = objections(here, Some(there), &migration(), &[]);
         let mut advice = objections.iter().filter_map(|o| o.advice.command());
         advice.any(|command| command.contains("unpause"))
@@ -149,21 +149,19 @@ fn no_command_is_printed_that_starts_a_second_copy() {
 #[test]
 fn drbd_must_be_healthy_on_both_hosts() {
     for spoil in [
-        |r: &mut ResourceSnapshot| r.replica.peers[0].connection = Connection::Connecting,
-        |r: &mut ResourceSnapshot| {
+        |r: &mut ResourceView| r.replica.peers[0].connection = Connection::Connecting,
+        |r: &mut ResourceView| {
             r.replica.peers[0].connection = Connection::Other("Levitating".into())
         },
-        |r: &mut ResourceSnapshot| {
-            r.replica.peers[0].volumes[0].replication = Replication::SyncSource
-        },
-        |r: &mut ResourceSnapshot| r.replica.peers[0].volumes[0].disk = Disk::Inconsistent,
-        |r: &mut ResourceSnapshot| r.replica.volumes[0].disk = Disk::Inconsistent,
-        |r: &mut ResourceSnapshot| r.replica.volumes[0].quorum = Some(false),
-        |r: &mut ResourceSnapshot| r.replica.unrecognized_line = Some("exists twin".into()),
-        |r: &mut ResourceSnapshot| r.replica.volumes.clear(),
-        |r: &mut ResourceSnapshot| r.replica.peers.clear(),
-        |r: &mut ResourceSnapshot| r.replica.role = Role::Other("Tertiary".into()),
-        |r: &mut ResourceSnapshot| r.configured.volumes.push(volume(1)),
+        |r: &mut ResourceView| r.replica.peers[0].volumes[0].replication = Replication::SyncSource,
+        |r: &mut ResourceView| r.replica.peers[0].volumes[0].disk = Disk::Inconsistent,
+        |r: &mut ResourceView| r.replica.volumes[0].disk = Disk::Inconsistent,
+        |r: &mut ResourceView| r.replica.volumes[0].quorum = Some(false),
+        |r: &mut ResourceView| r.replica.unrecognized_line = Some("exists twin".into()),
+        |r: &mut ResourceView| r.replica.volumes.clear(),
+        |r: &mut ResourceView| r.replica.peers.clear(),
+        |r: &mut ResourceView| r.replica.role = Role::Other("Tertiary".into()),
+        |r: &mut ResourceView| r.configured.volumes.push(volume(1)),
     ] {
         let (mut here, there) = pair();
         spoil(&mut here.replicas[0]);
@@ -279,7 +277,7 @@ fn a_start_is_recommended_only_if_the_domu_certainly_runs_nowhere() {
     let (mut here, there) = pair();
     here.domains.clear();
     here.replicas[0].replica.role = Role::Secondary;
-    let advice = |here: &DomuSnapshot| {
+    let advice = |here: &DomuView| {
         objections(here, Some(&there), &migration(), &[])
             .remove(0)
             .advice
@@ -302,13 +300,13 @@ fn versions_are_compared_as_numbers() {
 }
 
 #[test]
-fn a_short_snapshot_passes_no_checks() {
+fn a_short_view_passes_no_checks() {
     let (here, mut there) = pair();
     assert_eq!(objections(&here, Some(&there), &migration(), &[]), []);
     (there.xen_version, there.disks) = (String::new(), IfRequested::NotRequested);
     let sent = serde_json::to_string(&there).unwrap();
     assert!(sent.contains(r#""disks":[]"#));
-    let received = serde_json::from_str::<DomuSnapshot>(&sent)
+    let received = serde_json::from_str::<DomuView>(&sent)
         .unwrap()
         .with_omitted_fields_marked();
     assert_eq!(received.disks, IfRequested::NotRequested);

@@ -7,12 +7,12 @@ use crate::core::config::migrate_tab;
 use crate::core::report::advice::Advice;
 use crate::core::report::check::Check;
 use crate::core::report::names::HostName;
-use crate::core::snapshot::DomuSnapshot;
+use crate::core::view::DomuView;
 use crate::msg;
 
 /// For `reverse`: the objection that `migrate2` on the host that has the domU would not send it to
 /// `us`, because neither its table nor its state file lets `us` fetch the domU.
-pub(crate) fn refusal_to_send(there: &DomuSnapshot, us: &HostName) -> Option<Objection> {
+pub(crate) fn refusal_to_send(there: &DomuView, us: &HostName) -> Option<Objection> {
     // For a migration in flight, the objection is `Check::Interrupted`.
     if there.has_migration_in_flight() || there.may_be_fetched_by(us) {
         return None;
@@ -31,7 +31,7 @@ pub(crate) fn refusal_to_send(there: &DomuSnapshot, us: &HostName) -> Option<Obj
 /// Whether `there` could not send the domU back, for lack of a migration key.
 ///
 /// A host without a key sends over root's own ssh, or with xend, so `migrate2` takes no part.
-pub(crate) fn has_no_way_back(here: &DomuSnapshot, there: &DomuSnapshot) -> bool {
+pub(crate) fn has_no_way_back(here: &DomuView, there: &DomuView) -> bool {
     // `migrate2` also has to check a shared resource.
     let needs_migrate2 =
         here.disk_needing_migrate2().is_some() || !here.shared_resources().is_empty();

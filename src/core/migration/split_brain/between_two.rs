@@ -19,15 +19,15 @@ use crate::core::report::advice::{Advice, Note, keep_command};
 use crate::core::report::message::Message;
 use crate::core::report::names::{HostName, ResourceName, unique};
 use crate::core::report::size::describe_kib;
-use crate::core::snapshot::{DomainNameKind, DomuSnapshot, ResourceSnapshot};
+use crate::core::view::{DomainNameKind, DomuView, ResourceView};
 use crate::msg;
 
 /// The problem and the advice for a resource that is StandAlone on one of the two ends. `resource`
 /// is its replica on `here`. `is_known_split_brain`: a plain connect has been tried in vain.
 pub(crate) fn split_between_two(
-    resource: &ResourceSnapshot,
-    here: &DomuSnapshot,
-    there: Option<&DomuSnapshot>,
+    resource: &ResourceView,
+    here: &DomuView,
+    there: Option<&DomuView>,
     is_known_split_brain: bool,
 ) -> ResourceProblem {
     let name = resource.name();
@@ -62,13 +62,13 @@ pub(crate) fn split_between_two(
 struct SplitOfTwo<'a> {
     name: &'a ResourceName,
     /// The replica on `here`.
-    resource: &'a ResourceSnapshot,
+    resource: &'a ResourceView,
 
-    here: &'a DomuSnapshot,
+    here: &'a DomuView,
     /// `None`: the other host could not be inspected.
-    there: Option<&'a DomuSnapshot>,
+    there: Option<&'a DomuView>,
     /// `here`, and `there` if it was inspected.
-    ends: Vec<&'a DomuSnapshot>,
+    ends: Vec<&'a DomuView>,
 
     /// The cleanup of a migration has tried a plain connect, and the resource is StandAlone again.
     is_known_split_brain: bool,
@@ -150,9 +150,9 @@ impl<'a> SplitOfTwo<'a> {
     }
 
     /// The advice for two ends that may both have changes, so that the operator has to choose.
-    fn advice_to_choose(&self, there: &'a DomuSnapshot) -> Vec<Advice> {
+    fn advice_to_choose(&self, there: &'a DomuView) -> Vec<Advice> {
         let (name, here) = (self.name, self.here);
-        let has_written = |end: &DomuSnapshot, other: &DomuSnapshot| {
+        let has_written = |end: &DomuView, other: &DomuView| {
             kib_written_alone(end, name, &other.host).is_some_and(|kib| kib > 0)
         };
         let mut advice = Vec::new();
@@ -202,7 +202,7 @@ impl<'a> SplitOfTwo<'a> {
     }
 
     /// The advice to discard the changes of one of the `losers`.
-    fn advice_to_discard(&self, losers: &[&DomuSnapshot]) -> Vec<Advice> {
+    fn advice_to_discard(&self, losers: &[&DomuView]) -> Vec<Advice> {
         let mut advice = Vec::new();
         for loser in losers {
             let Some(resource) = loser.replica(self.name) else {
@@ -230,7 +230,7 @@ impl<'a> SplitOfTwo<'a> {
 }
 
 /// Whether the domU is running or paused on that host, under its own name.
-fn has_live_domain(end: &DomuSnapshot) -> bool {
+fn has_live_domain(end: &DomuView) -> bool {
     let state = end
         .domain_named(DomainNameKind::Plain)
         .map(|domain| &domain.domain.state);
@@ -238,26 +238,26 @@ fn has_live_domain(end: &DomuSnapshot) -> bool {
 }
 
 /// Whether `end` should have a disk of the resource, and has lost it.
-pub(super) fn has_failed_disk(end: &DomuSnapshot, name: &ResourceName) -> bool {
+pub(super) fn has_failed_disk(end: &DomuView, name: &ResourceName) -> bool {
     let on = DomuOnHost::of(end);
     on.disk(name).is_some_and(DiskOnHost::has_failed)
 }
 
 /// Whether drbd.conf has `disk none` for `end` (DRBD 9).
-fn is_diskless_on_purpose(end: &DomuSnapshot, name: &ResourceName) -> bool {
+fn is_diskless_on_purpose(end: &DomuView, name: &ResourceName) -> bool {
     let on = DomuOnHost::of(end);
     on.disk(name).is_some_and(DiskOnHost::is_diskless)
 }
 
-fn has_unrelated_data(name: &ResourceName, one: &DomuSnapshot, other: &DomuSnapshot) -> bool {
+fn has_unrelated_data(name: &ResourceName, one: &DomuView, other: &DomuView) -> bool {
     let replicas = one.replica(name).zip(other.replica(name));
     replicas.is_some_and(|(one, other)| one.replica.is_unrelated_to(&other.replica))
 }
 
 /// Whether `end` has written nothing alone, and can get the UpToDate data of `other`. A host that has
 /// the domU would lose its domain.
-fn loses_nothing(name: &ResourceName, end: &DomuSnapshot, other: &DomuSnapshot) -> bool {
-    let is_up_to_date = |resource: &ResourceSnapshot| resource.replica.is_up_to_date();
+fn loses_nothing(name: &ResourceName, end: &DomuView, other: &DomuView) -> bool {
+    let is_up_to_date = |resource: &ResourceView| resource.replica.is_up_to_date();
     end.host != other.host
         && !has_live_domain(end)
         && other.replica(name).is_some_and(is_up_to_date)
@@ -268,10 +268,10 @@ fn loses_nothing(name: &ResourceName, end: &DomuSnapshot, other: &DomuSnapshot) 
 /// How much each of the two hosts has written without the other, if DRBD on both tells it.
 fn describe_writes_of_both(
     name: &ResourceName,
-    here: &DomuSnapshot,
-    there: &DomuSnapshot,
+    here: &DomuView,
+    there: &DomuView,
 ) -> Option<Advice> {
-    let written = |end: &DomuSnapshot, other: &DomuSnapshot| {
+    let written = |end: &DomuView, other: &DomuView| {
         let kib = kib_written_alone(end, name, &other.host)?;
         Some(format!("{} {}", end.host, describe_kib(kib)))
     };
@@ -284,12 +284,12 @@ fn describe_writes_of_both(
 }
 
 /// How many KiB a host has written without `peer`.
-fn kib_written_alone(end: &DomuSnapshot, name: &ResourceName, peer: &HostName) -> Option<u64> {
+fn kib_written_alone(end: &DomuView, name: &ResourceName, peer: &HostName) -> Option<u64> {
     end.replica(name)?.kib_written_without(peer)
 }
 
 /// Whether `end` has a domain that a migration has left behind, and that has written nothing.
-fn has_unused_migration_domain(end: &DomuSnapshot) -> bool {
+fn has_unused_migration_domain(end: &DomuView) -> bool {
     let entry = end.state_entry.as_ref();
     let mut domains = end.domains.iter();
     domains
@@ -306,7 +306,7 @@ fn advice_to_stop_and_connect(host: &HostName) -> Advice {
 
 /// The advice for keeping the data of `end`, although `keeper` has the domU. `end` may have the
 /// newer data: a failover may have started the domU on a disk that had been disconnected for long.
-pub(super) fn advice_to_keep_other_data(end: &DomuSnapshot, keeper: &DomuSnapshot) -> Advice {
+pub(super) fn advice_to_keep_other_data(end: &DomuView, keeper: &DomuView) -> Advice {
     let (domu, other, host) = (&end.domu, &end.host, &keeper.host);
     let recover = keep_command(domu.as_str(), other);
     // A paused guest cannot shut down.

@@ -1,7 +1,7 @@
 //! Spells out the commands that connect the two ends of a resource, and those that discard the
 //! changes of one end. Nothing is run here: they are advice for the operator.
 //!
-//! An argument `ends` has the snapshots of both ends, or only that of this host if the other could
+//! An argument `ends` has the views of both ends, or only that of this host if the other could
 //! not be inspected. The other end is then `None`.
 
 use crate::core::drbd::links::DrbdLink;
@@ -10,12 +10,12 @@ use crate::core::replication::connect::{LinkEnd, guard_adjust_advice};
 use crate::core::replication::unreplicated_writes::{consent_path, may_choose_a_loser};
 use crate::core::report::advice::Advice;
 use crate::core::report::names::{ResourceName, join};
-use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
+use crate::core::view::{DomuView, ResourceView};
 use crate::msg;
 
 /// The advice to connect the two ends without a discard. Whether that is safe between these two is
 /// for the caller to check, with `may_connect`.
-pub(super) fn advice_to_connect(name: &ResourceName, ends: &[&DomuSnapshot]) -> Vec<Advice> {
+pub(super) fn advice_to_connect(name: &ResourceName, ends: &[&DomuView]) -> Vec<Advice> {
     let (mut adjusts, mut connects) = (Vec::new(), Vec::new());
     for end in ends {
         let Some(resource) = end.replica(name) else {
@@ -38,7 +38,7 @@ pub(super) fn advice_to_connect(name: &ResourceName, ends: &[&DomuSnapshot]) -> 
 
 /// The advice to run `drbdadm adjust` on an end. That also connects a third host towards which the
 /// end is StandAlone. If this could overwrite data, safer advice takes its place.
-fn advice_to_adjust(resource: &ResourceSnapshot, other: Option<&DomuSnapshot>) -> Advice {
+fn advice_to_adjust(resource: &ResourceView, other: Option<&DomuView>) -> Advice {
     let name = resource.name();
     let adjust = Advice::Fix(format!("drbdadm adjust {name}"));
     if other.is_some_and(|other| !resource.standalone_thirds(&other.host).is_empty()) {
@@ -48,10 +48,7 @@ fn advice_to_adjust(resource: &ResourceSnapshot, other: Option<&DomuSnapshot>) -
 }
 
 /// The discard on this host, if the other cannot be inspected. `recover --keep` needs both.
-pub(super) fn advice_to_discard_here(
-    resource: &ResourceSnapshot,
-    here: &DomuSnapshot,
-) -> Vec<Advice> {
+pub(super) fn advice_to_discard_here(resource: &ResourceView, here: &DomuView) -> Vec<Advice> {
     // Only a Secondary can discard, so the domains that have the disk open must go first.
     let mut commands = Vec::new();
     for domain in &here.domains {
@@ -78,7 +75,7 @@ pub(super) fn advice_to_discard_here(
 /// write them back if it connects first, or when it returns.
 pub(in crate::core::migration) fn discard_commands(
     version: Option<DrbdVersion>,
-    resource: &ResourceSnapshot,
+    resource: &ResourceView,
     keeper: &str,
 ) -> Vec<String> {
     let name = resource.name();
@@ -105,16 +102,13 @@ pub(in crate::core::migration) fn discard_commands(
 }
 
 /// The command that connects any host of this resource to `host`.
-pub(in crate::core::migration) fn connect_command(
-    resource: &ResourceSnapshot,
-    host: &str,
-) -> String {
+pub(in crate::core::migration) fn connect_command(resource: &ResourceView, host: &str) -> String {
     format!("drbdadm connect {}", drbdadm_operand(resource, host))
 }
 
 /// What drbdadm calls the connection to `host`, on any other host of this resource. Only DRBD 9
 /// names connections, and only if drbd.conf has host names, which a `floating` resource lacks.
-fn drbdadm_operand(resource: &ResourceSnapshot, host: &str) -> String {
+fn drbdadm_operand(resource: &ResourceView, host: &str) -> String {
     let name = resource.name();
     if resource.replica.peers.iter().any(Peer::is_named) && !resource.configured.is_floating() {
         format!("{name}:{host}")
@@ -124,19 +118,16 @@ fn drbdadm_operand(resource: &ResourceSnapshot, host: &str) -> String {
 }
 
 /// The one of the `ends` that is not `end`.
-pub(super) fn other_end<'a>(
-    ends: &[&'a DomuSnapshot],
-    end: &DomuSnapshot,
-) -> Option<&'a DomuSnapshot> {
+pub(super) fn other_end<'a>(ends: &[&'a DomuView], end: &DomuView) -> Option<&'a DomuView> {
     ends.iter().copied().find(|other| other.host != end.host)
 }
 
 /// `end` and `other`, in this order, as `may_connect` takes them. `resource` is the replica on
 /// `end`.
 pub(super) fn link_ends(
-    resource: &ResourceSnapshot,
-    end: &DomuSnapshot,
-    other: Option<&DomuSnapshot>,
+    resource: &ResourceView,
+    end: &DomuView,
+    other: Option<&DomuView>,
 ) -> [LinkEnd; 2] {
     let name = resource.name();
     match other {
@@ -145,14 +136,14 @@ pub(super) fn link_ends(
             LinkEnd::of(other, name, &end.host),
         ],
         None => [
-            LinkEnd::from_snapshot(&end.host, resource, resource.replica.peers.first()),
+            LinkEnd::from_view(&end.host, resource, resource.replica.peers.first()),
             LinkEnd::unknown(name, name_of_other(resource, None)),
         ],
     }
 }
 
 /// The name of the other host. If that could not be inspected, it is the resource's only peer.
-fn name_of_other(resource: &ResourceSnapshot, other: Option<&DomuSnapshot>) -> String {
+fn name_of_other(resource: &ResourceView, other: Option<&DomuView>) -> String {
     match other {
         Some(other) => other.host.to_string(),
         None => resource

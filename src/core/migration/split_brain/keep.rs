@@ -1,5 +1,5 @@
 //! Plans `recover --keep HOST` for one domU: the commands that give every replica the data of the
-//! keeper. `ends` are the snapshots of all hosts that have answered, including the keeper's.
+//! keeper. `ends` are the views of all hosts that have answered, including the keeper's.
 //!
 //! The plan follows from what DRBD shows now, so an interrupted one is simply made again.
 
@@ -12,8 +12,8 @@ use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;
 use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, HostName, ResourceName};
-use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
 use crate::core::stored::stale_generations::{OldGeneration, StaleGenerations};
+use crate::core::view::{DomuView, ResourceView};
 use crate::msg;
 use std::collections::BTreeSet;
 
@@ -36,7 +36,7 @@ pub(crate) struct DrbdStep {
     pub words: Vec<String>,
     /// It may be done already, which DRBD 8 takes for an error. The next step tells.
     pub may_fail: bool,
-    /// By the snapshot it is done already, but a handshake may undo that at any moment.
+    /// By the view it is done already, but a handshake may undo that at any moment.
     pub is_precaution: bool,
 }
 
@@ -91,7 +91,7 @@ impl DrbdStep {
 
     fn connect(
         host: &HostName,
-        resource: &ResourceSnapshot,
+        resource: &ResourceView,
         peer: &Peer,
         _: &ConnectPermit,
     ) -> DrbdStep {
@@ -108,11 +108,7 @@ impl DrbdStep {
 
 /// The steps with which the keeper leaves its peers, before any loser does. The demotion or the
 /// disconnect of one loser would make another overwrite it.
-fn steps_of_keeper(
-    keeper: &DomuSnapshot,
-    kept: &ResourceSnapshot,
-    losers: &[&Peer],
-) -> Vec<DrbdStep> {
+fn steps_of_keeper(keeper: &DomuView, kept: &ResourceView, losers: &[&Peer]) -> Vec<DrbdStep> {
     let (host, name) = (&keeper.host, kept.name());
     // The target of a resync gets the disk state of its source, so all would end up Outdated.
     if needs_forcing(keeper, kept) {
@@ -130,7 +126,7 @@ fn steps_of_keeper(
     steps
 }
 
-fn needs_forcing(keeper: &DomuSnapshot, kept: &ResourceSnapshot) -> bool {
+fn needs_forcing(keeper: &DomuView, kept: &ResourceView) -> bool {
     let mut volumes = kept.replica.volumes.iter();
     keeper.drbd_version == Some(DrbdVersion::V9)
         && kept.replica.role == Role::Secondary
@@ -138,7 +134,7 @@ fn needs_forcing(keeper: &DomuSnapshot, kept: &ResourceSnapshot) -> bool {
 }
 
 /// See [`crate::core::replication::unreplicated_writes`].
-fn is_exposed_to(kept: &ResourceSnapshot, loser: &Peer) -> bool {
+fn is_exposed_to(kept: &ResourceView, loser: &Peer) -> bool {
     kept.configured.has_three_disks()
         && kept.replica.role == Role::Secondary
         && loser.connection != Connection::StandAlone
@@ -147,9 +143,9 @@ fn is_exposed_to(kept: &ResourceSnapshot, loser: &Peer) -> bool {
 /// The steps with which a loser leaves all its peers, and the one with which it then takes the data
 /// of the keeper.
 fn steps_of_loser(
-    loser: &DomuSnapshot,
-    lost: &ResourceSnapshot,
-    kept: &ResourceSnapshot,
+    loser: &DomuView,
+    lost: &ResourceView,
+    kept: &ResourceView,
     towards_keeper: &Peer,
     _: &ConnectPermit,
 ) -> (Vec<DrbdStep>, DrbdStep) {
@@ -184,21 +180,21 @@ fn steps_of_loser(
 }
 
 /// A generation leaves out the bitmap UUIDs of connected peers, but DRBD connects no unrelated data.
-fn needs_new_metadata(kept: &ResourceSnapshot, lost: &ResourceSnapshot, loser: &HostName) -> bool {
+fn needs_new_metadata(kept: &ResourceView, lost: &ResourceView, loser: &HostName) -> bool {
     kept.replica.is_unrelated_to(&lost.replica) && !kept.is_connected_to(loser)
 }
 
-fn current_uuids(resource: &ResourceSnapshot) -> Option<&BTreeSet<u64>> {
+fn current_uuids(resource: &ResourceView) -> Option<&BTreeSet<u64>> {
     Some(&resource.replica.data_generation.as_ref()?.current)
 }
 
 /// `None` unless both generations are known.
-fn have_one_generation(one: &ResourceSnapshot, other: &ResourceSnapshot) -> Option<bool> {
+fn have_one_generation(one: &ResourceView, other: &ResourceView) -> Option<bool> {
     Some(current_uuids(one)? == current_uuids(other)?)
 }
 
 /// Whether the two are connected, and yet DRBD leaves each its own generation.
-fn is_split_though_connected(kept: &ResourceSnapshot, lost: &ResourceSnapshot) -> bool {
+fn is_split_though_connected(kept: &ResourceView, lost: &ResourceView) -> bool {
     let mut volumes = lost.replica.volumes.iter();
     have_one_generation(kept, lost) == Some(false)
         && !lost.replica.is_resync_target()
@@ -210,8 +206,8 @@ impl Discard {
     fn replicas<'a>(
         &self,
         keeper: &HostName,
-        ends: &'a [DomuSnapshot],
-    ) -> Option<(&'a ResourceSnapshot, &'a ResourceSnapshot)> {
+        ends: &'a [DomuView],
+    ) -> Option<(&'a ResourceView, &'a ResourceView)> {
         let on = |host: &HostName| {
             let end = ends.iter().find(|end| end.host == *host)?;
             end.replica(&self.resource)
@@ -220,14 +216,14 @@ impl Discard {
     }
 
     /// Whether the loser is connected to the keeper again, and has or gets the same data.
-    pub(crate) fn has_worked(&self, keeper: &HostName, ends: &[DomuSnapshot]) -> bool {
+    pub(crate) fn has_worked(&self, keeper: &HostName, ends: &[DomuView]) -> bool {
         self.replicas(keeper, ends).is_some_and(|(kept, lost)| {
             lost.is_connected_to(keeper) && !is_split_though_connected(kept, lost)
         })
     }
 
     /// Whether the keeper has or gets the data that was to be given up.
-    pub(crate) fn is_reversed(&self, keeper: &HostName, ends: &[DomuSnapshot]) -> bool {
+    pub(crate) fn is_reversed(&self, keeper: &HostName, ends: &[DomuView]) -> bool {
         self.replicas(keeper, ends).is_some_and(|(kept, lost)| {
             (kept.replica.is_resync_target() && !lost.replica.is_resync_target())
                 || current_uuids(kept).is_some_and(|it| Some(it) == self.generation.as_ref())
@@ -238,8 +234,8 @@ impl Discard {
 /// Every replica is a loser, unless it is connected to the keeper and has its generation.
 /// `record` is that of all `ends`.
 pub(crate) fn plan(
-    keeper: &DomuSnapshot,
-    ends: &[DomuSnapshot],
+    keeper: &DomuView,
+    ends: &[DomuView],
     record: &StaleGenerations,
 ) -> Result<KeepPlan, Note> {
     check_is_not_shared(ends)?;
@@ -324,12 +320,8 @@ pub(crate) fn plan(
 }
 
 /// Whether all others have the keeper's generation, as after a third replica has overwritten it.
-fn has_no_data_of_its_own(
-    keeper: &DomuSnapshot,
-    kept: &ResourceSnapshot,
-    ends: &[DomuSnapshot],
-) -> bool {
-    let is_equal = |loser: &DomuSnapshot| {
+fn has_no_data_of_its_own(keeper: &DomuView, kept: &ResourceView, ends: &[DomuView]) -> bool {
+    let is_equal = |loser: &DomuView| {
         let lost = loser.replica(kept.name());
         lost.is_some_and(|lost| have_one_generation(kept, lost) == Some(true))
             && kept.kib_written_without(&loser.host) == Some(0)
@@ -357,7 +349,7 @@ pub(crate) fn describe_no_choice(domu: &DomuName) -> Message {
 }
 
 /// Refuses if all that is still StandAlone leads to hosts that have not answered.
-fn last_steps(ends: &[DomuSnapshot]) -> Result<Vec<DrbdStep>, Note> {
+fn last_steps(ends: &[DomuView]) -> Result<Vec<DrbdStep>, Note> {
     let steps = remaining_connects(ends).map_err(see_status)?;
     let replicas = ends.iter().flat_map(|end| &end.replicas);
     let mut links = replicas.flat_map(|resource| resource.links());
@@ -375,7 +367,7 @@ fn see_status(what: Message) -> Note {
 
 /// The connects that are left when all losers have the keeper's data: among them, and with hosts
 /// that have no disk. Any earlier, a loser could write the discarded changes back.
-pub(crate) fn remaining_connects(ends: &[DomuSnapshot]) -> Result<Vec<DrbdStep>, Message> {
+pub(crate) fn remaining_connects(ends: &[DomuView]) -> Result<Vec<DrbdStep>, Message> {
     let mut steps = Vec::new();
     for end in ends {
         for resource in &end.replicas {
@@ -391,7 +383,7 @@ pub(crate) fn remaining_connects(ends: &[DomuSnapshot]) -> Result<Vec<DrbdStep>,
                     Some(other) => LinkEnd::of(other, name, &end.host),
                     None => LinkEnd::far_end_of(name, link),
                 };
-                let this_end = LinkEnd::from_snapshot(&end.host, resource, Some(peer));
+                let this_end = LinkEnd::from_view(&end.host, resource, Some(peer));
                 let permit = may_connect(&this_end, &far_end, ConnectIntent::KeepBothSides)
                     .map_err(|refusal| refusal.message())?;
                 steps.push(DrbdStep::connect(&end.host, resource, peer, &permit));
@@ -402,7 +394,7 @@ pub(crate) fn remaining_connects(ends: &[DomuSnapshot]) -> Result<Vec<DrbdStep>,
 }
 
 /// A host without a working disk has nothing to discard.
-fn is_loser(keeper: &DomuSnapshot, kept: &ResourceSnapshot, end: &DomuSnapshot) -> bool {
+fn is_loser(keeper: &DomuView, kept: &ResourceView, end: &DomuView) -> bool {
     let links = kept.links();
     let mut to_end = links.iter().filter(|link| link.may_lead_to(&end.host));
     let name = kept.name();
@@ -414,7 +406,7 @@ fn is_loser(keeper: &DomuSnapshot, kept: &ResourceSnapshot, end: &DomuSnapshot) 
 }
 
 /// Each side of a shared resource has the only current data of its own guests.
-fn check_is_not_shared(ends: &[DomuSnapshot]) -> Result<(), Note> {
+fn check_is_not_shared(ends: &[DomuView]) -> Result<(), Note> {
     for end in ends {
         let mut shared = end.shared_replicas.iter().map(|it| &it.replica);
         let standalone = shared.find(|it| it.is_standalone()).map(|it| &it.resource);
@@ -432,9 +424,9 @@ fn check_is_not_shared(ends: &[DomuSnapshot]) -> Result<(), Note> {
 /// A host that was not seen may have the data that is wanted. If it is Primary, it may be running the
 /// domU on a loser's disk, even if it has none itself or the keeper takes it for dead.
 fn check_all_have_answered(
-    keeper: &DomuSnapshot,
+    keeper: &DomuView,
     name: &ResourceName,
-    ends: &[DomuSnapshot],
+    ends: &[DomuView],
 ) -> Result<(), Note> {
     for end in ends {
         for link in end.replica(name).map_or(Vec::new(), |it| it.links()) {
@@ -451,7 +443,7 @@ fn check_all_have_answered(
     Ok(())
 }
 
-fn check_only_keeper_has_domu(keeper: &DomuSnapshot, ends: &[DomuSnapshot]) -> Result<(), Note> {
+fn check_only_keeper_has_domu(keeper: &DomuView, ends: &[DomuView]) -> Result<(), Note> {
     for end in ends {
         if let Some(why) = end.read_errors.first() {
             let what = msg!("{}: {}", end.host, why);
@@ -472,10 +464,10 @@ fn check_only_keeper_has_domu(keeper: &DomuSnapshot, ends: &[DomuSnapshot]) -> R
 /// Refuses unless DRBD would copy from the keeper to the loser. Returns the loser's replica, its
 /// connection to the keeper, and the keeper's to it.
 fn check_replicas<'a>(
-    keeper: &DomuSnapshot,
-    kept: &'a ResourceSnapshot,
-    loser: &'a DomuSnapshot,
-) -> Result<(&'a ResourceSnapshot, &'a Peer, &'a Peer), Note> {
+    keeper: &DomuView,
+    kept: &'a ResourceView,
+    loser: &'a DomuView,
+) -> Result<(&'a ResourceView, &'a Peer, &'a Peer), Note> {
     let name = kept.name();
     let volumes = &kept.replica.volumes;
     if volumes.is_empty() || volumes.iter().any(|volume| volume.disk.is_unusable()) {
@@ -545,7 +537,7 @@ fn check_replicas<'a>(
 }
 
 /// A disk that only a loser has changed had no split brain, and has been copied from there.
-fn warnings_of_connected_disks(keeper: &DomuSnapshot, discards: &[Discard]) -> Vec<Message> {
+fn warnings_of_connected_disks(keeper: &DomuView, discards: &[Discard]) -> Vec<Message> {
     let mut warnings = Vec::new();
     for kept in keeper.replicas.iter().filter(|_| keeper.domains.is_empty()) {
         let is_spared = |loser: &HostName| {
@@ -567,7 +559,7 @@ fn warnings_of_connected_disks(keeper: &DomuSnapshot, discards: &[Discard]) -> V
 }
 
 /// What the figures do not show.
-fn warning(kept: &ResourceSnapshot, lost: &ResourceSnapshot, loser: &HostName) -> Option<Message> {
+fn warning(kept: &ResourceView, lost: &ResourceView, loser: &HostName) -> Option<Message> {
     let (name, file) = (kept.name(), &kept.configured);
     if needs_new_metadata(kept, lost, loser) {
         return Some(msg!(

@@ -1,5 +1,5 @@
 //! Finds the resources that are StandAlone, which may be split brains, and advises what to type.
-//! The input is the snapshots of the two hosts of a migration, or of this host alone. The result is
+//! The input is the views of the two hosts of a migration, or of this host alone. The result is
 //! a [`ResourceProblem`] for each resource.
 //!
 //! The two hosts are the **ends** of the connection. A split brain is resolved by discarding the
@@ -29,7 +29,7 @@ use crate::core::drbd::{Connection, ResourceConfig};
 use crate::core::replication::shared::SharedSplitBrain;
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::names::{DomuName, HostName, ResourceName, unique};
-use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
+use crate::core::view::{DomuView, ResourceView};
 use crate::msg;
 
 /// What is wrong with a resource, and the advice for it.
@@ -63,8 +63,8 @@ impl From<SharedSplitBrain> for ResourceProblem {
 /// The advice takes no migration into account. The cleanup of a migration knows more, and calls
 /// [`split_between_two`] itself.
 pub(crate) fn standalone_problems(
-    here: &DomuSnapshot,
-    there: Option<&DomuSnapshot>,
+    here: &DomuView,
+    there: Option<&DomuView>,
 ) -> Vec<ResourceProblem> {
     let mut found = Vec::new();
     for resource in &here.replicas {
@@ -83,9 +83,9 @@ pub(crate) fn standalone_problems(
 /// The problem of a resource that this host takes for the domU's own. One between the ends comes
 /// before one with a third host.
 fn own_resource_problem(
-    resource: &ResourceSnapshot,
-    here: &DomuSnapshot,
-    there: Option<&DomuSnapshot>,
+    resource: &ResourceView,
+    here: &DomuView,
+    there: Option<&DomuView>,
 ) -> Option<ResourceProblem> {
     let name = resource.name();
     if let Some(shared) = as_shared_split(name, &inspected_ends(here, there)) {
@@ -96,7 +96,7 @@ fn own_resource_problem(
     match (there, &resource.replica.peers[..]) {
         (Some(there), _) if is_either_standalone(name, here, there) => Some(between_ends()),
         (Some(there), _) => disconnected_third_problem(name, here, there),
-        // Without a second snapshot, a single peer must be the other end.
+        // Without a second view, a single peer must be the other end.
         (None, [only_peer]) => (only_peer.connection == Connection::StandAlone).then(between_ends),
         // Nothing tells which of several peers is the other end, so all count as third hosts.
         (None, _) => standalone_replica_problem(resource, &here.host, Some(&here.domu)),
@@ -105,12 +105,12 @@ fn own_resource_problem(
 
 /// The shared resources that are StandAlone on one of the two hosts.
 pub(crate) fn shared_resource_problems(
-    here: &DomuSnapshot,
-    there: Option<&DomuSnapshot>,
+    here: &DomuView,
+    there: Option<&DomuView>,
 ) -> Vec<ResourceProblem> {
     let ends = inspected_ends(here, there);
     let replicas = ends.iter().flat_map(|end| &end.shared_replicas);
-    unique(replicas.map(ResourceSnapshot::name))
+    unique(replicas.map(ResourceView::name))
         .into_iter()
         .filter_map(|name| SharedSplitBrain::of(name, &ends))
         .map(ResourceProblem::from)
@@ -120,8 +120,8 @@ pub(crate) fn shared_resource_problems(
 /// The problem of a resource that looks like the domU's own, if it has to be treated as a shared
 /// one. That is so if one of the ends knows it as shared, or has found the volumes or images of
 /// guests on top of it. A discard would also lose the data of those guests.
-fn as_shared_split(name: &ResourceName, ends: &[&DomuSnapshot]) -> Option<ResourceProblem> {
-    let knows_guests = |end: &&DomuSnapshot| end.guests_while_disconnected.contains_key(name);
+fn as_shared_split(name: &ResourceName, ends: &[&DomuView]) -> Option<ResourceProblem> {
+    let knows_guests = |end: &&DomuView| end.guests_while_disconnected.contains_key(name);
     if !ends.iter().any(knows_guests) {
         return None;
     }
@@ -150,11 +150,7 @@ pub(crate) fn unused_primary_problem(
 }
 
 /// Whether the resource is StandAlone on one of the two hosts towards the other.
-pub(crate) fn is_either_standalone(
-    name: &ResourceName,
-    here: &DomuSnapshot,
-    there: &DomuSnapshot,
-) -> bool {
+pub(crate) fn is_either_standalone(name: &ResourceName, here: &DomuView, there: &DomuView) -> bool {
     let mut ends = [(here, there), (there, here)].into_iter();
     ends.any(|(end, other)| {
         let resource = end.replica(name);
@@ -163,10 +159,7 @@ pub(crate) fn is_either_standalone(
 }
 
 /// `here`, and `there` if it was inspected.
-fn inspected_ends<'a>(
-    here: &'a DomuSnapshot,
-    there: Option<&'a DomuSnapshot>,
-) -> Vec<&'a DomuSnapshot> {
+fn inspected_ends<'a>(here: &'a DomuView, there: Option<&'a DomuView>) -> Vec<&'a DomuView> {
     [here].into_iter().chain(there).collect()
 }
 

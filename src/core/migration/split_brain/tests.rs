@@ -6,9 +6,9 @@ use crate::core::drbd::{Disk, Role};
 use crate::core::migration::testing::*;
 use crate::core::report::message::ToMessage;
 use crate::core::report::xen::Toolstack;
-use crate::core::snapshot::DomainNameKind;
+use crate::core::view::DomainNameKind;
 
-fn two() -> (DomuSnapshot, DomuSnapshot) {
+fn two() -> (DomuView, DomuView) {
     let (mut here, mut there) = pair();
     here.replicas[0].replica.peers[0].connection = Connection::StandAlone;
     there.replicas[0].replica.peers[0].connection = Connection::Connecting;
@@ -29,9 +29,8 @@ fn discards_on(host: &str, split: &ResourceProblem) -> bool {
 #[test]
 fn the_host_without_the_domu_discards_its_changes() {
     let (mut here, mut there) = two();
-    let printed = |here: &DomuSnapshot, there: &DomuSnapshot| {
-        standalone_problems(here, Some(there)).pop().unwrap()
-    };
+    let printed =
+        |here: &DomuView, there: &DomuView| standalone_problems(here, Some(there)).pop().unwrap();
     assert!(discards_on("dom0-b", &printed(&here, &there)));
     std::mem::swap(&mut here.domains, &mut there.domains);
     std::mem::swap(
@@ -47,13 +46,13 @@ fn the_host_without_the_domu_discards_its_changes() {
 
 #[test]
 fn only_an_idle_side_that_was_seen_in_full_is_discarded() {
-    let losers = |ends: &[DomuSnapshot; 2], keeper: usize| {
+    let losers = |ends: &[DomuView; 2], keeper: usize| {
         let plan = keep::plan(&ends[keeper], ends, &Default::default()).ok()?;
         Some(Vec::from_iter(
             plan.discards.iter().map(|it| it.loser.to_string()),
         ))
     };
-    let ends = <[DomuSnapshot; 2]>::from(two());
+    let ends = <[DomuView; 2]>::from(two());
     assert_eq!(losers(&ends, 0), Some(vec!["dom0-b".to_string()]));
     assert_eq!(losers(&ends, 1), None, "the domU runs on dom0-a");
     assert!(

@@ -21,14 +21,14 @@ use crate::core::replication::unreplicated_writes::may_join_a_third;
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;
 use crate::core::report::names::{DomuName, HostName, ResourceName};
-use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
+use crate::core::view::{DomuView, ResourceView};
 use crate::msg;
 
 /// The problem and the advice if one of the two hosts of a migration is StandAlone towards a third.
 pub(crate) fn disconnected_third_problem(
     name: &ResourceName,
-    here: &DomuSnapshot,
-    there: &DomuSnapshot,
+    here: &DomuView,
+    there: &DomuView,
 ) -> Option<ResourceProblem> {
     let mut ends = [(here, there), (there, here)].into_iter();
     let replica = ends.find_map(|(end, other)| {
@@ -49,7 +49,7 @@ pub(crate) fn disconnected_third_problem(
 /// The same if only `host` was inspected: the problem and the advice if its replica has several
 /// peers, and is StandAlone towards any of them. `domu` is the one on it, if that is known.
 pub(crate) fn standalone_replica_problem(
-    resource: &ResourceSnapshot,
+    resource: &ResourceView,
     host: &HostName,
     domu: Option<&DomuName>,
 ) -> Option<ResourceProblem> {
@@ -71,7 +71,7 @@ pub(crate) fn standalone_replica_problem(
 /// A replica that is StandAlone towards some third hosts.
 struct ReplicaWithThirds<'a> {
     /// The resource as `host` shows it.
-    resource: &'a ResourceSnapshot,
+    resource: &'a ResourceView,
     /// The host of the replica.
     host: &'a HostName,
     /// Its StandAlone connections to third hosts. There is at least one.
@@ -140,7 +140,7 @@ impl<'a> ReplicaWithThirds<'a> {
     fn why_connect_is_unsafe(&self) -> Option<ConnectRefusal> {
         let unknown_end = self.unknown_end();
         self.thirds.iter().copied().find_map(|third| {
-            let this_end = LinkEnd::from_snapshot(self.host, self.resource, Some(third));
+            let this_end = LinkEnd::from_view(self.host, self.resource, Some(third));
             let third_end = LinkEnd::far_end_of(self.name(), &self.link_to_third(third));
             let from_unknown = may_connect(&unknown_end, &third_end, ConnectIntent::KeepBothSides);
             let from_here = may_connect(&this_end, &third_end, ConnectIntent::KeepBothSides);

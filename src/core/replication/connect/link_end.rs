@@ -1,6 +1,6 @@
 //! Describes one end of a DRBD connection for [`may_connect`](super::may_connect).
 //!
-//! Each constructor stands for one source of knowledge: a host's snapshot, a link that leads to a
+//! Each constructor stands for one source of knowledge: a host's view, a link that leads to a
 //! host, or nothing at all.
 
 use crate::core::drbd::links::DrbdLink;
@@ -8,7 +8,7 @@ use crate::core::drbd::policies::SplitBrainPolicies;
 use crate::core::drbd::{Peer, Replica, ResourceConfig, Role};
 use crate::core::report::message::{Message, ToMessage};
 use crate::core::report::names::{HostName, ResourceName};
-use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
+use crate::core::view::{DomuView, ResourceView};
 
 /// One end of a connection, as far as it decides which side DRBD overwrites.
 #[derive(Debug, Clone)]
@@ -53,20 +53,20 @@ impl QuorumState {
 }
 
 impl LinkEnd {
-    /// The end that the snapshot's host has of its connection to the host `towards`.
-    pub(crate) fn of(snapshot: &DomuSnapshot, name: &ResourceName, towards: &HostName) -> LinkEnd {
-        match snapshot.any_replica(name) {
+    /// The end that the view's host has of its connection to the host `towards`.
+    pub(crate) fn of(view: &DomuView, name: &ResourceName, towards: &HostName) -> LinkEnd {
+        match view.any_replica(name) {
             Some(resource) => {
-                LinkEnd::from_snapshot(&snapshot.host, resource, resource.peer_towards(towards))
+                LinkEnd::from_view(&view.host, resource, resource.peer_towards(towards))
             }
-            None => LinkEnd::unknown(name, &snapshot.host),
+            None => LinkEnd::unknown(name, &view.host),
         }
     }
 
-    /// The end on `host` of its connection to `peer`, from that host's snapshot of the resource.
-    pub(crate) fn from_snapshot(
+    /// The end on `host` of its connection to `peer`, from that host's view of the resource.
+    pub(crate) fn from_view(
         host: &HostName,
-        resource: &ResourceSnapshot,
+        resource: &ResourceView,
         peer: Option<&Peer>,
     ) -> LinkEnd {
         LinkEnd::from_replica(
@@ -137,7 +137,7 @@ impl LinkEnd {
     }
 
     /// Adds the policies that a replica has in drbd.conf or in force. It does no harm if the end has some of them already.
-    pub(crate) fn with_policies_of(mut self, resource: &ResourceSnapshot) -> LinkEnd {
+    pub(crate) fn with_policies_of(mut self, resource: &ResourceView) -> LinkEnd {
         let all = resource.configured.policies().chain(&resource.policies);
         self.policies.extend(all.cloned());
         self

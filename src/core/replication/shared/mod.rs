@@ -14,7 +14,7 @@ use crate::core::replication::connect;
 use crate::core::report::advice::Advice;
 use crate::core::report::message::Message;
 use crate::core::report::names::{HostName, ResourceName};
-use crate::core::snapshot::ResourceSnapshot;
+use crate::core::view::ResourceView;
 use crate::msg;
 
 /// Whether both this host and `other` have every write, and can go on writing.
@@ -22,7 +22,7 @@ use crate::msg;
 /// Both hosts are Primary already, so there is no promotion that DRBD could refuse if the link is
 /// cut. And each host notices a cut link by itself, up to ten seconds apart. So both hosts make
 /// this check, after the guest was suspended.
-pub(crate) fn check_handover(resource: &ResourceSnapshot, other: &HostName) -> Result<(), Message> {
+pub(crate) fn check_handover(resource: &ResourceView, other: &HostName) -> Result<(), Message> {
     let replica = &resource.replica;
     let links = resource.links_towards(other);
     let is_ready = |link: &DrbdLink<'_>| link.is_primary() && link.is_up_to_date();

@@ -9,7 +9,7 @@ use crate::core::replication::{connect, write_reach};
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, HostName, ResourceName, join};
-use crate::core::snapshot::DomuSnapshot;
+use crate::core::view::DomuView;
 use crate::msg;
 use std::collections::BTreeMap;
 
@@ -32,14 +32,14 @@ pub(crate) struct SharedSide<'a> {
 
 impl SharedSplitBrain {
     /// The split brain of a resource as these hosts show it, if it has one.
-    pub(crate) fn of(name: &ResourceName, snapshots: &[&DomuSnapshot]) -> Option<SharedSplitBrain> {
+    pub(crate) fn of(name: &ResourceName, views: &[&DomuView]) -> Option<SharedSplitBrain> {
         let mut sides = Vec::new();
-        for snapshot in snapshots {
+        for view in views {
             // A host that does not know the resource as shared lists it among the domU's own.
-            if let Some(resource) = snapshot.shared_replica(name).or(snapshot.replica(name)) {
-                let guests = snapshot.guests_while_disconnected.get(name);
+            if let Some(resource) = view.shared_replica(name).or(view.replica(name)) {
+                let guests = view.guests_while_disconnected.get(name);
                 sides.push(SharedSide {
-                    host: &snapshot.host,
+                    host: &view.host,
                     replica: &resource.replica,
                     file: Some(&resource.configured),
                     guests: guests.map(Vec::as_slice),

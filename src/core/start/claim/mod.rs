@@ -77,7 +77,7 @@ mod tests {
     };
     use crate::core::migration::testing::copy;
     use crate::core::report::xen::{BlockDevice, ShutdownReason};
-    use crate::core::snapshot::DomainNameKind;
+    use crate::core::view::DomainNameKind;
 
     fn promoted() -> Replica {
         Replica {

@@ -12,7 +12,7 @@
 use super::Proof;
 use crate::core::drbd::links::{DrbdLink, links};
 use crate::core::drbd::{DrbdVersion, Fencing, Options, Replica};
-use crate::core::snapshot::{OptionChange, ResourceSnapshot};
+use crate::core::view::{OptionChange, ResourceView};
 
 /// The normal options during a claim: no second Primary, and no promotion while a peer is absent.
 /// The fencing stays as it is if it prevents that already, or if a quorum does its work.
@@ -29,10 +29,7 @@ pub fn options_during_claim(current: &Options, proof: Proof) -> Options {
 }
 
 /// How the options have to change for a claim; `None` if they could not be read.
-pub(crate) fn option_changes(
-    resource: &ResourceSnapshot,
-    proof: Proof,
-) -> Option<Vec<OptionChange>> {
+pub(crate) fn option_changes(resource: &ResourceView, proof: Proof) -> Option<Vec<OptionChange>> {
     let replica = &resource.replica;
     let links = links(replica, Some(&resource.configured));
     let is_only_consistent = replica.may_be_newest() && !replica.is_up_to_date();

@@ -10,13 +10,13 @@ use crate::core::report::advice::{Advice, Note};
 use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, HostName, ResourceName};
 use crate::core::report::xen::Domain;
-use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::{DiskDoubt, StartCause};
 use crate::core::storage;
-use crate::core::storage::DiskSnapshot;
+use crate::core::storage::DiskView;
 use crate::core::stored::dead_host::{DeadHost, DiskDeclaration};
 use crate::core::stored::stale_generations::OldGeneration;
 use crate::core::stored::state_file::{MigrationState, StateEntry};
+use crate::core::view::DomuView;
 use crate::msg;
 use std::collections::BTreeMap;
 
@@ -27,7 +27,7 @@ pub struct StartFacts<'a> {
     pub cause: StartCause,
     pub domu: &'a DomuName,
     /// The disks of the config that will boot.
-    pub disks: &'a [DiskSnapshot],
+    pub disks: &'a [DiskView],
 
     // Where the domU is, and who works on it.
     /// Where it belongs, and whether it should run.
@@ -80,10 +80,10 @@ pub struct PeerAnswers {
     /// This host has no migration key, and a peer's key here may only migrate.
     pub has_narrow_keys: bool,
     /// What each host that has answered shows of the domU.
-    pub snapshots: Vec<DomuSnapshot>,
+    pub views: Vec<DomuView>,
     /// The answers to the first request. On a shared resource the hosts are asked twice, and
-    /// `snapshots` has the second answers.
-    pub first_snapshots: Vec<DomuSnapshot>,
+    /// `views` has the second answers.
+    pub first_views: Vec<DomuView>,
     /// The hosts that were asked and have not answered.
     pub unanswered_hosts: Vec<HostName>,
     /// Those of them to which no request could even be sent, each with the reason.
@@ -106,8 +106,8 @@ pub struct PeerAnswers {
 
 impl PeerAnswers {
     /// The second answers, and then the first.
-    pub(in crate::core::start) fn all_snapshots(&self) -> impl Iterator<Item = &DomuSnapshot> {
-        self.snapshots.iter().chain(&self.first_snapshots)
+    pub(in crate::core::start) fn all_views(&self) -> impl Iterator<Item = &DomuView> {
+        self.views.iter().chain(&self.first_views)
     }
 }
 

@@ -46,7 +46,7 @@ pub(super) fn permit(facts: &StartFacts<'_>) -> Option<Permit> {
             .any(is_used_elsewhere)
         && facts
             .answers
-            .snapshots
+            .views
             .iter()
             .all(|there| there.domains.is_empty());
     is_reboot.then(|| Permit {

@@ -8,12 +8,12 @@ use crate::core::migration;
 use crate::core::placement::{DesiredState, Home, Placement};
 use crate::core::report::message::ToMessage;
 use crate::core::report::xen::Domain;
-use crate::core::snapshot::DomainNameKind;
-use crate::core::storage::DiskSnapshot;
+use crate::core::storage::DiskView;
 use crate::core::stored::state_file::{MigrationState, Moment, StateEntry};
+use crate::core::view::DomainNameKind;
 
-fn disk(resource: Option<&str>) -> DiskSnapshot {
-    DiskSnapshot {
+fn disk(resource: Option<&str>) -> DiskView {
+    DiskView {
         target: "x".into(),
         ..migration::testing::disk(resource)
     }
@@ -41,7 +41,7 @@ fn state_entry(state: MigrationState) -> StateEntry {
 
 /// The input of [`decide`]. Each test changes a part of it.
 struct Situation {
-    disks: Vec<DiskSnapshot>,
+    disks: Vec<DiskView>,
     copies: Vec<Domain>,
     state_entry: Option<StateEntry>,
     replicas: Vec<Replica>,

@@ -107,7 +107,7 @@ impl ResourceFacts<'_> {
             return Ok(());
         }
         let links_here = self.links();
-        for there in &self.facts.answers.snapshots {
+        for there in &self.facts.answers.views {
             let Some(resource_there) = there.replica(self.name()) else {
                 continue;
             };

@@ -9,9 +9,9 @@ use crate::core::replication::connect;
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;
 use crate::core::report::names::{ResourceName, join};
-use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::claim::{self, Proof};
 use crate::core::start::{StartCause, StartFacts, absent};
+use crate::core::view::DomuView;
 use crate::msg;
 
 impl ResourceFacts<'_> {
@@ -156,7 +156,7 @@ pub(in crate::core::start) fn advice_to_fail_over(facts: &StartFacts<'_>, host: 
 
 /// The objection when a disconnected peer answers over ssh. It does not advise a failover at once,
 /// because `failover` would refuse to declare that host dead.
-fn objection_to_answering_peer(there: &DomuSnapshot, name: &ResourceName) -> Note {
+fn objection_to_answering_peer(there: &DomuView, name: &ResourceName) -> Note {
     let host = &there.host;
     if there.lost_replicas.contains(name) && !there.lost_replicas.may_have_volumes() {
         let what = msg!(

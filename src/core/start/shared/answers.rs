@@ -5,8 +5,8 @@
 //!
 //! A host that is asked lists its domains first, and reads the domU's lock afterwards. If a start
 //! there ends in between, the answer shows neither the domain nor the lock. So each host is asked
-//! twice: the second answer has that domain. The first answers are `first_snapshots`, and the
-//! second ones `snapshots`.
+//! twice: the second answer has that domain. The first answers are `first_views`, and the
+//! second ones `views`.
 
 use super::rivals::may_be_starting_domu;
 use super::{current_data, disk_users, disks, is_rollback_from, links_of_shared_resources};
@@ -14,14 +14,14 @@ use crate::core::drbd::links::DrbdLink;
 use crate::core::replication::shared::unnamed_hosts_problem;
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;
-use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::{StartCause, StartFacts, idle_peer};
 use crate::core::storage::shared_resources_of;
+use crate::core::view::DomuView;
 use crate::msg;
 
 /// Refuses if any answer speaks against the start, or if an answer that is needed is missing.
 pub(crate) fn check_answers(facts: &StartFacts<'_>) -> Result<(), Note> {
-    for there in facts.answers.all_snapshots() {
+    for there in facts.answers.all_views() {
         check_does_not_have_domu(facts, there)?;
         // In a rollback the data here is current, because the guest has just written it.
         if facts.cause != StartCause::ColdRollback {
@@ -35,7 +35,7 @@ pub(crate) fn check_answers(facts: &StartFacts<'_>) -> Result<(), Note> {
 }
 
 /// Refuses if the host `there` has the domU, is migrating it, or may be starting it.
-fn check_does_not_have_domu(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Result<(), Note> {
+fn check_does_not_have_domu(facts: &StartFacts<'_>, there: &DomuView) -> Result<(), Note> {
     if may_be_starting_domu(there, facts.cause, facts.state_entry) {
         return Err(msg!("{} may be starting it", there.host).into());
     }
@@ -64,12 +64,11 @@ fn check_all_have_answered(facts: &StartFacts<'_>) -> Result<(), Note> {
         } else {
             must_absent_host_answer(facts, &link)
         };
-        let has_answered = |snapshots: &[DomuSnapshot]| {
-            let mut snapshots = snapshots.iter();
-            snapshots.any(|there| link.leads_only_to(&there.host))
+        let has_answered = |views: &[DomuView]| {
+            let mut views = views.iter();
+            views.any(|there| link.leads_only_to(&there.host))
         };
-        let has_answered_twice =
-            has_answered(&answers.snapshots) && has_answered(&answers.first_snapshots);
+        let has_answered_twice = has_answered(&answers.views) && has_answered(&answers.first_views);
         if must_answer && !has_answered_twice {
             return Err(no_answer_note(facts, &link));
         }
@@ -122,7 +121,7 @@ fn no_answer_note(facts: &StartFacts<'_>, link: &DrbdLink<'_>) -> Note {
     // If the hosts were to be asked, and none has answered or stayed silent, there is no key.
     if facts.answers.were_asked
         && facts.answers.unanswered_hosts.is_empty()
-        && facts.answers.snapshots.is_empty()
+        && facts.answers.views.is_empty()
     {
         let what = msg!(
             "it is on a shared resource, and there is no migration key to ask {}",

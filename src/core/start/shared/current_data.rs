@@ -13,11 +13,11 @@ use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;
 use crate::core::report::message::Message;
 use crate::core::report::names::ResourceName;
-use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::claim::Proof;
 use crate::core::start::replicas::ResourceFacts;
 use crate::core::start::{StartCause, StartFacts, absent, replicas};
 use crate::core::storage::{DiskKind, shared_resources_of};
+use crate::core::view::DomuView;
 use crate::msg;
 
 /// What shows that this host has the current data of a shared resource. The resource must already
@@ -162,7 +162,7 @@ pub(crate) fn check_unchanged(before: &Replica, now: &Replica) -> Result<(), Mes
 
 /// Refuses if the host `there` has lost its link to this one, while DRBD here still shows the link
 /// as connected. That host may have written alone since.
-pub(super) fn check_links(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Result<(), Note> {
+pub(super) fn check_links(facts: &StartFacts<'_>, there: &DomuView) -> Result<(), Note> {
     for resource in &there.shared_replicas {
         let name = &resource.replica.resource;
         let links_here = facts.links(name);
@@ -185,10 +185,7 @@ pub(super) fn check_links(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Resul
 /// That takes three hosts. A third host is Primary, and loses only its link to this host. It goes
 /// on writing to `there`, which marks those blocks as out of sync with this host. The disk here
 /// stays UpToDate all the while.
-pub(super) fn check_no_writes_missed(
-    facts: &StartFacts<'_>,
-    there: &DomuSnapshot,
-) -> Result<(), Note> {
+pub(super) fn check_no_writes_missed(facts: &StartFacts<'_>, there: &DomuView) -> Result<(), Note> {
     let out_of_sync = |link: &DrbdLink<'_>| link.peer.map_or(0, Peer::differing_kib);
     let shared = shared_resources_of(facts.disks);
     for resource in &there.differing_replicas {

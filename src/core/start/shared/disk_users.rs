@@ -5,14 +5,14 @@
 
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::message::{Message, ToMessage};
-use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::{StartCause, StartFacts};
-use crate::core::storage::{DiskSnapshot, DiskUse, DiskUser};
+use crate::core::storage::{DiskUse, DiskUser, DiskView};
+use crate::core::view::DomuView;
 use crate::msg;
 
 /// Refuses if another host uses the disks. It may run the domU under another name, or the guest
 /// from whose config this one was copied.
-pub(super) fn check_users(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Result<(), Note> {
+pub(super) fn check_users(facts: &StartFacts<'_>, there: &DomuView) -> Result<(), Note> {
     // A target that is in trouble must not keep the guest from starting again where it was.
     if there.has_unread_disks && facts.cause != StartCause::ColdRollback {
         let what = msg!("{} does not tell which disks its domUs use", there.host);
@@ -47,7 +47,7 @@ fn objection(facts: &StartFacts<'_>, users: &[DiskUser], host: Message) -> Optio
 /// The disk of this domU that `user`, another domU, uses or is about to use. Of two domUs that
 /// start together on one disk, at least one finds the other's lock. A cold move ignores such a
 /// lock: it has held its own since its guest last ran, so the other domU is the one that waits.
-fn disk_taken_by<'a>(facts: &StartFacts<'a>, user: &DiskUser) -> Option<&'a DiskSnapshot> {
+fn disk_taken_by<'a>(facts: &StartFacts<'a>, user: &DiskUser) -> Option<&'a DiskView> {
     let other_domu_waits = user.usage == DiskUse::Locked && facts.cause.is_cold_move();
     if user.domu == *facts.domu || other_domu_waits {
         return None;

@@ -12,11 +12,11 @@ use crate::core::lifecycle::configs;
 use crate::core::placement::HostRecords;
 use crate::core::replication::shared::how_to_prepare;
 use crate::core::report::advice::{Advice, Note};
-use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::{StartCause, StartFacts};
 use crate::core::storage::{
-    DiskKind, DiskSnapshot, SingleHostReason, shared_resources_of, writable_disks_only_in,
+    DiskKind, DiskView, SingleHostReason, shared_resources_of, writable_disks_only_in,
 };
+use crate::core::view::DomuView;
 use crate::msg;
 
 /// The objection if the device or file of a disk does not exist here. The advice prepares each
@@ -40,7 +40,7 @@ pub(crate) fn other_disk_elsewhere(facts: &StartFacts<'_>) -> Option<Note> {
         return None;
     }
     for disk_here in facts.disks.iter().filter(|disk| disk.is_writable_disk()) {
-        for there in &facts.answers.snapshots {
+        for there in &facts.answers.views {
             let disk_there = there
                 .disks
                 .iter()
@@ -59,7 +59,7 @@ pub(crate) fn other_disk_elsewhere(facts: &StartFacts<'_>) -> Option<Note> {
 }
 
 /// Whether two disks with the same path are known to be different ones.
-fn are_different_disks(disk_here: &DiskSnapshot, disk_there: &DiskSnapshot) -> bool {
+fn are_different_disks(disk_here: &DiskView, disk_there: &DiskView) -> bool {
     match (disk_here.kind(), disk_there.kind()) {
         (DiskKind::Shared(one), DiskKind::Shared(other)) => one.identity != other.identity,
         // An LVM snapshot there changes the identity of the same volume. `check_volumes` objects
@@ -76,7 +76,7 @@ fn are_different_disks(disk_here: &DiskSnapshot, disk_there: &DiskSnapshot) -> b
 
 /// Refuses if a shared volume has grown or has got an LVM snapshot on the host `there`, and this
 /// host still has its old mapping.
-pub(super) fn check_volumes(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Result<(), Note> {
+pub(super) fn check_volumes(facts: &StartFacts<'_>, there: &DomuView) -> Result<(), Note> {
     for disk in facts.disks {
         let DiskKind::Shared(stack_here) = disk.kind() else {
             continue;
@@ -117,22 +117,18 @@ pub(crate) fn disk_replaced_elsewhere(facts: &StartFacts<'_>) -> Option<Note> {
     // over. So may the home, but its config counts only if this host is a mere standby. The first
     // of these hosts among the answers is compared with this one.
     let is_standby = !facts.placement.is_own_or_visitor();
-    let is_responsible_for_domu = |there: &&DomuSnapshot| {
+    let is_responsible_for_domu = |there: &&DomuView| {
         there.is_visiting()
             || there.takeover().is_some()
             || (is_standby && HostRecords::of(there).is_home())
     };
-    let there = facts
-        .answers
-        .snapshots
-        .iter()
-        .find(is_responsible_for_domu)?;
+    let there = facts.answers.views.iter().find(is_responsible_for_domu)?;
     unknown_disks_after_takeover(facts, there).or_else(|| disk_replaced_on(facts, there))
 }
 
 /// The objection if a host has taken the domU over, has no domain of it, and has a config that it
 /// cannot read. Nothing shows its disks then, so it may have replaced a shared one.
-fn unknown_disks_after_takeover(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Option<Note> {
+fn unknown_disks_after_takeover(facts: &StartFacts<'_>, there: &DomuView) -> Option<Note> {
     if there.domains.is_empty()
         && there.takeover().is_some()
         && !shared_resources_of(facts.disks).is_empty()
@@ -152,7 +148,7 @@ fn unknown_disks_after_takeover(facts: &StartFacts<'_>, there: &DomuSnapshot) ->
 }
 
 /// The objection if that host lacks a disk of the config here, and has another instead.
-fn disk_replaced_on(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Option<Note> {
+fn disk_replaced_on(facts: &StartFacts<'_>, there: &DomuView) -> Option<Note> {
     let disks_there = there.disks.iter().as_slice();
     // If the config there has no disk that this one lacks, a disk was only added here, not
     // replaced.
@@ -161,7 +157,7 @@ fn disk_replaced_on(facts: &StartFacts<'_>, there: &DomuSnapshot) -> Option<Note
     let has_own_config = there.config.found().is_some_and(|it| !it.is_copy());
     let may_be_newer_there =
         facts.placement.is_mere_standby() || (there.takeover().is_some() && has_own_config);
-    let may_be_left_behind = |disk: &&DiskSnapshot| {
+    let may_be_left_behind = |disk: &&DiskView| {
         matches!(disk.kind(), DiskKind::Shared(_))
             || (may_be_newer_there && disk.resource.is_some() && replacement.resource.is_some())
     };

@@ -9,7 +9,7 @@ use crate::msg;
 /// The decision if another host has said that it has the domU. If the domU runs or reboots there,
 /// all is well. If it has a domain in any other state, even a dying one, the start waits.
 pub(crate) fn found_elsewhere(facts: &StartFacts<'_>) -> Option<Decision> {
-    for there in facts.answers.all_snapshots() {
+    for there in facts.answers.all_views() {
         if there.running_domain().is_some() || there.is_rebooting {
             let reason = NoStartReason::healthy(msg!("running on {}", there.host));
             return Some(Decision::LeftAlone(reason));
@@ -25,7 +25,7 @@ pub(crate) fn found_elsewhere(facts: &StartFacts<'_>) -> Option<Decision> {
 /// Whether `host` has answered, has neither the domU nor its lock, and has not sent it on.
 pub(crate) fn is_stopped_on(facts: &StartFacts<'_>, host: &HostName) -> bool {
     found_elsewhere(facts).is_none()
-        && facts.answers.snapshots.iter().any(|there| {
+        && facts.answers.views.iter().any(|there| {
             there.host == *host && there.migrated_to().is_none() && there.lock_holder().is_none()
         })
 }

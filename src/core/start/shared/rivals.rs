@@ -8,9 +8,9 @@
 //! them keeps its lock and asks again, until its rivals have given up.
 
 use crate::core::placement::HostRecords;
-use crate::core::snapshot::DomuSnapshot;
 use crate::core::start::StartCause;
 use crate::core::stored::state_file::StateEntry;
+use crate::core::view::DomuView;
 
 /// Whether the host `there` may be starting the domU. `entry` is the domU's state entry here.
 ///
@@ -18,7 +18,7 @@ use crate::core::stored::state_file::StateEntry;
 /// the command holds it all the time. The starts at the two ends of such a move take a second lock,
 /// the receive lock, so that one counts.
 pub(super) fn may_be_starting_domu(
-    there: &DomuSnapshot,
+    there: &DomuView,
     cause: StartCause,
     entry: Option<&StateEntry>,
 ) -> bool {
@@ -36,8 +36,8 @@ pub(super) fn may_be_starting_domu(
 /// Whether the first answers already forbid the start, so that the hosts need not be asked a second
 /// time (see [`super::answers`]).
 pub(crate) fn first_answers_forbid_start(
-    here: &DomuSnapshot,
-    others: &[DomuSnapshot],
+    here: &DomuView,
+    others: &[DomuView],
     cause: StartCause,
 ) -> bool {
     let mut others = others.iter();
@@ -49,14 +49,14 @@ pub(crate) fn first_answers_forbid_start(
 /// Whether this host is the one that keeps its lock and asks again. That is the host on which the
 /// domU belongs, else the first by name. In a cold move it is the source.
 pub(crate) fn should_wait_for_rivals(
-    here: &DomuSnapshot,
-    others: &[DomuSnapshot],
+    here: &DomuView,
+    others: &[DomuView],
     cause: StartCause,
 ) -> bool {
     // The lowest rank wins, and `false` sorts before `true`.
-    let rank = |snapshot: &DomuSnapshot| {
-        let belongs = snapshot.is_visiting() || HostRecords::of(snapshot).has_own_entry();
-        (!belongs, snapshot.host.clone())
+    let rank = |view: &DomuView| {
+        let belongs = view.is_visiting() || HostRecords::of(view).has_own_entry();
+        (!belongs, view.host.clone())
     };
     let mut rivals = others
         .iter()

@@ -167,7 +167,7 @@ fn end_keeping_home(entry: &mut StateEntry, us: &HostName) {
 fn forget_restored_resources(system: &dyn System, drbd: &DrbdState, entry: &mut StateEntry) {
     entry.resources_to_restore.retain(|name| {
         drbd.replica_with_options(system, name)
-            .is_none_or(|snapshot| snapshot.replica.is_up() && snapshot.has_changed_options())
+            .is_none_or(|view| view.replica.is_up() && view.has_changed_options())
     });
 }
 

@@ -23,7 +23,7 @@ use crate::core::action::Action;
 use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, HostName};
 use crate::core::report::xen::Toolstack;
-use crate::core::snapshot::ResourceSnapshot;
+use crate::core::view::ResourceView;
 use crate::host::context::Context;
 use crate::host::observe::inspect::DrbdState;
 use crate::host::store::state_file;
@@ -46,8 +46,8 @@ pub(crate) struct ActionContext<'a> {
     /// The domU's resources on this host with their options, from the same inspection.
     ///
     /// If the peer has changed `allow-two-primaries` since then, DRBD has passed that on to this
-    /// host. The caller has made the same change in these snapshots, without reading them again.
-    pub replicas: Vec<ResourceSnapshot>,
+    /// host. The caller has made the same change in these views, without reading them again.
+    pub replicas: Vec<ResourceView>,
 }
 
 impl<'a> ActionContext<'a> {

@@ -7,7 +7,7 @@ use crate::core::drbd::{DrbdVersion, Role};
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::message::{Message, ToMessage};
 use crate::core::report::names::{HostName, ResourceName};
-use crate::core::snapshot::ResourceSnapshot;
+use crate::core::view::ResourceView;
 use crate::drbd::{self, DrbdCommandError, DrbdFailureKind};
 use crate::host::demotion;
 use crate::host::observe::hostname;
@@ -39,14 +39,14 @@ pub(super) fn change_options(
     resource: &ResourceName,
     wanted: WantedOptions<'_>,
 ) -> Result<(), Message> {
-    let changes_for = |snapshot: &ResourceSnapshot| match wanted {
-        WantedOptions::DrbdConf => snapshot.changes_to_restore(),
-        WantedOptions::TwoPrimariesWith(peer) => snapshot.changes_to_migrate(peer),
+    let changes_for = |view: &ResourceView| match wanted {
+        WantedOptions::DrbdConf => view.changes_to_restore(),
+        WantedOptions::TwoPrimariesWith(peer) => view.changes_to_migrate(peer),
     };
     // What the caller has read is used up by the first attempt that gets to it, so a retry does not
     // rely on it.
     let mut known_state = context.and_then(|context| context.drbd.clone());
-    let mut known = context.and_then(|context| snapshot_with_known_options(context, resource));
+    let mut known = context.and_then(|context| view_with_known_options(context, resource));
     retry(system, Duration::from_secs(20), || {
         // The resource is read even if its options are assumed. That gives DRBD's version, and
         // checks that the resource is up.
@@ -82,11 +82,11 @@ pub(super) fn change_options(
     })
 }
 
-/// The caller's snapshot of a resource, if it tells which options are in force now.
-fn snapshot_with_known_options<'a>(
+/// The caller's view of a resource, if it tells which options are in force now.
+fn view_with_known_options<'a>(
     context: &'a ActionContext<'_>,
     resource: &ResourceName,
-) -> Option<&'a ResourceSnapshot> {
+) -> Option<&'a ResourceView> {
     let known = context.replicas.iter().find(|known| {
         known.replica.resource == *resource && known.replica.is_up() && known.options.is_some()
     })?;
@@ -107,22 +107,22 @@ pub(crate) fn promote(system: &dyn System, resource: &ResourceName) -> Result<()
 /// Demotes a resource. The block backend, udev or multipath can hold the device a moment longer, so
 /// it is tried for 30 seconds.
 pub(crate) fn demote(system: &dyn System, resource: &ResourceName) -> Result<(), Message> {
-    let read_afresh = || read_replica(system, None, resource).map(|(_, snapshot)| snapshot);
+    let read_afresh = || read_replica(system, None, resource).map(|(_, view)| view);
     let mut is_first_attempt = true;
     retry(system, Duration::from_secs(30), || {
-        let snapshot = read_afresh()?;
-        if snapshot.replica.role == Role::Secondary {
+        let view = read_afresh()?;
+        if view.replica.role == Role::Secondary {
             return Ok(());
         }
         let still_not_secondary =
-            || retryable_error(format!("{resource} is still {}", snapshot.replica.role));
+            || retryable_error(format!("{resource} is still {}", view.replica.role));
         // The first attempt only waits: `block-drbd` may be demoting the resource already.
         if is_first_attempt {
             is_first_attempt = false;
-            demotion::before_demotion(system, [(&snapshot.replica, &snapshot.configured)]);
+            demotion::before_demotion(system, [(&view.replica, &view.configured)]);
             return still_not_secondary();
         }
-        drbd::demote(system, resource).map_err(|it| with_advice_if_held_open(it, &snapshot))?;
+        drbd::demote(system, resource).map_err(|it| with_advice_if_held_open(it, &view))?;
         // `drbdadm secondary` exits 0 even if the kernel module is not loaded.
         if read_afresh()?.replica.role == Role::Secondary {
             return Ok(());
@@ -132,11 +132,11 @@ pub(crate) fn demote(system: &dyn System, resource: &ResourceName) -> Result<(),
 }
 
 /// If the error is that the device is open, this adds how to find out who has it.
-fn with_advice_if_held_open(error: DrbdCommandError, snapshot: &ResourceSnapshot) -> AttemptError {
+fn with_advice_if_held_open(error: DrbdCommandError, view: &ResourceView) -> AttemptError {
     if error.kind != DrbdFailureKind::HeldOpen {
         return error.into();
     }
-    let see = Advice::See(format!("fuser -v {}", snapshot.configured.devices()));
+    let see = Advice::See(format!("fuser -v {}", view.configured.devices()));
     Note::new(error.to_message(), [see]).to_message().into()
 }
 
@@ -146,14 +146,14 @@ pub(crate) fn read_replica(
     system: &dyn System,
     drbd: Option<DrbdState>,
     resource: &ResourceName,
-) -> Result<(DrbdState, ResourceSnapshot), Message> {
+) -> Result<(DrbdState, ResourceView), Message> {
     let drbd = match drbd {
         Some(drbd) => drbd,
         None => drbd_state(system, &hostname::host(system)?),
     };
     drbd.check_was_read()?;
     match drbd.resource_without_options(resource) {
-        Some(snapshot) if snapshot.replica.is_up() => Ok((drbd, snapshot)),
+        Some(view) if view.replica.is_up() => Ok((drbd, view)),
         Some(_) => Err(Message::plain(format!("{resource} is not up here"))),
         None => Err(msg!("no resource {} in drbd.conf here", resource)),
     }

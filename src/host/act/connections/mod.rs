@@ -19,7 +19,7 @@ use crate::core::replication::mismatch::HostReplica;
 use crate::core::replication::thirds;
 use crate::core::report::message::{Message, ToMessage};
 use crate::core::report::names::{HostName, ResourceName};
-use crate::core::snapshot::ResourceSnapshot;
+use crate::core::view::ResourceView;
 use crate::drbd::PeerConnection;
 use crate::host::act::actions::{self, ActionContext};
 use crate::host::observe::hostname;
@@ -44,9 +44,9 @@ impl ActionContext<'_> {
         if self.has_one_peer(resource) {
             return Ok(());
         }
-        let (_, snapshot) = inspect(self.system, resource)?;
-        for peer in snapshot.lost_thirds(self.partner) {
-            connection(&snapshot, peer).disconnect(self.system)?;
+        let (_, view) = inspect(self.system, resource)?;
+        for peer in view.lost_thirds(self.partner) {
+            connection(&view, peer).disconnect(self.system)?;
         }
         Ok(())
     }
@@ -58,8 +58,8 @@ impl ActionContext<'_> {
         resource: &ResourceName,
     ) -> Result<(), Message> {
         self.disconnect_absent_thirds(resource)?;
-        let (_, snapshot) = inspect(self.system, resource)?;
-        if thirds::are_thirds_disconnected(&snapshot.links(), self.partner) {
+        let (_, view) = inspect(self.system, resource)?;
+        if thirds::are_thirds_disconnected(&view.links(), self.partner) {
             return Ok(());
         }
         Err(msg!(
@@ -79,9 +79,9 @@ impl ActionContext<'_> {
         let Some(partner) = self.partner_in_migration(resource)? else {
             return Ok(());
         };
-        let (_, snapshot) = inspect(self.system, resource)?;
-        for peer in snapshot.standalone_thirds(&partner) {
-            self.connect(&snapshot, peer)?;
+        let (_, view) = inspect(self.system, resource)?;
+        for peer in view.standalone_thirds(&partner) {
+            self.connect(&view, peer)?;
         }
         Ok(())
     }
@@ -97,10 +97,10 @@ impl ActionContext<'_> {
     /// Connects each peer that is StandAlone. One that fails does not keep the others from
     /// connecting.
     pub(super) fn connect_all(&self, resource: &ResourceName) -> Result<(), Message> {
-        let (_, snapshot) = inspect(self.system, resource)?;
+        let (_, view) = inspect(self.system, resource)?;
         let mut result = Ok(());
-        for peer in &snapshot.replica.peers {
-            let connected = self.connect(&snapshot, peer);
+        for peer in &view.replica.peers {
+            let connected = self.connect(&view, peer);
             // The first error is the one that is returned.
             result = result.and(connected);
         }
@@ -113,12 +113,12 @@ impl ActionContext<'_> {
         resource: &ResourceName,
         host: &HostName,
     ) -> Result<(), Message> {
-        let (_, snapshot) = inspect(self.system, resource)?;
-        self.connect(&snapshot, peer_on(&snapshot, host)?)
+        let (_, view) = inspect(self.system, resource)?;
+        self.connect(&view, peer_on(&view, host)?)
     }
 
     /// Connects a peer if it is StandAlone, without discarding the data of either side.
-    fn connect(&self, resource: &ResourceSnapshot, peer: &Peer) -> Result<(), Message> {
+    fn connect(&self, resource: &ResourceView, peer: &Peer) -> Result<(), Message> {
         // A link that DRBD has given up is shown as Connecting, and can connect once it has its
         // address.
         let can_resume =
@@ -147,16 +147,16 @@ impl ActionContext<'_> {
         host: &HostName,
     ) -> Result<(), Message> {
         let system = self.system;
-        let (version, snapshot) = inspect(system, resource)?;
-        let peer = peer_on(&snapshot, host)?;
+        let (version, view) = inspect(system, resource)?;
+        let peer = peer_on(&view, host)?;
         if peer.connection == Connection::Connected {
             return Ok(());
         }
         let intent = ConnectIntent::DiscardUnchanged;
-        let permit = self.connect_permit(&snapshot, peer, intent)?;
-        let connection = connection(&snapshot, peer);
+        let permit = self.connect_permit(&view, peer, intent)?;
+        let connection = connection(&view, peer);
         // `--discard-my-data` is an option of a new connect, so the present attempt is ended first.
-        if peer.connection != Connection::StandAlone && !snapshot.replica.has_given_up {
+        if peer.connection != Connection::StandAlone && !view.replica.has_given_up {
             connection.disconnect(system)?;
         }
         Ok(connection.connect_and_discard(system, version, permit)?)
@@ -165,12 +165,12 @@ impl ActionContext<'_> {
     /// Begins a resync from this host to `host`. DRBD must still show that host as a connected
     /// Secondary without a resync, and the disks of both as UpToDate or Consistent.
     pub(super) fn resync(&self, resource: &ResourceName, host: &HostName) -> Result<(), Message> {
-        let (_, snapshot) = inspect(self.system, resource)?;
-        let peer = peer_on(&snapshot, host)?;
-        if !snapshot.replica.may_be_newest() || !peer.is_in_sync() || peer.role != Role::Secondary {
+        let (_, view) = inspect(self.system, resource)?;
+        let peer = peer_on(&view, host)?;
+        if !view.replica.may_be_newest() || !peer.is_in_sync() || peer.role != Role::Secondary {
             return Err(msg!("DRBD has changed meanwhile"));
         }
-        Ok(connection(&snapshot, peer).resync(self.system)?)
+        Ok(connection(&view, peer).resync(self.system)?)
     }
 
     /// Whether drbd.conf is known to have only one peer for the resource. Then there is no third
@@ -193,15 +193,15 @@ pub(crate) fn reconnect(
     while_apart: impl FnOnce(),
 ) -> Result<(), Message> {
     let changed = || msg!("DRBD has changed meanwhile");
-    let (_, snapshot) = read_with_options(system, None, resource)?;
-    let mut peers = snapshot.replica.peers.iter();
+    let (_, view) = read_with_options(system, None, resource)?;
+    let mut peers = view.replica.peers.iter();
     let peer = peers.find(|it| it.name == peer_name).ok_or_else(changed)?;
     // DRBD 8 would come back with the options of drbd.conf, which the peer refuses.
-    if !peer.is_named() && snapshot.is_temporarily_dual_primary() {
+    if !peer.is_named() && view.is_temporarily_dual_primary() {
         return Err(msg!("DRBD {} is in dual-primary mode", resource));
     }
     let us = hostname::host(system)?;
-    let near = HostReplica::of(&us, &snapshot);
+    let near = HostReplica::of(&us, &view);
     let (end, secondary) = match far {
         Some(far) if peer.role == Role::Primary => (far, far.peer(near)),
         _ => (near, Some(peer)),
@@ -209,12 +209,12 @@ pub(crate) fn reconnect(
     let secondary = secondary.filter(|it| it.role == Role::Secondary);
     let secondary_end = LinkEnd::connected_secondary(resource, secondary.ok_or_else(changed)?);
     let host = end.host.to_message();
-    let end = LinkEnd::from_replica(host, end.configured, end.replica, secondary)
-        .with_policies_of(&snapshot);
+    let end =
+        LinkEnd::from_replica(host, end.configured, end.replica, secondary).with_policies_of(&view);
     let permit = may_connect(&end, &secondary_end, ConnectIntent::KeepBothSides)
         .map_err(|refusal| refusal.message())?;
 
-    let connection = connection(&snapshot, peer);
+    let connection = connection(&view, peer);
     // Nothing else would connect it again. So the connect is tried several times, and also after a
     // disconnect that has failed, which may have taken effect all the same.
     let disconnected = connection.disconnect(system);
@@ -245,7 +245,7 @@ pub(crate) fn wait_until(
 }
 
 /// The handle with which DRBD's commands are run for the connection to `peer`.
-fn connection<'a>(resource: &'a ResourceSnapshot, peer: &'a Peer) -> PeerConnection<'a> {
+fn connection<'a>(resource: &'a ResourceView, peer: &'a Peer) -> PeerConnection<'a> {
     let configured = &resource.configured;
     PeerConnection { configured, peer }
 }
@@ -256,25 +256,25 @@ fn read_with_options(
     system: &dyn System,
     known_state: Option<DrbdState>,
     resource: &ResourceName,
-) -> Result<(DrbdState, ResourceSnapshot), Message> {
-    let (drbd, mut snapshot) = actions::read_replica(system, known_state, resource)?;
-    drbd.add_options(system, &mut snapshot, None);
-    Ok((drbd, snapshot))
+) -> Result<(DrbdState, ResourceView), Message> {
+    let (drbd, mut view) = actions::read_replica(system, known_state, resource)?;
+    drbd.add_options(system, &mut view, None);
+    Ok((drbd, view))
 }
 
 /// Reads DRBD's version and the present state of the resource, which must be up.
 fn inspect(
     system: &dyn System,
     resource: &ResourceName,
-) -> Result<(DrbdVersion, ResourceSnapshot), Message> {
-    let (drbd, snapshot) = actions::read_replica(system, None, resource)?;
+) -> Result<(DrbdVersion, ResourceView), Message> {
+    let (drbd, view) = actions::read_replica(system, None, resource)?;
     let version = drbd.major_version;
     let version = version.ok_or_else(|| msg!("cannot read the version of DRBD"))?;
-    Ok((version, snapshot))
+    Ok((version, view))
 }
 
 /// The peer whose connection leads to `host`.
-fn peer_on<'a>(resource: &'a ResourceSnapshot, host: &HostName) -> Result<&'a Peer, Message> {
+fn peer_on<'a>(resource: &'a ResourceView, host: &HostName) -> Result<&'a Peer, Message> {
     let name = &resource.replica.resource;
     resource
         .peer_towards(host)

@@ -11,7 +11,7 @@ use crate::core::drbd::links::DrbdLink;
 use crate::core::replication::connect::{ConnectIntent, ConnectPermit, LinkEnd, may_connect};
 use crate::core::report::message::Message;
 use crate::core::report::names::HostName;
-use crate::core::snapshot::ResourceSnapshot;
+use crate::core::view::ResourceView;
 use crate::host::act::actions::ActionContext;
 use crate::host::observe::hostname;
 use crate::host::peers::Peers;
@@ -22,7 +22,7 @@ impl ActionContext<'_> {
     /// peer has asked for the connect, because only this host can vouch for its own disk.
     pub(super) fn connect_permit(
         &self,
-        resource: &ResourceSnapshot,
+        resource: &ResourceView,
         peer: &Peer,
         intent: ConnectIntent,
     ) -> Result<ConnectPermit, Message> {
@@ -56,12 +56,12 @@ impl ActionContext<'_> {
     fn read_local_end(
         &self,
         this_host: &HostName,
-        resource: &ResourceSnapshot,
+        resource: &ResourceView,
         peer: &Peer,
     ) -> Result<LinkEnd, Message> {
         // Only DRBD 9 has names for its connections.
         if !peer.is_named() {
-            return Ok(LinkEnd::from_snapshot(this_host, resource, Some(peer)));
+            return Ok(LinkEnd::from_view(this_host, resource, Some(peer)));
         }
         // DRBD 9 keeps its policies for split brains while it is StandAlone, whatever drbd.conf
         // says. So the options in force count too.
@@ -79,7 +79,7 @@ impl ActionContext<'_> {
         }
         // `in_force` has drbd.conf as it was when `self.drbd` was read. The file may have changed
         // since, so its policies in the newer `resource` are added.
-        Ok(LinkEnd::from_snapshot(this_host, &in_force, Some(peer)).with_policies_of(resource))
+        Ok(LinkEnd::from_view(this_host, &in_force, Some(peer)).with_policies_of(resource))
     }
 }
 

@@ -140,7 +140,7 @@ fn watch(
         for (domu, here) in &own {
             let mut ends = vec![HostReplica::of(us, here)];
             for (host, _) in questions.iter().filter(|(_, (about, _))| about == *domu) {
-                if let Some(there) = peers.snapshot(host, domu) {
+                if let Some(there) = peers.view(host, domu) {
                     let resource = there.any_replica(&here.replica.resource);
                     ends.extend(resource.map(|it| HostReplica::of(&there.host, it)));
                 }

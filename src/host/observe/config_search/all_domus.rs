@@ -7,7 +7,7 @@ use crate::core::domu_config::rivals::RivalConfigs;
 use crate::core::inventory::ConfigSummary;
 use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, ResourceName, add_missing};
-use crate::core::storage::{DiskSnapshot, own_resources_of, shared_resources_of};
+use crate::core::storage::{DiskView, own_resources_of, shared_resources_of};
 use crate::host::observe::inspect::HostState;
 use crate::msg;
 use crate::system::System;
@@ -127,12 +127,7 @@ impl HostState {
 
     /// What one config shows by itself. `summarize_configs` adds what depends on the other
     /// files: `other_paths`, `missing_disk`, and the shared resources of absent disks.
-    fn summarize_config(
-        &self,
-        domu: DomuName,
-        path: String,
-        disks: &[DiskSnapshot],
-    ) -> ConfigSummary {
+    fn summarize_config(&self, domu: DomuName, path: String, disks: &[DiskView]) -> ConfigSummary {
         let resources: Vec<_> = own_resources_of(disks).into_iter().cloned().collect();
         let written = own_resources_of(disks.iter().filter(|disk| disk.writable));
         let mut read_only = resources.clone();

@@ -20,8 +20,8 @@ use crate::core::domu_config::rivals::RivalConfigs;
 use crate::core::domu_config::{self, BOOT_FOLDER};
 use crate::core::paths::{file_name, folder_of};
 use crate::core::report::names::DomuName;
-use crate::core::snapshot::ConfigSnapshot;
-use crate::core::storage::DiskSnapshot;
+use crate::core::storage::DiskView;
+use crate::core::view::ConfigView;
 use crate::host::observe::domu_configs::FOLDERS;
 use crate::host::observe::inspect::HostState;
 use crate::system::System;
@@ -31,7 +31,7 @@ use std::path::Path;
 use std::slice;
 
 /// The config file of a domU, and the disks in it.
-type FoundConfig = (ConfigSnapshot, Vec<DiskSnapshot>);
+type FoundConfig = (ConfigView, Vec<DiskView>);
 
 const CONFIG_EXTENSIONS: [&str; 3] = ["", ".cfg", ".conf"];
 
@@ -51,7 +51,7 @@ impl HostState {
         &self,
         system: &dyn System,
         domu: &DomuName,
-    ) -> (Option<ConfigSnapshot>, Vec<DiskSnapshot>) {
+    ) -> (Option<ConfigView>, Vec<DiskView>) {
         if let Some((config, disks)) = self.config_from_cache(system, domu) {
             return (Some(config), disks);
         }
@@ -166,7 +166,7 @@ impl HostState {
         Some(self.observe_config(system, &file, index.rivals_for(domu).cloned()))
     }
 
-    /// What a snapshot has of a config file, and the disks in it.
+    /// What a view has of a config file, and the disks in it.
     fn observe_config(
         &self,
         system: &dyn System,
@@ -177,13 +177,13 @@ impl HostState {
             Ok((_, config)) => config,
             Err(why) => return unusable_config(file, why, rivals),
         };
-        let observed = ConfigSnapshot {
+        let observed = ConfigView {
             path: file.path().to_string(),
             digest: file.text.digest(),
             requirements: Some(self.requirements_of_config(system, config)),
             settings: Some(config.settings.clone()),
             rivals,
-            ..ConfigSnapshot::default()
+            ..ConfigView::default()
         };
         (observed, self.disks_of_config(system, &config.disks))
     }
@@ -191,11 +191,11 @@ impl HostState {
 
 /// A config from which no domU starts, for the reason `why`.
 fn unusable_config(file: &ParsedFile, why: String, rivals: Option<RivalConfigs>) -> FoundConfig {
-    let observed = ConfigSnapshot {
+    let observed = ConfigView {
         path: file.path().to_string(),
         read_error: Some(why),
         rivals,
-        ..ConfigSnapshot::default()
+        ..ConfigView::default()
     };
     (observed, Vec::new())
 }

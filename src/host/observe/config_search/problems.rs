@@ -11,9 +11,9 @@ use crate::core::inventory::{ConfigSummary, HostProblem, ProblemKind};
 use crate::core::paths::folder_of;
 use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, join};
-use crate::core::snapshot::DomuSnapshot;
-use crate::core::storage::DiskSnapshot;
+use crate::core::storage::DiskView;
 use crate::core::stored::domu_list::{DomuList, other_owners_of};
+use crate::core::view::DomuView;
 use crate::host::observe::domu_configs::FOLDERS;
 use crate::host::observe::inspect::HostState;
 use crate::msg;
@@ -66,7 +66,7 @@ impl HostState {
         system: &dyn System,
         domu: &DomuName,
         path: &str,
-        disks: &[DiskSnapshot],
+        disks: &[DiskView],
     ) -> Option<Message> {
         let written = disks.iter().filter(|it| it.writable && it.is_on_drbd());
         for (position, disk) in written.enumerate() {
@@ -104,16 +104,16 @@ impl HostState {
     }
 
     /// A problem for each config with an error. Those at the `reported` paths are left out, and so
-    /// are those whose error one of the `snapshots` has. The mistakes in the host's own
+    /// are those whose error one of the `views` has. The mistakes in the host's own
     /// configuration come first.
     pub(crate) fn faulty_config_problems(
         &self,
         system: &dyn System,
-        snapshots: &[DomuSnapshot],
+        views: &[DomuView],
         reported: &[String],
     ) -> Vec<HostProblem> {
         let is_reported = |path: &str| {
-            let mut configs = snapshots.iter().filter_map(|it| it.config.found());
+            let mut configs = views.iter().filter_map(|it| it.config.found());
             reported.iter().any(|other| other == path)
                 || configs.any(|config| config.path == path && config.rivals.is_none())
         };

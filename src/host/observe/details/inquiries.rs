@@ -1,12 +1,12 @@
-//! Asks both ends of a migration for the details that their snapshots leave out.
+//! Asks both ends of a migration for the details that their views leave out.
 //!
 //! [`Inquiries`] collects the questions for one or several migrations, and asks them. The
-//! [`InquiryAnswers`] are then added to the snapshots. One end of each migration is this host,
+//! [`InquiryAnswers`] are then added to the views. One end of each migration is this host,
 //! which answers its inquiry itself.
 
 use super::answer_inquiry;
 use crate::core::report::names::HostName;
-use crate::core::snapshot::{Details, DomuSnapshot, Inquiry};
+use crate::core::view::{Details, DomuView, Inquiry};
 use crate::peer::RemoteHost;
 use crate::system::System;
 use std::collections::BTreeMap;
@@ -22,7 +22,7 @@ pub(crate) struct InquiryAnswers(BTreeMap<HostName, Details>);
 
 impl Inquiries {
     /// Adds a migration between this host and `peer`, in either direction.
-    pub(crate) fn add(&mut self, source: &DomuSnapshot, target: &DomuSnapshot, peer: &HostName) {
+    pub(crate) fn add(&mut self, source: &DomuView, target: &DomuView, peer: &HostName) {
         let empty = || (peer.clone(), Inquiry::default());
         let (_, of_source) = self.0.entry(source.host.clone()).or_insert_with(empty);
         of_source.add_for_source(source, target);
@@ -57,9 +57,9 @@ impl Inquiries {
 }
 
 impl InquiryAnswers {
-    /// Adds the answers to the two snapshots of a migration. The source was asked only about the
+    /// Adds the answers to the two views of a migration. The source was asked only about the
     /// guest's CPUID, its local disks and root's ssh, and the target about all that the domU needs.
-    pub(crate) fn add_to_snapshots(&self, source: &mut DomuSnapshot, target: &mut DomuSnapshot) {
+    pub(crate) fn add_to_views(&self, source: &mut DomuView, target: &mut DomuView) {
         if let Some(details) = self.0.get(&source.host) {
             source.needs.cpuid = details.guest_cpuids.get(&source.domu).cloned();
             let disks = details.disks_of(source);
@@ -75,17 +75,17 @@ impl InquiryAnswers {
 }
 
 /// Asks both ends of a single migration, which is between this host and `peer`, and adds their
-/// answers to the snapshots.
+/// answers to the views.
 pub(crate) fn inquire_for_migration(
     system: &dyn System,
     us: &HostName,
     peer: &RemoteHost<'_>,
-    source: &mut DomuSnapshot,
-    target: &mut DomuSnapshot,
+    source: &mut DomuView,
+    target: &mut DomuView,
 ) {
     let mut inquiries = Inquiries::default();
     inquiries.add(source, target, &peer.host);
     inquiries
         .ask(system, us, Some(peer))
-        .add_to_snapshots(source, target);
+        .add_to_views(source, target);
 }

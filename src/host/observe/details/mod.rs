@@ -1,6 +1,6 @@
 //! Finds out what a host offers a domU, for the checks before a migration.
 //!
-//! Facts that are cheap to read are in every snapshot, as [`Offers`]. The others, such as CPUID
+//! Facts that are cheap to read are in every view, as [`Offers`]. The others, such as CPUID
 //! policies or whether some file exists, are looked up only when an [`Inquiry`] asks for them. This
 //! file answers inquiries about this host. [`inquiries`] has the side that asks.
 
@@ -12,8 +12,8 @@ use crate::core::host_facts::cpu::{Cpuid, HostCpuid};
 use crate::core::protocol::hex;
 use crate::core::report::names::{DomuName, HostName};
 use crate::core::report::xen::{Toolstack, is_older_xen};
-use crate::core::snapshot::{Details, Inquiry, Offers};
 use crate::core::storage::DiskAtPath;
+use crate::core::view::{Details, Inquiry, Offers};
 use crate::host::observe::inspect::DrbdState;
 use crate::host::observe::lvm::MappingCheck;
 use crate::host::observe::{block_layers, hostname, inspect};

@@ -16,10 +16,10 @@ use crate::core::drbd::{Replica, Role};
 use crate::core::inventory::domu_of;
 use crate::core::report::names::DomuName;
 use crate::core::report::xen::Domain;
-use crate::core::snapshot::DomuSnapshot;
 use crate::core::storage::{
-    DiskExtent, DiskKind, DiskSnapshot, DiskUse, DiskUser, writable_drbd_disks,
+    DiskExtent, DiskKind, DiskUse, DiskUser, DiskView, writable_drbd_disks,
 };
+use crate::core::view::DomuView;
 use crate::host::observe::inspect::HostState;
 use crate::host::observe::shared_resources::domu_writing_through;
 use crate::host::start_facts::domu_lock_holder;
@@ -28,14 +28,14 @@ use crate::xen;
 use std::collections::HashSet;
 
 impl HostState {
-    /// Adds to a snapshot what another host needs before it starts a domU on a shared resource.
-    pub(crate) fn add_facts_for_start(&self, system: &dyn System, snapshot: &mut DomuSnapshot) {
+    /// Adds to a view what another host needs before it starts a domU on a shared resource.
+    pub(crate) fn add_facts_for_start(&self, system: &dyn System, view: &mut DomuView) {
         // From these, the other host learns whether its disk has missed writes.
-        snapshot.differing_replicas = self.differing_replicas();
+        view.differing_replicas = self.differing_replicas();
         // Finding the users reads all configs, so it is only done if they can matter.
         if self.may_write_together_with_a_peer() {
-            snapshot.disk_users = self.running_and_imminent_disk_users(system);
-            snapshot.has_unread_disks = self.has_guest_with_unread_disks(system);
+            view.disk_users = self.running_and_imminent_disk_users(system);
+            view.has_unread_disks = self.has_guest_with_unread_disks(system);
         }
     }
 
@@ -64,25 +64,25 @@ impl HostState {
             .any(|domain| may_write(domain) && !ids_with_disks.contains(&domain.id))
     }
 
-    /// The running users here that would keep the domU of this snapshot from starting, because they
+    /// The running users here that would keep the domU of this view from starting, because they
     /// write to its disks. A cold move must know them before it shuts the domU down.
     pub(super) fn conflicting_disk_users(
         &self,
         system: &dyn System,
-        snapshot: &DomuSnapshot,
+        view: &DomuView,
     ) -> Vec<DiskUser> {
         // A start here would use the disks of this host's config, so those count if they are known.
-        let disks: &[DiskSnapshot] = match snapshot.config_requirements() {
+        let disks: &[DiskView] = match view.config_requirements() {
             Some(of_config) => &of_config.disks,
-            None => snapshot.disks.iter().as_slice(),
+            None => view.disks.iter().as_slice(),
         };
         // If no disk is known, any volume of a shared resource here may be one of them.
         let may_use_any_volume = disks.is_empty() && self.has_shared_guests(system);
-        if snapshot.shared_replicas.is_empty() && !may_use_any_volume {
+        if view.shared_replicas.is_empty() && !may_use_any_volume {
             return Vec::new();
         }
         let mut users = self.disk_users(system).to_vec();
-        users.retain(|user| user.domu != snapshot.domu);
+        users.retain(|user| user.domu != view.domu);
         if !may_use_any_volume {
             users.retain(|user| user.find_blocked_disk(disks).is_some());
         }
@@ -151,7 +151,7 @@ impl HostState {
         &self,
         system: &dyn System,
         domu: &DomuName,
-        disks: &[DiskSnapshot],
+        disks: &[DiskView],
         usage: DiskUse,
     ) -> Vec<DiskUser> {
         let mut users = Vec::new();
@@ -172,7 +172,7 @@ impl HostState {
 
     /// The extents of a disk that another host may be using: that of any stacked disk, and those of
     /// a domU's own resource if it allows two Primaries.
-    fn shareable_extents(&self, system: &dyn System, disk: &DiskSnapshot) -> Vec<DiskExtent> {
+    fn shareable_extents(&self, system: &dyn System, disk: &DiskView) -> Vec<DiskExtent> {
         if let Some(stack) = &disk.stack {
             return vec![stack.extent.clone()];
         }

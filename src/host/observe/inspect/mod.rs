@@ -1,6 +1,6 @@
 //! Inspects this host. [`host_state`] reads what is the same for all domUs, with one call of each
 //! program. Other files of `observe` add methods to the [`HostState`], such as
-//! [`HostState::snapshot`], which inspects one domU, and [`HostState::find_config`].
+//! [`HostState::view`], which inspects one domU, and [`HostState::find_config`].
 //!
 //! DRBD can be missing or broken: that is noted in [`DrbdState::read_errors`]. Without the list of
 //! domains, the table or the state file there is no [`HostState`].
@@ -14,12 +14,12 @@ use crate::core::config::migrate_tab::Table;
 use crate::core::host_facts::network::Bridges;
 use crate::core::report::names::{DomuName, HostName, ResourceName};
 use crate::core::report::xen::{Domain, Toolstack};
-use crate::core::snapshot::{DomuSnapshot, Offers, domain_name_kind};
-use crate::core::storage::{DiskSnapshot, DiskUser};
+use crate::core::storage::{DiskUser, DiskView};
 use crate::core::stored::domu_list::{DomuList, ReceivedLists};
 use crate::core::stored::domu_record::Takeover;
 use crate::core::stored::stale_generations::StaleGenerations;
 use crate::core::stored::state_file::StateFile;
+use crate::core::view::{DomuView, Offers, domain_name_kind};
 use crate::drbd;
 use crate::host::observe::config_search::ConfigIndex;
 use crate::host::observe::domu_configs::ConfigReader;
@@ -32,7 +32,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::rc::Rc;
 
-pub(crate) use crate::host::observe::domu_snapshot::SnapshotPurpose;
+pub(crate) use crate::host::observe::domu_view::ViewPurpose;
 pub(crate) use crate::host::observe::drbd_state::drbd_state;
 pub(crate) use crate::host::observe::drbd_state::{DrbdState, parse_drbd_conf, read_drbd_conf};
 pub(crate) use error::InspectError;
@@ -70,8 +70,8 @@ pub(super) struct LazyFacts {
     pub(super) fqdn: OnceCell<String>,
     /// What this host offers to a domU that comes to it, such as its CPU.
     pub(super) offers: OnceCell<Offers>,
-    /// Only for many domUs, whose snapshots are all as old as the list of domains.
-    pub(super) snapshot_of_host: OnceCell<DomuSnapshot>,
+    /// Only for many domUs, whose views are all as old as the list of domains.
+    pub(super) view_of_host: OnceCell<DomuView>,
     /// The network bridges.
     bridges: OnceCell<Bridges>,
     /// What Domain-0 can give up, in MiB.
@@ -93,7 +93,7 @@ pub(super) struct LazyFacts {
     /// The output of `xl list -l`.
     pub(super) stored_configs: OnceCell<Vec<xen::StoredDomainConfig>>,
     /// The id and the disks of each domain in `xl list -l`.
-    pub(super) domain_disks: OnceCell<Vec<(u32, Vec<DiskSnapshot>)>>,
+    pub(super) domain_disks: OnceCell<Vec<(u32, Vec<DiskView>)>>,
     /// The resources on which some domU has a volume or an image.
     pub(super) with_guests_on_top: OnceCell<BTreeSet<ResourceName>>,
     /// The domUs that write to a disk, or are about to.
@@ -257,12 +257,12 @@ impl HostState {
     }
 
     /// Prepares for looking at many domUs: their configs and DRBD options are read together.
-    /// [`HostState::snapshot`] then leaves out the block devices, which only a migration that has
+    /// [`HostState::view`] then leaves out the block devices, which only a migration that has
     /// just ended needs.
     pub(crate) fn prefetch_for_many_domus(self, system: &dyn System) -> HostState {
         // This call is only made to fill the cell.
         self.all_configs(system);
-        // The first snapshot reads the options beside its other programs. But 8.3 cannot show all
+        // The first view reads the options beside its other programs. But 8.3 cannot show all
         // resources in one call.
         if !self.drbd.is_84_or_9() {
             self.drbd_options.get_or_init(drbd::ShowOutput::default);

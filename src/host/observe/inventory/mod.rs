@@ -13,9 +13,9 @@ use crate::core::inventory::{
     ConfigSummary, Inventory, InventoryScope, InventoryTableEntry, domu_of,
 };
 use crate::core::report::names::{DomuName, HostName, ResourceName};
-use crate::core::snapshot::PROTOCOL;
 use crate::core::standby::selection::last_seen_elsewhere;
 use crate::core::stored::state_file::{Moment, StateFile};
+use crate::core::view::PROTOCOL;
 use crate::host::context::Context;
 use crate::host::cut_links;
 use crate::host::observe::health;
@@ -150,7 +150,7 @@ pub(crate) fn take_inventory(
         failover_refusals: BTreeMap::new(),
         unmanaged_domains: vec![],
         disk_users: vec![],
-        snapshots: vec![],
+        views: vec![],
         capacity: None,
     };
     filter.apply_to(&mut inventory);

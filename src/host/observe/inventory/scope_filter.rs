@@ -78,7 +78,7 @@ fn users_of_disks(
     scope: &InventoryScope,
 ) -> Vec<DomuName> {
     // No domU is outside a scope of all domUs. An inventory for `check` (`scope.health`) keeps to
-    // the domUs that are checked, and has a snapshot of each.
+    // the domUs that are checked, and has a view of each.
     if scope.domus.is_empty() || scope.includes_health {
         return Vec::new();
     }

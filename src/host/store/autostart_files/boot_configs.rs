@@ -11,8 +11,8 @@ use crate::core::domu_config::rivals::RivalConfigs;
 use crate::core::placement::AtBoot;
 use crate::core::report::message::Message;
 use crate::core::report::names::DomuName;
-use crate::core::snapshot::ConfigSnapshot;
 use crate::core::standby::selection::start_order;
+use crate::core::view::ConfigView;
 use crate::host::observe::inspect::HostState;
 use crate::host::store::domu_records;
 use crate::msg;
@@ -109,7 +109,7 @@ fn other_boot_configs(
     system: &dyn System,
     host_state: &HostState,
     in_folder: &HashSet<DomuName>,
-) -> Vec<ConfigSnapshot> {
+) -> Vec<ConfigView> {
     let lists = host_state.received_lists(system);
     let started_here = domu_records::started_as_standby(system);
     let mut domus: BTreeSet<&DomuName> = host_state.takeovers_in_force(system).keys().collect();

@@ -7,8 +7,8 @@ use crate::core::domu_config::rivals::RivalConfigs;
 use crate::core::report::message::Message;
 use crate::core::report::names::DomuName;
 use crate::core::report::xen::Toolstack;
-use crate::core::snapshot::ConfigSnapshot;
-use crate::core::storage::DiskSnapshot;
+use crate::core::storage::DiskView;
+use crate::core::view::ConfigView;
 use crate::host::act::services::write;
 use crate::host::observe::config_search::domu_of_config;
 use crate::host::observe::domu_configs::ConfigText;
@@ -26,7 +26,7 @@ const CHECKED_CONFIGS_FOLDER: &str = "/run/xen-drbd-auto";
 pub(crate) struct PlannedStart {
     pub path: String,
     pub domu: DomuName,
-    pub disks: Vec<DiskSnapshot>,
+    pub disks: Vec<DiskView>,
     /// The parsed config.
     pub config: DomuConfig,
     /// The content of the file.
@@ -59,7 +59,7 @@ pub(crate) fn plan_start(
 pub(crate) fn plan_start_of_found(
     system: &dyn System,
     host_state: &HostState,
-    config: &ConfigSnapshot,
+    config: &ConfigView,
 ) -> Result<PlannedStart, ConfigError> {
     match &config.rivals {
         Some(rivals) if rivals.chosen.is_none() => Err(rivals_error(rivals)),

@@ -25,10 +25,10 @@ use crate::core::report::check::Check;
 use crate::core::report::command::OwnCommand;
 use crate::core::report::event::SkippedDomu;
 use crate::core::report::names::{DomuName, HostName};
-use crate::core::snapshot::DomuSnapshot;
 use crate::core::stored::state_file::{MigrationState, Moment, StateEntry};
+use crate::core::view::DomuView;
 use crate::host::observe::details::Inquiries;
-use crate::host::observe::inspect::{InspectError, SnapshotPurpose};
+use crate::host::observe::inspect::{InspectError, ViewPurpose};
 use crate::migration::batch::candidates::Candidates;
 use crate::migration::batch::run::BatchRun;
 use crate::migration::batch::targets;
@@ -72,29 +72,29 @@ impl BatchRun<'_> {
         };
         let mut searches = Vec::new();
         for domu in domus {
-            let snapshot = here.snapshot(system, domu, &[], SnapshotPurpose::General)?;
-            let entry = snapshot.state_entry.as_ref();
+            let view = here.view(system, domu, &[], ViewPurpose::General)?;
+            let entry = view.state_entry.as_ref();
             match entry.filter(|entry| entry.state == MigrationState::Away) {
                 // The usual case: it is away, and its trail begins at the host that it was sent to.
-                Some(entry) if snapshot.domains.is_empty() => {
+                Some(entry) if view.domains.is_empty() => {
                     let sent_to = std::slice::from_ref(&entry.host);
                     searches.push(DomuSearch {
                         domu: domu.clone(),
-                        trail: Trail::new(&snapshot, sent_to, TrailSources::StateFiles),
+                        trail: Trail::new(&view, sent_to, TrailSources::StateFiles),
                         last_host: entry.host.clone(),
                         first_failed_host: None,
-                        advice_if_gone: advice_if_gone(&snapshot, entry),
+                        advice_if_gone: advice_if_gone(&view, entry),
                     });
                 }
                 // The state file says that it is away, and yet it has a domain here.
                 Some(entry) => {
-                    let domains = snapshot.describe_domains();
+                    let domains = view.describe_domains();
                     let what = msg!("{}, but saved as away on {}", domains, entry.host);
                     let objection = Objection::new(Check::Domu, what, Advice::recover(domu));
                     candidates.skip(domu, us, objection);
                 }
                 // In the remaining cases the state file does not have it as away.
-                None if snapshot.running_domain().is_some() => {
+                None if view.running_domain().is_some() => {
                     // The report prints this after the domU's name, untranslated.
                     let why = format!("is already running on {us}");
                     let domu = domu.clone();
@@ -114,13 +114,13 @@ impl BatchRun<'_> {
         Ok(candidates)
     }
 
-    /// Follows the trails, and returns the host that has each domU, with its snapshot. All searches
+    /// Follows the trails, and returns the host that has each domU, with its view. All searches
     /// advance together, so that one request asks a host about all domUs whose trail is at it.
     fn find_sources(
         &self,
         mut searches: Vec<DomuSearch>,
         candidates: &mut Candidates,
-    ) -> Vec<(HostName, DomuSnapshot)> {
+    ) -> Vec<(HostName, DomuView)> {
         let us = &self.here.host;
         let mut sources = Vec::new();
         while !searches.is_empty() {
@@ -134,7 +134,7 @@ impl BatchRun<'_> {
             let wanted = round.iter().map(|(host, search)| (host, &search.domu));
             let peers = self.ask_about(wanted);
             for (host, mut search) in round {
-                match targets::snapshot_or_objection(&peers, &host, &search.domu) {
+                match targets::view_or_objection(&peers, &host, &search.domu) {
                     Ok(there) if !there.domains.is_empty() => {
                         sources.push((host, there));
                         continue;
@@ -154,23 +154,23 @@ impl BatchRun<'_> {
     }
 
     /// Checks the migration of each domU to this host. `sources` has the host that runs each domU,
-    /// with its snapshot. Returns each snapshot with the domU's only choice of a target: this host,
+    /// with its view. Returns each view with the domU's only choice of a target: this host,
     /// and the objections to it.
     fn check_migrations_back(
         &self,
-        sources: Vec<(HostName, DomuSnapshot)>,
+        sources: Vec<(HostName, DomuView)>,
         planner: &mut Planner,
-    ) -> Result<Vec<(DomuSnapshot, TargetOption)>, InspectError> {
+    ) -> Result<Vec<(DomuView, TargetOption)>, InspectError> {
         let (system, us) = (self.context.system, &self.here.host);
-        // What the checks need beyond the snapshots, such as the CPUID, is collected first, so that
+        // What the checks need beyond the views, such as the CPUID, is collected first, so that
         // each host is asked only once.
         let mut inquiries = Inquiries::default();
         let mut migrations = Vec::new();
         for (peer, source) in sources {
             let resources = self.request.resources_of(&source);
-            let here =
-                self.here
-                    .snapshot(system, &source.domu, &resources, SnapshotPurpose::General)?;
+            let here = self
+                .here
+                .view(system, &source.domu, &resources, ViewPurpose::General)?;
             inquiries.add(&source, &here, &peer);
             migrations.push((source, here));
         }
@@ -179,7 +179,7 @@ impl BatchRun<'_> {
         let (transfer, now) = (self.request.flags.transfer(), Moment::from(system.now()));
         let mut checked = Vec::new();
         for (mut source, mut here) in migrations {
-            answers.add_to_snapshots(&mut source, &mut here);
+            answers.add_to_views(&mut source, &mut here);
             let is_reverse = true;
             let migration = Migration::planned(&source, us, is_reverse, transfer, now);
             let mut choice = planner.check_target(&source, &here, &migration);
@@ -198,7 +198,7 @@ impl BatchRun<'_> {
 
 /// The advice for a domU that has left by `entry`, and is not where the state files say. If DRBD
 /// shows that it runs nowhere, there is nothing to fetch, and its home starts it.
-fn advice_if_gone(here: &DomuSnapshot, entry: &StateEntry) -> Advice {
+fn advice_if_gone(here: &DomuView, entry: &StateEntry) -> Advice {
     if here.seems_stopped_everywhere() && *entry.home_for(&here.host) == here.host {
         OwnCommand::Start(&here.domu).as_fix_if(msg!("it should run"))
     } else {

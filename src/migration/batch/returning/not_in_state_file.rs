@@ -10,9 +10,9 @@ use crate::core::migration::precheck::Objection;
 use crate::core::report::check::Check;
 use crate::core::report::command::OwnCommand;
 use crate::core::report::names::{DomuName, HostName};
-use crate::core::snapshot::{DomuSnapshot, domain_name_kind};
+use crate::core::view::{DomuView, domain_name_kind};
 use crate::fleet;
-use crate::host::observe::inspect::{InspectError, SnapshotPurpose};
+use crate::host::observe::inspect::{InspectError, ViewPurpose};
 use crate::migration::batch::candidates::Candidates;
 use crate::migration::batch::run::BatchRun;
 use crate::msg;
@@ -45,9 +45,8 @@ impl BatchRun<'_> {
             if is_here || is_copied || has_state_entry || except.contains(domu) {
                 continue;
             }
-            let snapshot =
-                here.snapshot(self.context.system, domu, &[], SnapshotPurpose::General)?;
-            match self.where_it_runs(&snapshot) {
+            let view = here.view(self.context.system, domu, &[], ViewPurpose::General)?;
+            match self.where_it_runs(&view) {
                 RunsWhere::Elsewhere => elsewhere.push(domu),
                 RunsWhere::Nowhere => {}
                 RunsWhere::Unknown => {
@@ -73,28 +72,28 @@ impl BatchRun<'_> {
         Ok(())
     }
 
-    /// Whether the domU of this snapshot, which has no domain here, runs on another host.
-    fn where_it_runs(&self, snapshot: &DomuSnapshot) -> RunsWhere {
+    /// Whether the domU of this view, which has no domain here, runs on another host.
+    fn where_it_runs(&self, view: &DomuView) -> RunsWhere {
         // A host that runs the domU is Primary for the domU's own resources.
-        let mut own_resources = snapshot.replicas.iter();
+        let mut own_resources = view.replicas.iter();
         if own_resources.any(|own| own.replica.peer_is_primary()) {
             return RunsWhere::Elsewhere;
         }
         // A host that is not connected, by an own or a shared resource, may be running the domU
         // without DRBD here showing it.
-        if !snapshot.all_replicas().all(|r| r.replica.is_connected()) {
+        if !view.all_replicas().all(|r| r.replica.is_connected()) {
             return RunsWhere::Unknown;
         }
         // It cannot run without its own resources, and no peer is Primary for them.
-        if !snapshot.is_shared_only() {
+        if !view.is_shared_only() {
             return RunsWhere::Nowhere;
         }
         // The roles of a shared resource do not show where a domU runs, so ask the hosts.
-        let Ok(fleet) = fleet::ask_for_snapshots(self.context, &self.here, snapshot) else {
+        let Ok(fleet) = fleet::ask_for_views(self.context, &self.here, view) else {
             return RunsWhere::Unknown;
         };
-        let hosts = snapshot.hosts_with_all_disks();
-        if fleet.domu(&snapshot.domu).current_host().is_some() {
+        let hosts = view.hosts_with_all_disks();
+        if fleet.domu(&view.domu).current_host().is_some() {
             RunsWhere::Elsewhere
         } else if hosts.iter().all(|host| fleet.has_answered(host)) {
             RunsWhere::Nowhere
@@ -123,7 +122,7 @@ impl BatchRun<'_> {
         let peers = self.ask_about(wanted.iter().copied());
         let (mut found, mut sources) = (Vec::new(), Vec::new());
         for (host, domu) in wanted {
-            if let Some(there) = peers.snapshot(host, domu)
+            if let Some(there) = peers.view(host, domu)
                 && DomuOnHost::of(there).runs_in_place_of(us)
                 && !found.contains(domu)
             {

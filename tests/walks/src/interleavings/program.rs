@@ -20,14 +20,14 @@ use xen_drbd::core::start::claim::{
     options_during_claim,
 };
 use xen_drbd::core::start::{Decision, PeerAnswers, StartCause, StartFacts, decide};
-use xen_drbd::core::storage::{DiskSnapshot, Promoter};
+use xen_drbd::core::storage::{DiskView, Promoter};
 use xen_drbd::core::stored::state_file::Moment;
 use xen_drbd::drbd::argv;
 
 pub static WEB: LazyLock<DomuName> = LazyLock::new(|| "web".parse().expect("a name"));
 pub static RESOURCE: LazyLock<ResourceName> = LazyLock::new(|| "web".parse().expect("a name"));
-pub static DISKS: LazyLock<[DiskSnapshot; 1]> = LazyLock::new(|| {
-    [DiskSnapshot {
+pub static DISKS: LazyLock<[DiskView; 1]> = LazyLock::new(|| {
+    [DiskView {
         vdev: "xvda".into(),
         target: "/dev/drbd1".into(),
         resource: Some(RESOURCE.clone()),

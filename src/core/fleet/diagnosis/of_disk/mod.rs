@@ -133,16 +133,16 @@ impl<'a> Domu<'a> {
     /// left out if a comparison of its two ends shows that the disks disagree (`has_mismatch`),
     /// because that is reported instead.
     fn out_of_sync_problems(&self, on: &DomuOnHost<'a>, disk: &DiskOnHost<'a>) -> Vec<Problem> {
-        let Some(snapshot) = on.snapshot else {
+        let Some(view) = on.view else {
             return Vec::new();
         };
-        // The snapshot has the details of the resource, whether that is shared or the domU's own.
-        let Some(resource) = snapshot.any_replica(disk.name()) else {
+        // The view has the details of the resource, whether that is shared or the domU's own.
+        let Some(resource) = view.any_replica(disk.name()) else {
             return Vec::new();
         };
         let mut problems = Vec::new();
         for peer in &disk.replica.peers {
-            if let Some((what, advice)) = verify::report_differing_blocks(snapshot, resource, peer)
+            if let Some((what, advice)) = verify::report_differing_blocks(view, resource, peer)
                 && !self.has_mismatch(on, disk, &DrbdLink::of(peer, disk.configured))
             {
                 problems.push(Problem::OutOfSync(Note::new(what, [advice])));
@@ -178,7 +178,7 @@ fn is_missing_in_kernel(link: &DrbdLink<'_>) -> bool {
 
 /// Whether the disk allows two Primaries, although neither drbd.conf nor a migration calls for it.
 fn is_dual_primary_left_enabled(on: &DomuOnHost<'_>, disk: &DiskOnHost<'_>) -> bool {
-    let resource = on.snapshot.and_then(|it| it.any_replica(disk.name()));
+    let resource = on.view.and_then(|it| it.any_replica(disk.name()));
     resource.is_some_and(|resource| resource.is_temporarily_dual_primary())
         && !is_cleanup_pending(on, disk)
 }

@@ -85,7 +85,7 @@ impl<'a> Domu<'a> {
         }
         let name = disk.name().clone();
         // Another domU may explain the role. `other_domu_using_disks` finds one that runs on any of
-        // this domU's disks, but needs a snapshot. `used_by` is from the inventory, and only about
+        // this domU's disks, but needs a view. `used_by` is from the inventory, and only about
         // this disk.
         if let Some(user) = other_domu_using_disks(on).or(disk.used_by) {
             // If this domU is on another host all the same, it is the config here that is wrong.
@@ -97,7 +97,7 @@ impl<'a> Domu<'a> {
         }
         let fix = if self.is_in_migration() {
             PrimaryFix::Recover
-        } else if on.snapshot.is_some_and(|it| it.nameless_domain_count > 0) {
+        } else if on.view.is_some_and(|it| it.nameless_domain_count > 0) {
             PrimaryFix::AwaitNamelessDomain
         } else {
             PrimaryFix::DemoteHere

@@ -100,10 +100,10 @@ impl<'a> Domu<'a> {
 
     /// Whether a disconnected resource has the volumes or images of guests on top of it.
     fn is_split_below_other_guests(&self) -> bool {
-        let mut snapshots = self.snapshots();
+        let mut views = self.views();
         self.disks()
             .any(|it| it.guests_while_disconnected.is_some())
-            || snapshots.any(|it| !it.guests_while_disconnected.is_empty())
+            || views.any(|it| !it.guests_while_disconnected.is_empty())
     }
 
     fn has_unfinished_move(&self) -> bool {

@@ -8,7 +8,7 @@ use crate::core::fleet::model::Domu;
 use crate::core::fleet::model::on_host::{DiskOnHost, DomuDomain, DomuOnHost};
 use crate::core::report::advice::Note;
 use crate::core::report::xen::ShutdownReason;
-use crate::core::snapshot::{DomainNameKind, DomuSnapshot};
+use crate::core::view::{DomainNameKind, DomuView};
 
 impl<'a> Domu<'a> {
     /// The problem that somebody has created the domU on `on`, although it runs on an unseen host.
@@ -64,8 +64,8 @@ impl<'a> Domu<'a> {
             Some(_) => None,
             None if state.paused => Some(self.paused_domain_problem(on)),
             None => on
-                .snapshot
-                .is_some_and(DomuSnapshot::lacks_xl_monitor)
+                .view
+                .is_some_and(DomuView::lacks_xl_monitor)
                 .then_some(Problem::NoXlMonitor),
         }
     }
@@ -106,17 +106,17 @@ impl<'a> Domu<'a> {
     }
 }
 
-/// The warning for a domU that runs on the host of this snapshot while DRBD is StandAlone. The peer
+/// The warning for a domU that runs on the host of this view while DRBD is StandAlone. The peer
 /// cannot see that it runs, and may have started it as well.
-pub(crate) fn running_twice_warning(snapshot: &DomuSnapshot) -> Option<Note> {
-    let domu = Domu::of(snapshot);
+pub(crate) fn running_twice_warning(view: &DomuView) -> Option<Note> {
+    let domu = Domu::of(view);
     let here = domu.here();
     let mut disks = here.disks.iter();
     let problem = disks.find_map(|disk| domu.may_run_twice_problem(here, disk))?;
     Some(domu.problem_on(here, problem).note(here.host))
 }
 
-impl DomuSnapshot {
+impl DomuView {
     /// Whether the domU runs, and no `xl` process would restart it when it reboots.
     pub(crate) fn lacks_xl_monitor(&self) -> bool {
         self.running_domain()

@@ -34,7 +34,7 @@ use crate::core::replication::connect;
 use crate::core::replication::shared::{SharedSide, SharedSplitBrain};
 use crate::core::report::advice::Advice;
 use crate::core::report::names::{DomuName, ResourceName, add_missing, unique};
-use crate::core::snapshot::DomuSnapshot;
+use crate::core::view::DomuView;
 use crate::msg;
 
 impl<'a> Domu<'a> {
@@ -136,7 +136,7 @@ impl<'a> Domu<'a> {
         for domain in &on.domains {
             problems.extend(self.domain_problem(on, domain));
         }
-        if on.snapshot.is_some_and(DomuSnapshot::has_migration_cap) {
+        if on.view.is_some_and(DomuView::has_migration_cap) {
             problems.push(Problem::LeftoverCpuCap);
         }
         for disk in &on.disks {
@@ -276,7 +276,7 @@ impl<'a> Domu<'a> {
 
 /// The problem that the process which works on the domU is suspended, or was killed.
 fn worker_problem(on: &DomuOnHost<'_>) -> Option<Problem> {
-    let holder = on.snapshot?.active_lock_holder()?;
+    let holder = on.view?.active_lock_holder()?;
     match (holder.state, holder.pid) {
         (LockHolderState::Suspended, Some(pid)) => {
             Some(Problem::LockHolderSuspended(holder.clone(), pid))
@@ -288,17 +288,17 @@ fn worker_problem(on: &DomuOnHost<'_>) -> Option<Problem> {
 
 /// The read errors of a host that concern only this domU, and not the host as a whole.
 fn read_problems(on: &DomuOnHost<'_>) -> Vec<Problem> {
-    let Some(snapshot) = on.snapshot else {
+    let Some(view) = on.view else {
         return Vec::new();
     };
     let mut problems = Vec::new();
-    for what in &snapshot.read_errors {
+    for what in &view.read_errors {
         if !on.read_errors.contains(what) {
             problems.push(Problem::ReadError(what.clone()));
         }
     }
     // The host reports rival configs itself.
-    if let Some(config) = snapshot.config.found()
+    if let Some(config) = view.config.found()
         && config.rivals.is_none()
         && let Some(why) = &config.read_error
     {
@@ -312,7 +312,7 @@ fn read_problems(on: &DomuOnHost<'_>) -> Vec<Problem> {
 
 /// Another domU that runs on that host with an exclusive disk of this domU.
 pub(super) fn other_domu_using_disks<'a>(on: &DomuOnHost<'a>) -> Option<&'a DomuName> {
-    let mut in_use = on.snapshot?.resources_used_by_others.iter();
+    let mut in_use = on.view?.resources_used_by_others.iter();
     let is_exclusive = |name: &ResourceName| on.disk(name).is_none_or(|disk| disk.is_exclusive());
     let (_, user) = in_use.find(|(name, _)| is_exclusive(name))?;
     Some(user)

@@ -102,8 +102,8 @@ impl<'a> Domu<'a> {
             let has_table_entry = on.table_hosts.is_some();
             let starts_at_boot =
                 on.awaits_autostart || (on.has_config_for_boot && is_surely_on_drbd);
-            // A host takes a snapshot only of the domUs that it lists, or that it is asked about.
-            let is_listed_or_asked_about = on.snapshot.is_some();
+            // A host takes a view only of the domUs that it lists, or that it is asked about.
+            let is_listed_or_asked_about = on.view.is_some();
             has_table_entry || starts_at_boot || is_listed_or_asked_about
         });
         by_files.or_else(|| {
@@ -257,7 +257,7 @@ impl<'a> Domu<'a> {
     /// The record of the old data that a disk of the domU holds, if one does. That is the data
     /// which a host had when it was declared dead, and which the failover has left behind.
     pub(crate) fn old_data(&self) -> Option<&'a OldGeneration> {
-        self.snapshots().find_map(|it| it.old_data.first())
+        self.views().find_map(|it| it.old_data.first())
     }
 }
 

@@ -64,10 +64,7 @@ impl<'a> Domu<'a> {
             .map(|it| &it.lost_replicas)
             .filter(|it| it.contains(name));
         let has_left = inventory.is_some_and(|it| it.has_left_disk_to(us, name));
-        let mut ahead_of = here
-            .snapshot
-            .iter()
-            .flat_map(|it| &it.ahead_of_absent_hosts);
+        let mut ahead_of = here.view.iter().flat_map(|it| &it.ahead_of_absent_hosts);
         let is_ahead = ahead_of.any(|(resource, host)| resource == name && host == there.host);
         let is_ahead_of_blank = blank.is_some() && (is_ahead || asked_for == AskedFor::Plan);
         let replica = inventory.and_then(|it| it.replica(name));

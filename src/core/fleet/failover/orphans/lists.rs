@@ -106,7 +106,7 @@ impl Domu<'_> {
     }
 
     /// The inventory of a host. `None` if it has not answered, or if this [`Domu`] was made from
-    /// snapshots alone.
+    /// views alone.
     pub(super) fn inventory_for_failover(&self, host: &HostName) -> Option<&Inventory> {
         self.fleet?.inventory_of(host)
     }

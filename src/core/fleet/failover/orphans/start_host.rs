@@ -279,7 +279,7 @@ impl<'a> Domu<'a> {
         host: &HostName,
     ) -> Option<Note> {
         let others = self.hosts.iter().filter(|on| on.host != host);
-        let mut snapshots = others.filter_map(|on| on.snapshot);
-        snapshots.find_map(|there| there.objection_by_lost_notes())
+        let mut views = others.filter_map(|on| on.view);
+        views.find_map(|there| there.objection_by_lost_notes())
     }
 }

@@ -22,10 +22,10 @@ impl<'a> RehearsedHosts<'a> {
     pub(super) fn new(fleet: &'a Fleet) -> RehearsedHosts<'a> {
         let mut inventories = Vec::new();
         for inventory in fleet.inventories() {
-            // The snapshots, of which `health` has some too, and the refusals of the gate are left
+            // The views, of which `health` has some too, and the refusals of the gate are left
             // out. They would still show the domUs running on the dead host.
             inventories.push(Inventory {
-                snapshots: Vec::new(),
+                views: Vec::new(),
                 health: None,
                 failover_refusals: BTreeMap::new(),
                 ..inventory.clone()

@@ -57,7 +57,7 @@ fn missing_config(fleet: &Fleet, on: &DomuOnHost<'_>) -> Option<FailoverObstacle
     {
         Some(config) => msg!("{} is the config of {}", config.path, config.domu),
         // A config with an error is a problem of its own, and a visitor starts again at home.
-        None if on.is_home() && on.snapshot.is_none_or(|it| it.config.found().is_none()) => {
+        None if on.is_home() && on.view.is_none_or(|it| it.config.found().is_none()) => {
             msg!("it has no config")
         }
         None => return None,
@@ -139,7 +139,7 @@ fn own_host<'d, 'a>(domu: &'d Domu<'a>) -> Option<&'d DomuOnHost<'a>> {
 
 /// Whether what keeps the domU from starting there is a problem of its own.
 fn is_reported_otherwise(on: &DomuOnHost<'_>) -> bool {
-    let config = on.snapshot.and_then(|snapshot| snapshot.config.found());
+    let config = on.view.and_then(|view| view.config.found());
     !on.read_errors.is_empty()
         || on.missing_disk.is_some()
         || on.start_refusal().is_some()

@@ -5,10 +5,10 @@ use crate::core::drbd::{Replica, ResourceConfig};
 use crate::core::fleet::model::on_host::{Activity, DiskOnHost, DomuDomain, DomuOnHost};
 use crate::core::inventory::{ConfigSummary, Inventory, InventoryTableEntry, domu_of};
 use crate::core::report::names::{DomuName, ResourceName};
-use crate::core::snapshot::{DomuSnapshot, domain_name_kind};
 use crate::core::storage::own_resources_of;
 use crate::core::stored::domu_list::listed_homes;
 use crate::core::stored::state_file::StateEntry;
+use crate::core::view::{DomuView, domain_name_kind};
 use std::collections::{HashMap, HashSet};
 use std::hash::Hash;
 
@@ -22,7 +22,7 @@ pub(super) struct InventoryIndex<'a> {
     state_entries: HashMap<&'a DomuName, &'a StateEntry>,
     table_entries: HashMap<&'a DomuName, &'a InventoryTableEntry>,
     pub configs: HashMap<&'a DomuName, &'a ConfigSummary>,
-    snapshots: HashMap<&'a DomuName, &'a DomuSnapshot>,
+    views: HashMap<&'a DomuName, &'a DomuView>,
     activities: HashMap<&'a DomuName, Activity>,
     awaiting_autostart: HashSet<&'a DomuName>,
 
@@ -55,9 +55,9 @@ impl<'a> InventoryIndex<'a> {
         for domu in &inventory.receiving {
             activities.insert(domu, Activity::Receiving);
         }
-        // A host sends snapshots for `status` and for `check`. If a domU has both, the latter wins.
-        let snapshots_for_check = inventory.health.iter().flat_map(|health| &health.snapshots);
-        let snapshots = inventory.snapshots.iter().chain(snapshots_for_check);
+        // A host sends views for `status` and for `check`. If a domU has both, the latter wins.
+        let views_for_check = inventory.health.iter().flat_map(|health| &health.views);
+        let views = inventory.views.iter().chain(views_for_check);
         let mut users = HashMap::new();
         for config in &inventory.configs {
             if domains.contains_key(&config.domu) {
@@ -65,9 +65,9 @@ impl<'a> InventoryIndex<'a> {
             }
         }
         // The config may have been edited since the start, so the disks of a domain count more.
-        for snapshot in snapshots.clone().filter(|it| !it.domains.is_empty()) {
-            for name in own_resources_of(&snapshot.disks) {
-                users.insert(name, &snapshot.domu);
+        for view in views.clone().filter(|it| !it.domains.is_empty()) {
+            for name in own_resources_of(&view.disks) {
+                users.insert(name, &view.domu);
             }
         }
         // If the path of a disk does not exist, the host can only guess on which shared resources
@@ -82,7 +82,7 @@ impl<'a> InventoryIndex<'a> {
             state_entries: index_by(&inventory.state_entries, |it| &it.domu),
             table_entries: index_by(&inventory.table_entries, |it| &it.domu),
             configs: index_by(&inventory.configs, |it| &it.domu),
-            snapshots: index_by(snapshots, |it| &it.domu),
+            views: index_by(views, |it| &it.domu),
             activities,
             awaiting_autostart: inventory.awaiting_autostart.iter().collect(),
             replicas: index_by(&inventory.replicas, |it| &it.resource),
@@ -90,7 +90,7 @@ impl<'a> InventoryIndex<'a> {
         }
     }
 
-    /// What this host has of a domU: from its snapshot if it has sent one, and else from the
+    /// What this host has of a domU: from its view if it has sent one, and else from the
     /// inventory.
     pub(super) fn on_host(&self, domu: &DomuName) -> DomuOnHost<'a> {
         let inventory = self.inventory;
@@ -100,7 +100,7 @@ impl<'a> InventoryIndex<'a> {
         let resources = Vec::from_iter(config.iter().flat_map(|it| it.all_resources()));
         let listed_homes = listed_homes(&inventory.received_lists, domu, &resources);
         let was_last_seen_elsewhere = inventory.last_seen_elsewhere.contains(domu);
-        if let Some(snapshot) = self.snapshots.get(domu) {
+        if let Some(view) = self.views.get(domu) {
             return DomuOnHost {
                 awaits_autostart,
                 stop_mark_error,
@@ -108,7 +108,7 @@ impl<'a> InventoryIndex<'a> {
                 was_last_seen_elsewhere,
                 bridges: Some(&inventory.bridges),
                 read_errors: &inventory.read_errors,
-                ..DomuOnHost::of(snapshot)
+                ..DomuOnHost::of(view)
             };
         }
         let own = config.iter().flat_map(|config| &config.resources);
@@ -136,7 +136,7 @@ impl<'a> InventoryIndex<'a> {
             read_errors: &inventory.read_errors,
             listed_homes,
             was_last_seen_elsewhere,
-            snapshot: None,
+            view: None,
         };
         let read_only: Vec<_> = config.iter().flat_map(|config| &config.read_only).collect();
         on_host.mark_read_only(&read_only);
@@ -167,7 +167,7 @@ impl<'a> InventoryIndex<'a> {
         disk.used_by = self.users.get(name).copied();
         disk.last_primary = inventory.last_primaries.get(name);
         disk.last_replicated = inventory.last_replicated.get(name).copied();
-        // A disk that comes from a snapshot may have its guests already.
+        // A disk that comes from a view may have its guests already.
         if let Some(guests) = inventory.guests_while_disconnected.get(name) {
             disk.guests_while_disconnected.get_or_insert(guests);
         }

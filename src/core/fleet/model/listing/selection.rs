@@ -4,7 +4,7 @@
 use super::index::InventoryIndex;
 use crate::core::inventory::ConfigSummary;
 use crate::core::report::names::DomuName;
-use crate::core::snapshot::DomainNameKind;
+use crate::core::view::DomainNameKind;
 use std::collections::BTreeSet;
 
 /// The domUs that `host` gives a reason to list. `all` has the indexes of all hosts.

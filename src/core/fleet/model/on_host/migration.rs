@@ -7,8 +7,8 @@
 use super::{DiskOnHost, DomuOnHost};
 use crate::core::report::names::{DomuName, HostName};
 use crate::core::report::xen::Domain;
-use crate::core::snapshot::DomainNameKind;
 use crate::core::stored::state_file::{MigrationState, StateEntry};
+use crate::core::view::DomainNameKind;
 
 impl<'a> DomuOnHost<'a> {
     pub(crate) fn has_state(&self, state: MigrationState) -> bool {

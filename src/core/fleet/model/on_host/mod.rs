@@ -1,4 +1,4 @@
-//! What one host has of one domU, whether that was read from an inventory or from a snapshot.
+//! What one host has of one domU, whether that was read from an inventory or from a view.
 //!
 //! [`DomuOnHost`] is that view, and has a [`DiskOnHost`] for each DRBD resource of the domU. Their
 //! methods answer questions from what this one host shows. In their comments, "here" and "this
@@ -10,13 +10,13 @@
 //! * `home.rs`: where the domU belongs, by the host's files.
 //! * `migration.rs`: how far a migration has come, and what it has left behind.
 //! * `other_hosts.rs`: what DRBD here shows of the other hosts.
-//! * `snapshots.rs`: related questions for callers that have only a snapshot.
+//! * `views.rs`: related questions for callers that have only a view.
 
 mod disk;
 mod home;
 mod migration;
 mod other_hosts;
-mod snapshots;
+mod views;
 
 pub(crate) use disk::{DiskOnHost, DiskSharing};
 pub(crate) use migration::is_useless_migration_domain;
@@ -28,10 +28,10 @@ use crate::core::host_facts::network::Bridges;
 use crate::core::report::advice::Note;
 use crate::core::report::names::{HostName, ResourceName};
 use crate::core::report::xen::{Domain, Toolstack};
-use crate::core::snapshot::{DomainNameKind, DomuSnapshot, ResourceSnapshot};
-use crate::core::storage::{DiskSnapshot, own_resources_of};
+use crate::core::storage::{DiskView, own_resources_of};
 use crate::core::stored::domu_record::{StopMark, Takeover};
 use crate::core::stored::state_file::StateEntry;
+use crate::core::view::{DomainNameKind, DomuView, ResourceView};
 
 /// One domU on one host: its domains, its disks, and what the host's files say about it.
 #[derive(Debug, Clone)]
@@ -41,7 +41,7 @@ pub struct DomuOnHost<'a> {
     pub toolstack: Toolstack,
     pub is_in_maintenance: bool,
     pub bridges: Option<&'a Bridges>,
-    /// What could not be read for the host's inventory. The errors of `snapshot` are not repeated
+    /// What could not be read for the host's inventory. The errors of `view` are not repeated
     /// here; [`Self::has_read_errors`] looks at both.
     pub read_errors: &'a [String],
 
@@ -49,7 +49,7 @@ pub struct DomuOnHost<'a> {
     pub domains: Vec<DomuDomain<'a>>,
     pub disks: Vec<DiskOnHost<'a>>,
     /// A disk of its config whose path does not exist, and that may be on a shared resource.
-    pub missing_disk: Option<&'a DiskSnapshot>,
+    pub missing_disk: Option<&'a DiskView>,
     pub activity: Activity,
     /// `xen-drbd-auto` waits to start it.
     pub awaits_autostart: bool,
@@ -76,10 +76,10 @@ pub struct DomuOnHost<'a> {
     /// This host is its home, and has last seen it on a host to which it had not migrated.
     pub was_last_seen_elsewhere: bool,
 
-    /// The snapshot from which the view was built. `None`: it was built from the inventory alone.
-    /// For `status`, a host sends a snapshot only if there is something unusual about the domU,
+    /// The view from which the view was built. `None`: it was built from the inventory alone.
+    /// For `status`, a host sends a view only if there is something unusual about the domU,
     /// such as a problem or a reboot.
-    pub snapshot: Option<&'a DomuSnapshot>,
+    pub view: Option<&'a DomuView>,
 }
 
 /// A domain under one of the domU's names, such as `web` or `web--incoming`.
@@ -101,10 +101,10 @@ pub enum Activity {
 }
 
 impl Activity {
-    fn of(snapshot: &DomuSnapshot) -> Activity {
-        if snapshot.domu_lock_holder.is_some() {
+    fn of(view: &DomuView) -> Activity {
+        if view.domu_lock_holder.is_some() {
             Activity::Working
-        } else if snapshot.active_lock_holder().is_some() {
+        } else if view.active_lock_holder().is_some() {
             // The domU's lock is free, so this holder is a receiver.
             Activity::Receiving
         } else {
@@ -120,39 +120,39 @@ impl<'a> DomuOnHost<'a> {
             .is_some_and(|path| !path.starts_with(CONFIG_COPIES_FOLDER))
     }
 
-    /// The domU as a snapshot shows it. What only an inventory has, such as `awaits_autostart`,
+    /// The domU as a view shows it. What only an inventory has, such as `awaits_autostart`,
     /// stays empty; `listing/` builds the view from inventories.
-    pub fn of(snapshot: &'a DomuSnapshot) -> DomuOnHost<'a> {
-        let config = snapshot.config.found();
-        let domains = snapshot.domains.iter().map(|named| DomuDomain {
+    pub fn of(view: &'a DomuView) -> DomuOnHost<'a> {
+        let config = view.config.found();
+        let domains = view.domains.iter().map(|named| DomuDomain {
             name_kind: named.name_kind,
             domain: &named.domain,
         });
         let mut on_host = DomuOnHost {
-            host: &snapshot.host,
-            toolstack: snapshot.toolstack,
-            is_in_maintenance: snapshot.maintenance.is_some(),
-            bridges: snapshot.bridges(),
+            host: &view.host,
+            toolstack: view.toolstack,
+            is_in_maintenance: view.maintenance.is_some(),
+            bridges: view.bridges(),
             read_errors: &[],
             domains: domains.collect(),
-            disks: disks_of_snapshot(snapshot),
-            missing_disk: snapshot.disks.iter().find(|disk| disk.is_missing()),
-            activity: Activity::of(snapshot),
+            disks: disks_of_view(view),
+            missing_disk: view.disks.iter().find(|disk| disk.is_missing()),
+            activity: Activity::of(view),
             awaits_autostart: false,
             has_config: config.is_some(),
             config_path: config.map(|config| config.path.as_str()),
             has_config_for_boot: config.is_some_and(|config| config.is_in_boot_folder()),
-            state_entry: snapshot.state_entry.as_ref(),
-            table_hosts: snapshot.table_hosts.as_deref(),
-            stop_mark: snapshot.mark(),
+            state_entry: view.state_entry.as_ref(),
+            table_hosts: view.table_hosts.as_deref(),
+            stop_mark: view.mark(),
             stop_mark_error: None,
-            takeover: snapshot.takeover(),
-            listed_homes: snapshot.listed_homes.iter().collect(),
+            takeover: view.takeover(),
+            listed_homes: view.listed_homes.iter().collect(),
             was_last_seen_elsewhere: false,
-            snapshot: Some(snapshot),
+            view: Some(view),
         };
-        let written = own_resources_of(snapshot.disks.iter().filter(|disk| disk.writable));
-        let mut read_only = own_resources_of(snapshot.disks.iter());
+        let written = own_resources_of(view.disks.iter().filter(|disk| disk.writable));
+        let mut read_only = own_resources_of(view.disks.iter());
         read_only.retain(|name| !written.contains(name));
         on_host.mark_read_only(&read_only);
         on_host.mark_disconnected_for_migration();
@@ -177,7 +177,7 @@ impl<'a> DomuOnHost<'a> {
             takeover: None,
             listed_homes: Vec::new(),
             was_last_seen_elsewhere: false,
-            snapshot: None,
+            view: None,
             ..*self
         }
     }
@@ -214,7 +214,7 @@ impl<'a> DomuOnHost<'a> {
 
     /// Whether the guest is rebooting, and so has no running domain for a moment.
     pub(crate) fn is_rebooting(&self) -> bool {
-        self.snapshot.is_some_and(|snapshot| snapshot.is_rebooting)
+        self.view.is_some_and(|view| view.is_rebooting)
     }
 
     /// Whether this host was told to keep the domU off. It may not have heard of a later `start`.
@@ -248,7 +248,7 @@ impl<'a> DomuOnHost<'a> {
 
     /// Whether something could not be found out, so there may be more of the domU than is shown.
     pub(crate) fn has_read_errors(&self) -> bool {
-        !self.read_errors.is_empty() || self.snapshot.is_some_and(|it| !it.read_errors.is_empty())
+        !self.read_errors.is_empty() || self.view.is_some_and(|it| !it.read_errors.is_empty())
     }
 
     /// Whether the host has more of the domU than an entry in its table.
@@ -261,17 +261,17 @@ impl<'a> DomuOnHost<'a> {
 
     /// Why the domU would not start on this host, as that has foreseen it.
     pub(crate) fn start_refusal(&self) -> Option<Note> {
-        Some(self.snapshot?.start_refusal.as_ref()?.to_note())
+        Some(self.view?.start_refusal.as_ref()?.to_note())
     }
 }
 
-/// The resources of a snapshot: first the domU's own, then the shared ones.
-fn disks_of_snapshot<'a>(snapshot: &'a DomuSnapshot) -> Vec<DiskOnHost<'a>> {
-    let disk_of = |it: &'a ResourceSnapshot| DiskOnHost::new(&it.replica, Some(&it.configured));
-    let mut disks = Vec::from_iter(snapshot.replicas.iter().map(disk_of));
-    for resource in &snapshot.shared_replicas {
+/// The resources of a view: first the domU's own, then the shared ones.
+fn disks_of_view<'a>(view: &'a DomuView) -> Vec<DiskOnHost<'a>> {
+    let disk_of = |it: &'a ResourceView| DiskOnHost::new(&it.replica, Some(&it.configured));
+    let mut disks = Vec::from_iter(view.replicas.iter().map(disk_of));
+    for resource in &view.shared_replicas {
         let mut disk = disk_of(resource).into_shared();
-        let guests = snapshot.guests_while_disconnected.get(disk.name());
+        let guests = view.guests_while_disconnected.get(disk.name());
         disk.guests_while_disconnected = guests.map(Vec::as_slice);
         disks.push(disk);
     }

@@ -12,15 +12,15 @@ use crate::core::migration::precheck::{self, Checks};
 use crate::core::report::advice::Advice;
 use crate::core::report::check::Check;
 use crate::core::report::names::ResourceName;
-use crate::core::snapshot::{DomuSnapshot, config_disks};
-use crate::core::storage::{DiskKind, DiskSnapshot, own_resources_of};
+use crate::core::storage::{DiskKind, DiskView, own_resources_of};
+use crate::core::view::{DomuView, config_disks};
 use crate::msg;
 
 impl Checks<'_> {
     /// Checks that both configs exist, can be started, and have all DRBD disks in use. Only these
     /// disks keep the two hosts from both starting the domU. A config that lacks one could also
     /// boot the guest on old data.
-    pub(super) fn check_configs_can_boot(&mut self, source: &DomuSnapshot, target: &DomuSnapshot) {
+    pub(super) fn check_configs_can_boot(&mut self, source: &DomuView, target: &DomuView) {
         if source.config.is_known_absent() {
             let what = msg!("{} has no config file for {}", source.host, source.domu);
             let advice = Advice::Do(msg!(
@@ -73,12 +73,8 @@ impl Checks<'_> {
     ///
     /// Whether another domU uses such a disk is found out only at a start, which asks every host.
     /// In a cold move the guest is down by then, and a rollback must not wait for those answers.
-    pub(super) fn check_no_new_shared_disk(
-        &mut self,
-        source: &DomuSnapshot,
-        target: &DomuSnapshot,
-    ) {
-        let is_new = |disk: &&DiskSnapshot| is_new_shared_disk(disk, source);
+    pub(super) fn check_no_new_shared_disk(&mut self, source: &DomuView, target: &DomuView) {
+        let is_new = |disk: &&DiskView| is_new_shared_disk(disk, source);
         for host in [source, config_owner(source, target, self.migration)] {
             if let Some(disk) = config_disks(host).unwrap_or_default().iter().find(is_new) {
                 let (path, domu) = (&disk.target, &source.domu);
@@ -99,18 +95,18 @@ impl Checks<'_> {
 
 /// Whether this disk of a config is a writable shared disk that the guest on `source` does not
 /// write to yet. A disk in use is recognised by its path, or under another path by its identity.
-fn is_new_shared_disk(disk: &DiskSnapshot, source: &DomuSnapshot) -> bool {
+fn is_new_shared_disk(disk: &DiskView, source: &DomuView) -> bool {
     let Some(identity) = shared_identity(disk) else {
         return false;
     };
     let is_same =
-        |used: &DiskSnapshot| used.target == disk.target || shared_identity(used) == Some(identity);
+        |used: &DiskView| used.target == disk.target || shared_identity(used) == Some(identity);
     let mut written = source.disks.iter().filter(|used| used.is_writable_disk());
     disk.is_writable_disk() && !written.any(is_same)
 }
 
 /// The identity of a disk on a shared resource, which is the same on every host.
-fn shared_identity(disk: &DiskSnapshot) -> Option<&str> {
+fn shared_identity(disk: &DiskView) -> Option<&str> {
     match disk.kind() {
         DiskKind::Shared(stack) => Some(&stack.identity),
         _ => None,
@@ -120,7 +116,7 @@ fn shared_identity(disk: &DiskSnapshot) -> Option<&str> {
 /// The DRBD disks that the domU uses on `source`, and that the config on `host` does not have, or
 /// does not let it write to. `host` is the source or the target. Each disk is named as a message
 /// shows it: a shared one by its path, any other by its resource.
-fn disks_missing_in_config(source: &DomuSnapshot, host: &DomuSnapshot) -> Vec<String> {
+fn disks_missing_in_config(source: &DomuView, host: &DomuView) -> Vec<String> {
     let disks = config_disks(host).unwrap_or_default();
     let mut missing = Vec::new();
     for used in &source.disks {
@@ -135,7 +131,7 @@ fn disks_missing_in_config(source: &DomuSnapshot, host: &DomuSnapshot) -> Vec<St
             }
             DiskKind::Shared(_) => {
                 // Under another path, the disk is recognised by its layers down to DRBD.
-                let is_same = |disk: &DiskSnapshot| {
+                let is_same = |disk: &DiskView| {
                     has_enough_access(disk, used)
                         && (disk.target == used.target || disk.stack == used.stack)
                 };
@@ -152,9 +148,9 @@ fn disks_missing_in_config(source: &DomuSnapshot, host: &DomuSnapshot) -> Vec<St
 /// How a message names the `resource` of the disk `used`, if the `disks` of a config lack it or
 /// have it only for reading.
 fn name_if_resource_is_missing(
-    used: &DiskSnapshot,
+    used: &DiskView,
     resource: &ResourceName,
-    disks: &[DiskSnapshot],
+    disks: &[DiskView],
 ) -> Option<String> {
     let usable = disks.iter().filter(|disk| has_enough_access(disk, used));
     if own_resources_of(usable).contains(&resource) {
@@ -168,6 +164,6 @@ fn name_if_resource_is_missing(
 }
 
 /// Whether the disk of a config lets the guest write, if it writes to the disk `used` now.
-fn has_enough_access(configured: &DiskSnapshot, used: &DiskSnapshot) -> bool {
+fn has_enough_access(configured: &DiskView, used: &DiskView) -> bool {
     configured.writable || !used.writable
 }

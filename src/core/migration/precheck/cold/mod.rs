@@ -2,7 +2,7 @@
 //! config file on the target. If that start fails, the *rollback* starts it on the source again.
 //!
 //! Whatever could refuse one of these two starts must refuse the move while the guest still runs.
-//! So the checks work on edited snapshots, which show the hosts as they will be then.
+//! So the checks work on edited views, which show the hosts as they will be then.
 //! [`objections`] runs them in this order:
 //!
 //! 1. The checks of a live migration, on the domU [`as_it_will_boot`].
@@ -24,9 +24,9 @@ use crate::core::report::advice::Advice;
 use crate::core::report::check::Check;
 use crate::core::report::message::Message;
 use crate::core::report::xen::Toolstack;
-use crate::core::snapshot::DomuSnapshot;
 use crate::core::storage;
-use crate::core::storage::{DiskSnapshot, own_resources_of};
+use crate::core::storage::{DiskView, own_resources_of};
+use crate::core::view::DomuView;
 use crate::msg;
 
 /// The checks that are about copying the memory of a running domU.
@@ -39,8 +39,8 @@ const ONLY_LIVE: [Check; 4] = [
 
 /// All objections to a cold move.
 pub(super) fn objections(
-    source: &DomuSnapshot,
-    target: &DomuSnapshot,
+    source: &DomuView,
+    target: &DomuView,
     migration: &Migration,
 ) -> Vec<Objection> {
     if let Some(objection) = no_drbd_disk_objection(source) {
@@ -89,7 +89,7 @@ pub(super) fn objections(
 
 /// The objection if a running domU has no disk on DRBD that both hosts can use. Only DRBD keeps the
 /// two from both starting it.
-fn no_drbd_disk_objection(source: &DomuSnapshot) -> Option<Objection> {
+fn no_drbd_disk_objection(source: &DomuView) -> Option<Objection> {
     let is_known_to_have_none = source.running_domain().is_some()
         && source.read_errors.is_empty()
         && storage::all_resources_of(source.disks.iter().as_slice()).is_empty();
@@ -118,8 +118,8 @@ fn no_drbd_disk_objection(source: &DomuSnapshot) -> Option<Objection> {
 /// checks.
 pub(crate) fn mark_if_cold_works(
     found: &mut [Objection],
-    source: &DomuSnapshot,
-    target: &DomuSnapshot,
+    source: &DomuView,
+    target: &DomuView,
     migration: &Migration,
     ignored: &[Check],
 ) {
@@ -141,7 +141,7 @@ pub(crate) fn mark_if_cold_works(
 /// The warning that the source could not start the domU again after a failure, because its config
 /// asks for more memory than the source will have free. This does not refuse the move: more memory
 /// may be the very reason for it.
-pub(crate) fn no_room_for_rollback(source: &DomuSnapshot) -> Option<Message> {
+pub(crate) fn no_room_for_rollback(source: &DomuView) -> Option<Message> {
     let wanted = config_memory(source)?;
     let freed = source.running_domain()?.domain.memory;
     let room = source.memory_available().saturating_add(freed);
@@ -156,13 +156,13 @@ pub(crate) fn no_room_for_rollback(source: &DomuSnapshot) -> Option<Message> {
     })
 }
 
-/// The snapshot of the source, as if the domU ran with the config that the target will start. The
+/// The view of the source, as if the domU ran with the config that the target will start. The
 /// checks of a live migration then ask whether the target can run that domU.
 pub(super) fn as_it_will_boot(
-    source: &DomuSnapshot,
-    target: &DomuSnapshot,
+    source: &DomuView,
+    target: &DomuView,
     migration: &Migration,
-) -> DomuSnapshot {
+) -> DomuView {
     let owner = config_owner(source, target, migration);
     let mut booted = source.clone();
     // The Xen that builds the domain decides how large its page tables are.
@@ -173,7 +173,7 @@ pub(super) fn as_it_will_boot(
             domain.domain.memory = memory;
         }
     }
-    // The snapshot may also have resources that only the config names. The checks of a live
+    // The view may also have resources that only the config names. The checks of a live
     // migration are for those that the guest uses. `check_both_starts` covers the others.
     if source.running_domain().is_some() {
         let in_use = own_resources_of(&source.disks);
@@ -186,18 +186,18 @@ pub(super) fn as_it_will_boot(
 }
 
 /// Gives `booted` the needs, the bridges and the new local disks of the config on `owner`.
-fn apply_config_requirements(booted: &mut DomuSnapshot, owner: &DomuSnapshot) {
+fn apply_config_requirements(booted: &mut DomuView, owner: &DomuView) {
     let Some(required) = owner.config_requirements() else {
         return;
     };
-    // Needs and bridges are not read from every `xm` config. So with `xm`, the snapshot keeps those
+    // Needs and bridges are not read from every `xm` config. So with `xm`, the view keeps those
     // of the running guest.
     if owner.toolstack == Toolstack::Xl {
         booted.needs = required.needs.clone();
         booted.bridges_used = IfRequested::Known(required.bridges.clone());
     }
     let in_use = booted.disks.to_mut();
-    let new_local_disks: Vec<DiskSnapshot> = required
+    let new_local_disks: Vec<DiskView> = required
         .disks
         .iter()
         .filter(|disk| disk.is_local() && in_use.iter().all(|used| used.target != disk.target))
@@ -207,12 +207,12 @@ fn apply_config_requirements(booted: &mut DomuSnapshot, owner: &DomuSnapshot) {
 }
 
 /// The memory that the config on that host asks for, if that is known.
-fn config_memory(host: &DomuSnapshot) -> Option<u64> {
+fn config_memory(host: &DomuView) -> Option<u64> {
     host.config.found()?.settings.as_ref()?.memory()
 }
 
-/// Removes from the snapshot what would stop a live migration, but does not stop a cold move.
-fn clear_obstacles_to_live_migration(booted: &mut DomuSnapshot) {
+/// Removes from the view what would stop a live migration, but does not stop a cold move.
+fn clear_obstacles_to_live_migration(booted: &mut DomuView) {
     // Xen cannot migrate a domU with vNUMA, but it can start one.
     booted.needs.vnuma = false;
     // A live migration can corrupt a disk that qemu caches. The empty list says that there is no
@@ -228,10 +228,10 @@ fn clear_obstacles_to_live_migration(booted: &mut DomuSnapshot) {
 /// The host whose config the target will start: the source if the move copies its config, and
 /// otherwise the target itself.
 fn config_owner<'a>(
-    source: &'a DomuSnapshot,
-    target: &'a DomuSnapshot,
+    source: &'a DomuView,
+    target: &'a DomuView,
     migration: &Migration,
-) -> &'a DomuSnapshot {
+) -> &'a DomuView {
     if migration.copies_config(source, target) {
         source
     } else {
@@ -246,7 +246,7 @@ impl Checks<'_> {
 
     /// Checks that neither host has the mark of a `stop`. The move includes a start, which a domU
     /// that is to stay off must not get.
-    fn check_not_off(&mut self, source: &DomuSnapshot, target: &DomuSnapshot) {
+    fn check_not_off(&mut self, source: &DomuView, target: &DomuView) {
         let domu = &source.domu;
         // A domU that does not run has an objection of its own.
         if source.running_domain().is_some() && (source.is_kept_off() || target.is_kept_off()) {
@@ -259,7 +259,7 @@ impl Checks<'_> {
     /// Checks that no host with a disk is absent, except for the thirds that the move disconnects
     /// while the guest still runs. With any other absent host, the start would depend on answers
     /// over ssh, which may fail or change once the guest is down.
-    fn check_absent_hosts(&mut self, source: &DomuSnapshot, target: &DomuSnapshot) {
+    fn check_absent_hosts(&mut self, source: &DomuView, target: &DomuView) {
         let with_absent_thirds = thirds::resources_to_disconnect(source, target);
         for resource in &source.replicas {
             if with_absent_thirds.contains(resource.name()) {
@@ -287,9 +287,9 @@ mod tests {
     use super::*;
     use crate::core::drbd::{ConfiguredPeer, Connection, Disk};
     use crate::core::migration::testing::{Spoil, disk, migration, pair};
-    use crate::core::snapshot::ConfigRequirements;
+    use crate::core::view::ConfigRequirements;
 
-    fn hosts() -> (DomuSnapshot, DomuSnapshot) {
+    fn hosts() -> (DomuView, DomuView) {
         let (mut here, mut there) = pair();
         there.disks = here.disks.clone();
         there.replicas[0].configured.peers = vec![ConfiguredPeer {
@@ -304,13 +304,13 @@ mod tests {
         (here, there)
     }
 
-    fn failed_checks((here, there): &(DomuSnapshot, DomuSnapshot)) -> Vec<Check> {
+    fn failed_checks((here, there): &(DomuView, DomuView)) -> Vec<Check> {
         let cold = Migration::planned(here, &there.host, false, Transfer::Cold, migration().now);
         let found = precheck::objections(here, Some(there), &cold, &[Check::Config]);
         found.iter().map(|objection| objection.check).collect()
     }
 
-    fn boot(host: &mut DomuSnapshot) -> &mut ConfigRequirements {
+    fn boot(host: &mut DomuView) -> &mut ConfigRequirements {
         let config = host.config.to_mut().as_mut().unwrap();
         config.requirements.as_mut().unwrap()
     }

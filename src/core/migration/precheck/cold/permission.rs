@@ -8,14 +8,14 @@ use crate::core::report::advice::Advice;
 use crate::core::report::check::Check;
 use crate::core::report::command::OwnCommand;
 use crate::core::report::names::HostName;
-use crate::core::snapshot::DomuSnapshot;
 use crate::core::stored::state_file::{MigrationState, StateEntry};
+use crate::core::view::DomuView;
 use crate::msg;
 
 /// Why `target` would refuse to start the domU in a cold move from `source`.
 pub(super) fn refusal_to_boot(
-    source: &DomuSnapshot,
-    target: &DomuSnapshot,
+    source: &DomuView,
+    target: &DomuView,
     migration: &Migration,
 ) -> Option<Objection> {
     let (domu, from, to) = (&source.domu, &source.host, &target.host);
@@ -45,7 +45,7 @@ pub(super) fn refusal_to_boot(
 
 /// Why `source` would refuse to shut the domU down for a cold move that `target` asks for: it does
 /// not take the domU for the target's. The advice is to send it from the source instead.
-pub(super) fn refusal_to_halt(source: &DomuSnapshot, target: &HostName) -> Option<Objection> {
+pub(super) fn refusal_to_halt(source: &DomuView, target: &HostName) -> Option<Objection> {
     if belongs_to(source, target) {
         return None;
     }

@@ -1,7 +1,7 @@
 //! Asks the gate before a cold move about the two starts that may follow the shutdown: the
 //! *arrival* on the target, and the *rollback* on the source if the arrival fails.
 //!
-//! The guest still runs, so the gate would refuse both on the snapshots as they are. It is
+//! The guest still runs, so the gate would refuse both on the views as they are. It is
 //! therefore given the facts as they will be after the shutdown.
 
 use super::config_owner;
@@ -13,17 +13,17 @@ use crate::core::replication::thirds;
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::check::Check;
 use crate::core::report::names::ResourceName;
-use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot, config_disks};
 use crate::core::start::{PeerAnswers, StartCause, StartFacts, may_start};
 use crate::core::storage;
-use crate::core::storage::DiskSnapshot;
+use crate::core::storage::DiskView;
 use crate::core::stored::state_file::{MigrationState, StateEntry};
+use crate::core::view::{DomuView, ResourceView, config_disks};
 use crate::msg;
 
 impl Checks<'_> {
     /// Checks that the gate would permit the arrival and the rollback. Only the first refusal is
     /// reported.
-    pub(super) fn check_both_starts(&mut self, source: &DomuSnapshot, target: &DomuSnapshot) {
+    pub(super) fn check_both_starts(&mut self, source: &DomuView, target: &DomuView) {
         // The resources of the disks in use, which the source demotes after the shutdown.
         let handed_over = &self.migration.affected_resources;
         let leaving = self
@@ -46,7 +46,7 @@ impl Checks<'_> {
             entry: &arriving,
             cause: StartCause::ColdArrival,
         };
-        // The source's snapshot may stay Primary. In a rollback the gate accepts that role for the
+        // The source's view may stay Primary. In a rollback the gate accepts that role for the
         // resources that the entry `leaving` names.
         let rollback = ForeseenStart {
             host: source,
@@ -64,10 +64,10 @@ impl Checks<'_> {
 
 /// The target as it will be when the source has demoted the resources `handed_over`.
 fn with_source_demoted(
-    target: &DomuSnapshot,
-    source: &DomuSnapshot,
+    target: &DomuView,
+    source: &DomuView,
     handed_over: &[ResourceName],
-) -> DomuSnapshot {
+) -> DomuView {
     let mut target = target.clone();
     for resource in &mut target.replicas {
         if !handed_over.contains(resource.name()) {
@@ -85,11 +85,11 @@ fn with_source_demoted(
 /// One of the two starts that a cold move may need, as the gate is asked about it beforehand.
 struct ForeseenStart<'a> {
     /// The host that would start the domU.
-    host: &'a DomuSnapshot,
+    host: &'a DomuView,
     /// The other end of the move.
-    partner: &'a DomuSnapshot,
+    partner: &'a DomuView,
     /// The disks of the config that would be started, or those in use if they are not known.
-    disks: &'a [DiskSnapshot],
+    disks: &'a [DiskView],
     /// What the state file of `host` will say of the domU.
     entry: &'a StateEntry,
     cause: StartCause,
@@ -105,7 +105,7 @@ impl ForeseenStart<'_> {
             .into_iter()
             .map(|resource| (resource.replica, resource.configured))
             .unzip();
-        let partner_without_domu = vec![DomuSnapshot {
+        let partner_without_domu = vec![DomuView {
             domains: Vec::new(),
             ..self.partner.clone()
         }];
@@ -133,8 +133,8 @@ impl ForeseenStart<'_> {
             answers: &PeerAnswers {
                 were_asked: true,
                 // On a shared resource the gate wants two answers from each host.
-                snapshots: partner_without_domu.clone(),
-                first_snapshots: partner_without_domu,
+                views: partner_without_domu.clone(),
+                first_views: partner_without_domu,
                 disconnected_for_move: with_absent_thirds.to_vec(),
                 ..PeerAnswers::default()
             },
@@ -142,9 +142,9 @@ impl ForeseenStart<'_> {
         Some(self.objection_for(permit.err()?.evidence()))
     }
 
-    /// All resources that the host's snapshot has, since the config may name any of them. On the
+    /// All resources that the host's view has, since the config may name any of them. On the
     /// resources `with_absent_thirds`, the links to the absent thirds are shown as StandAlone.
-    fn resources(&self, with_absent_thirds: &[ResourceName]) -> Vec<ResourceSnapshot> {
+    fn resources(&self, with_absent_thirds: &[ResourceName]) -> Vec<ResourceView> {
         let host = self.host;
         // The partner, by the name that the state entry has for it.
         let partner = &self.entry.host;

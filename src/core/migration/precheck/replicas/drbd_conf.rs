@@ -8,13 +8,13 @@ use crate::core::drbd::DrbdVersion;
 use crate::core::replication::connect;
 use crate::core::report::advice::Advice;
 use crate::core::report::names::HostName;
-use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
+use crate::core::view::{DomuView, ResourceView};
 use crate::msg;
 
 /// The problem of a target that has no disk on purpose, by the drbd.conf of either host.
 pub(super) fn diskless_target_problem(
-    on_source: &ResourceSnapshot,
-    on_target: Option<&ResourceSnapshot>,
+    on_source: &ResourceView,
+    on_target: Option<&ResourceView>,
     to: &HostName,
 ) -> Option<DiskProblem> {
     let target_section = on_source.configured.only_peer_or_peer_on(to);
@@ -30,10 +30,7 @@ pub(super) fn diskless_target_problem(
 
 /// The problem of a resource that the target does not show. If drbd.conf of the source gives it to
 /// other hosts only, the target is the wrong choice. Otherwise the target lacks the file, or is blank.
-pub(super) fn missing_resource_problem(
-    on_source: &ResourceSnapshot,
-    there: &DomuSnapshot,
-) -> DiskProblem {
+pub(super) fn missing_resource_problem(on_source: &ResourceView, there: &DomuView) -> DiskProblem {
     let to = &there.host;
     let (name, configured) = (on_source.name(), &on_source.configured);
     let what = msg!("drbd.conf on {} has no resource {} for that host", to, name);
@@ -54,9 +51,9 @@ pub(super) fn missing_resource_problem(
 /// The problem of a disk that the domU's config names by its device, such as `/dev/drbd7`, if the
 /// resource does not have that device on the target. drbd.conf can set another one for each host.
 pub(super) fn device_problem(
-    source: &DomuSnapshot,
+    source: &DomuView,
     to: &HostName,
-    on_target: &ResourceSnapshot,
+    on_target: &ResourceView,
 ) -> Option<DiskProblem> {
     let name = on_target.name();
     let is_wrong_on_target = |device: &str| {
@@ -80,9 +77,9 @@ pub(super) fn device_problem(
 /// The problem of `allow-two-primaries` in the drbd.conf of only one end. DRBD needs the same value
 /// on both ends when they connect.
 pub(super) fn differing_option_problem(
-    on_source: &ResourceSnapshot,
+    on_source: &ResourceView,
     source: &HostName,
-    on_target: &ResourceSnapshot,
+    on_target: &ResourceView,
     to: &HostName,
 ) -> Option<DiskProblem> {
     if always_allows_two(on_source, to) == always_allows_two(on_target, source) {
@@ -99,7 +96,7 @@ pub(super) fn differing_option_problem(
 }
 
 /// Whether drbd.conf has `allow-two-primaries` for the connection to this host.
-fn always_allows_two(resource: &ResourceSnapshot, host: &HostName) -> bool {
+fn always_allows_two(resource: &ResourceView, host: &HostName) -> bool {
     let configured = &resource.configured;
     configured
         .peer_on(host)
@@ -111,7 +108,7 @@ fn always_allows_two(resource: &ResourceSnapshot, host: &HostName) -> bool {
 /// The problem of a connection with another protocol than C. DRBD allows two Primaries only with
 /// protocol C, and `on-congestion` only with protocol A (`drbd_nl.c`, `_check_net_options`).
 /// For the way back, the two hosts change places.
-pub(super) fn protocol_problem(on_source: &ResourceSnapshot, to: &HostName) -> Option<DiskProblem> {
+pub(super) fn protocol_problem(on_source: &ResourceView, to: &HostName) -> Option<DiskProblem> {
     // The field `protocol` is `None` for protocol C.
     let protocol = on_source
         .configured
@@ -133,7 +130,7 @@ pub(super) fn protocol_problem(on_source: &ResourceSnapshot, to: &HostName) -> O
 
 /// Makes the advice to run `drbdadm adjust` on both hosts safe. That command also connects, so
 /// [`connect::guard_adjust_advice`] replaces it with safer advice where a connect is not allowed.
-fn guard_adjust_on_both(resource: &ResourceSnapshot, advice: Advice) -> Advice {
+fn guard_adjust_on_both(resource: &ResourceView, advice: Advice) -> Advice {
     // If the replica is not connected, the other host may be StandAlone, whatever this one shows.
     // So the state is left out then, and the guard assumes that every peer would be connected anew.
     let connected = Some(&resource.replica).filter(|replica| replica.is_connected());
@@ -141,10 +138,7 @@ fn guard_adjust_on_both(resource: &ResourceSnapshot, advice: Advice) -> Advice {
 }
 
 /// Why a host cannot enable dual-primary mode for this resource.
-pub(super) fn dual_primary_problem(
-    end: &DomuSnapshot,
-    resource: &ResourceSnapshot,
-) -> Option<DiskProblem> {
+pub(super) fn dual_primary_problem(end: &DomuView, resource: &ResourceView) -> Option<DiskProblem> {
     let name = resource.name();
     Some(match (&resource.options, end.drbd_version) {
         (_, None) => (

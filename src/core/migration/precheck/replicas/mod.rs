@@ -12,7 +12,7 @@
 //! * `drbd_conf`: what drbd.conf must have on both hosts.
 //! * `target_data`: whether the target has a disk, with the same data as the source.
 //!
-//! `here` is the snapshot of the source, and `there` that of the target, if there is one. An *end*
+//! `here` is the view of the source, and `there` that of the target, if there is one. An *end*
 //! is either of the two. `on_source` and `on_target` are one resource as each of them shows it.
 
 mod drbd_conf;
@@ -30,7 +30,7 @@ use crate::core::migration::precheck::Checks;
 use crate::core::report::advice::Advice;
 use crate::core::report::check::Check;
 use crate::core::report::message::Message;
-use crate::core::snapshot::ResourceSnapshot;
+use crate::core::view::ResourceView;
 use crate::msg;
 
 /// What is wrong, and what to do.
@@ -40,7 +40,7 @@ impl Checks<'_> {
     /// Checks all disks of the domU.
     pub(super) fn check_replicas(&mut self) {
         let here = self.here;
-        // With an incomplete snapshot the disks may be unknown. The check of the source reports
+        // With an incomplete view the disks may be unknown. The check of the source reports
         // that.
         if !here.read_errors.is_empty() {
             return;
@@ -59,11 +59,7 @@ impl Checks<'_> {
     }
 
     /// Checks one resource on the source, and on the target if that has shown it.
-    fn check_replica(
-        &mut self,
-        on_source: &ResourceSnapshot,
-        on_target: Option<&ResourceSnapshot>,
-    ) {
+    fn check_replica(&mut self, on_source: &ResourceView, on_target: Option<&ResourceView>) {
         let to = &self.migration.to;
         // A target without a disk, on purpose or by a failure, is reported alone. The other checks
         // would find the same cause again.
@@ -80,8 +76,8 @@ impl Checks<'_> {
     /// two Primaries.
     fn check_replica_on_source(
         &mut self,
-        on_source: &ResourceSnapshot,
-        on_target: Option<&ResourceSnapshot>,
+        on_source: &ResourceView,
+        on_target: Option<&ResourceView>,
     ) {
         let (here, to) = (self.here, &self.migration.to);
         // A domU without a domain here needs no Primary. The check of the source objects to it.
@@ -106,8 +102,8 @@ impl Checks<'_> {
     /// That explains the loss, and the check of the target reports it.
     fn link_advice_on_source(
         &self,
-        on_source: &ResourceSnapshot,
-        on_target: Option<&ResourceSnapshot>,
+        on_source: &ResourceView,
+        on_target: Option<&ResourceView>,
     ) -> Option<Advice> {
         let mut ends = [Some(on_source), on_target].into_iter().flatten();
         // A StandAlone end does not try to connect, so restoring the network would not help.
@@ -125,11 +121,11 @@ impl Checks<'_> {
     }
 
     /// Checks the target's replica, and that its drbd.conf fits that of the source. Does nothing
-    /// without a complete snapshot of the target.
+    /// without a complete view of the target.
     fn check_replica_on_target(
         &mut self,
-        on_source: &ResourceSnapshot,
-        on_target: Option<&ResourceSnapshot>,
+        on_source: &ResourceView,
+        on_target: Option<&ResourceView>,
     ) {
         let (here, to) = (self.here, &self.migration.to);
         let Some(there) = self.there.filter(|there| there.read_errors.is_empty()) else {

@@ -13,7 +13,7 @@ use crate::core::report::advice::Advice;
 use crate::core::report::command::OwnCommand;
 use crate::core::report::message::Message;
 use crate::core::report::names::{HostName, ResourceName};
-use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
+use crate::core::view::{DomuView, ResourceView};
 use crate::msg;
 
 /// The first problem of the replica on one end. Without a `required_role`, any role will do.
@@ -21,8 +21,8 @@ use crate::msg;
 /// `link_advice` is the advice for a connection that is down. Without it, the links are not
 /// checked.
 pub(crate) fn replica_problem(
-    end: &DomuSnapshot,
-    resource: &ResourceSnapshot,
+    end: &DomuView,
+    resource: &ResourceView,
     required_role: Option<Role>,
     link_advice: Option<&Advice>,
 ) -> Option<DiskProblem> {
@@ -34,7 +34,7 @@ pub(crate) fn replica_problem(
         .or_else(|| own_disk_problem(resource, host))
 }
 
-fn down_problem(resource: &ResourceSnapshot, host: &HostName) -> Option<DiskProblem> {
+fn down_problem(resource: &ResourceView, host: &HostName) -> Option<DiskProblem> {
     if resource.replica.is_up() {
         return None;
     }
@@ -44,7 +44,7 @@ fn down_problem(resource: &ResourceSnapshot, host: &HostName) -> Option<DiskProb
 }
 
 /// The problem of a replica that does not have this `role`.
-fn role_problem(resource: &ResourceSnapshot, host: &HostName, role: Role) -> Option<DiskProblem> {
+fn role_problem(resource: &ResourceView, host: &HostName, role: Role) -> Option<DiskProblem> {
     let replica = &resource.replica;
     if replica.role == role {
         return None;
@@ -62,10 +62,7 @@ fn role_problem(resource: &ResourceSnapshot, host: &HostName, role: Role) -> Opt
 }
 
 /// The problem of a DRBD status that is not understood, or lacks a peer or a volume of drbd.conf.
-fn incomplete_status_problem(
-    end: &DomuSnapshot,
-    resource: &ResourceSnapshot,
-) -> Option<DiskProblem> {
+fn incomplete_status_problem(end: &DomuView, resource: &ResourceView) -> Option<DiskProblem> {
     let replica = &resource.replica;
     let (name, host) = (&replica.resource, &end.host);
     if let Some(line) = &replica.unrecognized_line {
@@ -170,7 +167,7 @@ fn blocked_io_problem(replica: &Replica, host: &HostName) -> Option<DiskProblem>
 }
 
 /// The problem of a volume whose disk on `host` is not in a good state.
-fn own_disk_problem(resource: &ResourceSnapshot, host: &HostName) -> Option<DiskProblem> {
+fn own_disk_problem(resource: &ResourceView, host: &HostName) -> Option<DiskProblem> {
     let replica = &resource.replica;
     let name = &replica.resource;
     // A disk may be Consistent while its peer is disconnected, and with `fencing` Outdated. That is
@@ -200,7 +197,7 @@ fn own_disk_problem(resource: &ResourceSnapshot, host: &HostName) -> Option<Disk
 
 /// The advice to run `drbdadm up` or `drbdadm adjust` on `host`. Both also connect, so the guard
 /// replaces them with safer advice where a connect is not allowed.
-fn drbdadm_fix(command: &str, resource: &ResourceSnapshot, host: &HostName) -> Advice {
+fn drbdadm_fix(command: &str, resource: &ResourceView, host: &HostName) -> Advice {
     let replica = &resource.replica;
     let name = &replica.resource;
     let fix = Advice::Fix(format!("drbdadm {command} {name}"));

@@ -9,16 +9,16 @@ use crate::core::drbd::{Disk, Peer};
 use crate::core::migration::Transfer;
 use crate::core::migration::precheck::Checks;
 use crate::core::replication::thirds;
-use crate::core::snapshot::ResourceSnapshot;
 use crate::core::start::claim::with_data_of_peers;
+use crate::core::view::ResourceView;
 
 impl Checks<'_> {
     /// One of the source's resources as the checks are to see it: on the source, and on the target
     /// if that has shown it.
     pub(super) fn replicas_to_check(
         &self,
-        resource: &ResourceSnapshot,
-    ) -> (ResourceSnapshot, Option<ResourceSnapshot>) {
+        resource: &ResourceView,
+    ) -> (ResourceView, Option<ResourceView>) {
         let (mut on_source, mut on_target) = self.without_lost_thirds(resource);
 
         // The source's own lost disk counts as UpToDate if a peer has an UpToDate one, which DRBD
@@ -45,14 +45,11 @@ impl Checks<'_> {
 
     /// Copies of the resource on the source and on the target, without the third hosts that both
     /// try in vain to reach and that the migration can do without.
-    fn without_lost_thirds(
-        &self,
-        resource: &ResourceSnapshot,
-    ) -> (ResourceSnapshot, Option<ResourceSnapshot>) {
+    fn without_lost_thirds(&self, resource: &ResourceView) -> (ResourceView, Option<ResourceView>) {
         let Some(there) = self.there else {
             return (resource.clone(), None);
         };
-        // In a `reverse`, the target runs these checks and has both snapshots, even if the source
+        // In a `reverse`, the target runs these checks and has both views, even if the source
         // has no migration key. But such a source sends a running domU without seeing the target's
         // connections. It cannot tell that both ends have lost a third host, so that host stays in.
         let sends_without_key = self.migration.transfer == Transfer::Live && self.here.has_no_key;

@@ -14,17 +14,12 @@ use crate::core::report::advice::Advice;
 use crate::core::report::check::Check;
 use crate::core::report::command::OwnCommand;
 use crate::core::report::names::{HostName, ResourceName};
-use crate::core::snapshot::{
-    DomuSnapshot, OwedVerify, ResourceSnapshot, snapshot_was_merged, verify_is_owed,
-};
+use crate::core::view::{DomuView, OwedVerify, ResourceView, snapshot_was_merged, verify_is_owed};
 use crate::msg;
 
 /// The problem of a target whose disk has failed. DRBD would let it work on the disk of the source,
 /// and so depend on that host.
-pub(crate) fn failed_disk_problem(
-    on_source: &ResourceSnapshot,
-    to: &HostName,
-) -> Option<DiskProblem> {
+pub(crate) fn failed_disk_problem(on_source: &ResourceView, to: &HostName) -> Option<DiskProblem> {
     let name = on_source.name();
     let mut volumes = on_source.peer_towards(to)?.volumes.iter();
     // A `client` is a peer that has no disk on purpose.
@@ -40,9 +35,9 @@ pub(crate) fn failed_disk_problem(
 
 /// The problem of a target whose disk may not have the same data as that of the source.
 pub(super) fn mismatch_problem(
-    source: &DomuSnapshot,
-    target: Option<&DomuSnapshot>,
-    on_source: &ResourceSnapshot,
+    source: &DomuView,
+    target: Option<&DomuView>,
+    on_source: &ResourceView,
     to: &HostName,
 ) -> Option<DiskProblem> {
     let name = on_source.name();
@@ -58,9 +53,9 @@ pub(super) fn mismatch_problem(
 
 /// Whichever host has lost track of its blocks, the target may lack some.
 pub(super) fn owed_verify_problem(
-    source: &DomuSnapshot,
-    on_source: &ResourceSnapshot,
-    on_target: Option<&ResourceSnapshot>,
+    source: &DomuView,
+    on_source: &ResourceView,
+    on_target: Option<&ResourceView>,
 ) -> Option<DiskProblem> {
     let mut ends = [Some(on_source), on_target].into_iter().flatten();
     let name = on_source.name();
@@ -82,9 +77,9 @@ pub(super) fn owed_verify_problem(
 
 /// A running guest goes on writing in the sectors that it has found at its boot.
 pub(super) fn sector_problem(
-    source: &DomuSnapshot,
-    on_source: &ResourceSnapshot,
-    on_target: Option<&ResourceSnapshot>,
+    source: &DomuView,
+    on_source: &ResourceView,
+    on_target: Option<&ResourceView>,
     to: &HostName,
 ) -> Option<DiskProblem> {
     let (own, theirs) = (on_source.sector_size?, on_target?.sector_size?);
@@ -103,8 +98,8 @@ pub(super) fn sector_problem(
 /// The problem of blocks that the source has marked as out of sync with the target. After the
 /// migration the guest would read other data than before.
 pub(crate) fn differing_blocks_problem(
-    source: &DomuSnapshot,
-    on_source: &ResourceSnapshot,
+    source: &DomuView,
+    on_source: &ResourceView,
     to: &HostName,
 ) -> Option<DiskProblem> {
     // `on_source` shows no lost disk, which must not be offered as the one to copy from.
@@ -124,8 +119,8 @@ pub(crate) fn differing_blocks_problem(
 /// one of them may owe a verify, or if the target has marks for one. Only a host whose own disk is
 /// UpToDate can tell.
 pub(crate) fn thirds_to_ask<'a>(
-    source: &'a DomuSnapshot,
-    target: &DomuSnapshot,
+    source: &'a DomuView,
+    target: &DomuView,
 ) -> Vec<(&'a ResourceName, HostName)> {
     let mut found = Vec::new();
     for resource in &source.replicas {
@@ -146,15 +141,15 @@ pub(crate) fn thirds_to_ask<'a>(
     found
 }
 
-fn needs_word_of_thirds(on_source: &ResourceSnapshot) -> bool {
+fn needs_word_of_thirds(on_source: &ResourceView) -> bool {
     on_source.is_growing || on_source.replica.volumes.iter().any(|it| it.disk.is_lost())
 }
 
-/// Checks the target against the hosts of [`thirds_to_ask`]. `answers`: their snapshots.
+/// Checks the target against the hosts of [`thirds_to_ask`]. `answers`: their views.
 pub(crate) fn objections_of_thirds(
-    source: &DomuSnapshot,
-    target: &DomuSnapshot,
-    answers: &[DomuSnapshot],
+    source: &DomuView,
+    target: &DomuView,
+    answers: &[DomuView],
 ) -> Vec<Objection> {
     let mut objections = Vec::new();
     for (name, host) in thirds_to_ask(source, target) {
@@ -196,8 +191,8 @@ pub(crate) fn objections_of_thirds(
 /// How the replicas of a resource on two hosts disagree, if both have it and they do.
 fn mismatch_of<'a>(
     name: &ResourceName,
-    one: &'a DomuSnapshot,
-    other: &'a DomuSnapshot,
+    one: &'a DomuView,
+    other: &'a DomuView,
 ) -> Option<ReplicaMismatch<'a>> {
     ReplicaMismatch::between(
         HostReplica::of(&one.host, one.replica(name)?),

@@ -9,8 +9,8 @@ use crate::core::report::advice::Advice;
 use crate::core::report::check::Check;
 use crate::core::report::message::Message;
 use crate::core::report::xen::{Toolstack, is_older_xen};
-use crate::core::snapshot::DomuSnapshot;
 use crate::core::storage::start_needs_all_sharing_hosts;
+use crate::core::view::DomuView;
 use crate::msg;
 
 impl Checks<'_> {
@@ -32,7 +32,7 @@ impl Checks<'_> {
     /// Both ends of the memory stream must check after the guest's suspend that the resource is
     /// still connected. That needs a migration key on the source, `xl` of Xen 4.6 or later, and the
     /// transport of xen-drbd. With `--ignore disks` the operator takes the risk of doing without.
-    fn check_live_handover(&mut self, there: &DomuSnapshot) {
+    fn check_live_handover(&mut self, there: &DomuView) {
         let here = self.here;
         if let Some((what, setup)) = missing_key_problem(here, there) {
             self.add_objection(Check::Disks, what, setup);
@@ -51,7 +51,7 @@ impl Checks<'_> {
     /// failure. A domU that writes to a shared resource, or to no resource of its own, starts only
     /// if the other hosts say that they do not have it. To ask them, both need a migration key.
     /// That cannot be ignored, because the start would be refused.
-    fn check_cold_handover(&mut self, there: &DomuSnapshot) {
+    fn check_cold_handover(&mut self, there: &DomuView) {
         let here = self.here;
         let disks = here.disks.iter().as_slice();
         let problem = missing_key_problem(here, there).or_else(|| missing_key_problem(there, here));
@@ -64,7 +64,7 @@ impl Checks<'_> {
 }
 
 /// The problem and its fix, if `end` has no migration key with which to reach `other`.
-fn missing_key_problem(end: &DomuSnapshot, other: &DomuSnapshot) -> Option<(Message, Advice)> {
+fn missing_key_problem(end: &DomuView, other: &DomuView) -> Option<(Message, Advice)> {
     if !end.has_no_key {
         return None;
     }

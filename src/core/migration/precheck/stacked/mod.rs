@@ -19,10 +19,10 @@ use crate::core::migration::Transfer;
 use crate::core::migration::precheck::{Checks, Objection};
 use crate::core::report::advice::Advice;
 use crate::core::report::check::Check;
-use crate::core::snapshot::DomuSnapshot;
 use crate::core::storage::{
-    DiskAtPath, DiskKind, DiskSnapshot, DiskStack, SingleHostReason, own_resource_advice,
+    DiskAtPath, DiskKind, DiskStack, DiskView, SingleHostReason, own_resource_advice,
 };
+use crate::core::view::DomuView;
 use crate::msg;
 
 impl<'a> Checks<'a> {
@@ -59,7 +59,7 @@ impl<'a> Checks<'a> {
                 (DiskKind::NotOnDrbd, _) => self.object_to_disk_outside_drbd(disk),
             }
         }
-        if here.running_domain().is_some() && !here.disks.iter().any(DiskSnapshot::is_on_drbd) {
+        if here.running_domain().is_some() && !here.disks.iter().any(DiskView::is_on_drbd) {
             let what = msg!("{} has no disk on DRBD", here.domu);
             self.add_objection(Check::Disks, what, put_it_on_drbd());
         }
@@ -73,7 +73,7 @@ impl<'a> Checks<'a> {
     /// may be the case.
     fn object_to_one_host_disk(
         &mut self,
-        disk: &DiskSnapshot,
+        disk: &DiskView,
         stack: &DiskStack,
         why: &SingleHostReason,
     ) {
@@ -98,7 +98,7 @@ impl<'a> Checks<'a> {
 
     /// Objects to a writable disk outside DRBD. The exception is a cold move with a disk that is
     /// swap space on both hosts, since a guest that boots needs nothing that is on it.
-    fn object_to_disk_outside_drbd(&mut self, disk: &DiskSnapshot) {
+    fn object_to_disk_outside_drbd(&mut self, disk: &DiskView) {
         let (path, to) = (&disk.target, &self.migration.to);
         let is_swap = disk_at(self.here, disk).is_some_and(|disk| disk.is_swap);
         let is_swap_there = self.disk_there(disk).is_some_and(|disk| disk.is_swap);
@@ -113,7 +113,7 @@ impl<'a> Checks<'a> {
                 "It is swap space: put it on DRBD, or move the domU with --cold."
             )),
         };
-        let details = self.there.and_then(DomuSnapshot::details);
+        let details = self.there.and_then(DomuView::details);
         let exists_there = details.and_then(|details| details.files.get(path));
         self.add_objection(Check::Disks, disk.why_unusable_elsewhere(), advice.clone());
         // `--ignore disks` overrules that objection, but must not let a missing disk pass.
@@ -123,13 +123,13 @@ impl<'a> Checks<'a> {
     }
 
     /// What the target has reported about the path of the disk.
-    fn disk_there(&self, disk: &DiskSnapshot) -> Option<&'a DiskAtPath> {
+    fn disk_there(&self, disk: &DiskView) -> Option<&'a DiskAtPath> {
         disk_at(self.there?, disk)
     }
 }
 
 /// What the host `end` has reported about the path of the disk.
-fn disk_at<'a>(end: &'a DomuSnapshot, disk: &DiskSnapshot) -> Option<&'a DiskAtPath> {
+fn disk_at<'a>(end: &'a DomuView, disk: &DiskView) -> Option<&'a DiskAtPath> {
     end.details()?.disks.get(&disk.target)
 }
 

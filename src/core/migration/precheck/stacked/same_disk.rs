@@ -7,12 +7,12 @@ use crate::core::migration::precheck::replicas::DiskProblem;
 use crate::core::migration::precheck::{Checks, Objection, try_later};
 use crate::core::report::advice::Advice;
 use crate::core::report::check::Check;
-use crate::core::storage::{DiskAtPath, DiskSnapshot, DiskStack, MappingFault};
+use crate::core::storage::{DiskAtPath, DiskStack, DiskView, MappingFault};
 use crate::msg;
 
 impl Checks<'_> {
     /// Compares the disk, and its stack on the source, with what the target has under its path.
-    pub(super) fn check_same_disk(&mut self, disk: &DiskSnapshot, source_stack: &DiskStack) {
+    pub(super) fn check_same_disk(&mut self, disk: &DiskView, source_stack: &DiskStack) {
         // The target is asked only about a domU that could migrate now.
         if self.here.running_domain().is_none() {
             return;
@@ -32,7 +32,7 @@ impl Checks<'_> {
 
     /// Objects to a logical volume whose device-mapper table on the target no longer agrees with
     /// LVM's metadata, or could not be compared with it.
-    fn object_to_mapping(&mut self, disk: &DiskSnapshot, fault: &MappingFault) {
+    fn object_to_mapping(&mut self, disk: &DiskView, fault: &MappingFault) {
         let (path, to) = (&disk.target, &self.migration.to);
         let what = msg!("{}: {}", to, fault.describe(path));
         // A table that is known to be wrong can never be ignored. One that could not be compared
@@ -51,7 +51,7 @@ impl Checks<'_> {
     /// How the disk on the target differs from that on the source. `None`: it is the same.
     fn other_disk_problem(
         &self,
-        disk: &DiskSnapshot,
+        disk: &DiskView,
         source_stack: &DiskStack,
         on_target: &DiskAtPath,
     ) -> Option<DiskProblem> {
@@ -95,7 +95,7 @@ impl Checks<'_> {
 
     /// Objects to a shared disk that the target has not described. That can be ignored only if the
     /// target is unable to: there is no migration key.
-    fn object_to_undescribed_disk(&mut self, disk: &DiskSnapshot) {
+    fn object_to_undescribed_disk(&mut self, disk: &DiskView) {
         let to = &self.migration.to;
         let what = msg!("{} has not shown what {} is there", to, disk.target);
         match self.there {

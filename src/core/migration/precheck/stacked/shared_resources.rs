@@ -9,7 +9,7 @@ use crate::core::migration::precheck::replicas::{
 use crate::core::replication::shared::{SharedSplitBrain, check_handover};
 use crate::core::report::advice::Advice;
 use crate::core::report::check::Check;
-use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
+use crate::core::view::{DomuView, ResourceView};
 use crate::msg;
 
 impl Checks<'_> {
@@ -23,10 +23,10 @@ impl Checks<'_> {
     }
 
     /// The first problem of a shared resource, on either host.
-    fn shared_resource_problem(&self, resource: &ResourceSnapshot) -> Option<DiskProblem> {
+    fn shared_resource_problem(&self, resource: &ResourceView) -> Option<DiskProblem> {
         let (here, to) = (self.here, &self.migration.to);
         let name = resource.name();
-        let ends: Vec<&DomuSnapshot> = [here].into_iter().chain(self.there).collect();
+        let ends: Vec<&DomuView> = [here].into_iter().chain(self.there).collect();
         if let Some(split) = SharedSplitBrain::of(name, &ends) {
             let note = split.note();
             let advice = note.advice.into_iter().next();
@@ -58,7 +58,7 @@ impl Checks<'_> {
     }
 
     /// The target, among the peers that DRBD on the source shows for the resource.
-    fn target_as_peer_of<'r>(&self, resource: &'r ResourceSnapshot) -> Option<&'r Peer> {
+    fn target_as_peer_of<'r>(&self, resource: &'r ResourceView) -> Option<&'r Peer> {
         let peer = resource.peer_towards(&self.migration.to)?;
         // DRBD 8 does not name its only peer, so `peer_towards` takes that for any host. drbd.conf
         // shows whether it is another one, provided that it names hosts at all.
@@ -76,7 +76,7 @@ impl Checks<'_> {
     /// The first problem with the disks of the source and the target, or with their connection.
     fn shared_connection_problem(
         &self,
-        resource: &ResourceSnapshot,
+        resource: &ResourceView,
         target: &Peer,
     ) -> Option<DiskProblem> {
         let (here, to) = (self.here, &self.migration.to);

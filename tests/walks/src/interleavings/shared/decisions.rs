@@ -6,10 +6,10 @@ use std::collections::HashMap;
 use std::sync::Mutex;
 use xen_drbd::core::drbd::{Replica, ResourceConfig};
 use xen_drbd::core::placement::Placement;
-use xen_drbd::core::snapshot::DomuSnapshot;
 use xen_drbd::core::start::{PeerAnswers, StartCause, StartFacts, may_start};
-use xen_drbd::core::storage::DiskSnapshot;
+use xen_drbd::core::storage::DiskView;
 use xen_drbd::core::stored::state_file::{MigrationState, Moment, StateEntry};
+use xen_drbd::core::view::DomuView;
 
 /// What one host has said.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
@@ -44,7 +44,7 @@ fn decide(cause: StartCause, first: &Round, second: &Round) -> bool {
     };
     let partner = names[0].parse().unwrap();
     let entry = state.map(|state| StateEntry::new(&WEB, state, &partner, Moment(0)));
-    let snapshots = |round: &Round| -> Vec<DomuSnapshot> {
+    let snapshots = |round: &Round| -> Vec<DomuView> {
         let answers = names.iter().zip(round);
         answers
             .filter_map(|(name, answer)| Some(snapshot(name, (*answer)?, entry.is_some())))
@@ -80,7 +80,7 @@ fn decide(cause: StartCause, first: &Round, second: &Round) -> bool {
 }
 
 /// In a cold move, its command holds the domU's lock all the time.
-fn snapshot(host: &str, answer: Answer, is_cold_move: bool) -> DomuSnapshot {
+fn snapshot(host: &str, answer: Answer, is_cold_move: bool) -> DomuView {
     let lock = answer.is_locked.then_some("a start");
     let (busy, receiving) = if is_cold_move {
         (Some("xen-migrate migrate web"), lock)
@@ -101,7 +101,7 @@ fn snapshot(host: &str, answer: Answer, is_cold_move: bool) -> DomuSnapshot {
     .unwrap()
 }
 
-fn disk() -> DiskSnapshot {
+fn disk() -> DiskView {
     from_value(json!({
         "vdev": "xvda", "target": "/dev/guests/web", "promoter": "nobody",
         "writable": true, "cdrom": false,

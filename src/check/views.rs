@@ -1,7 +1,7 @@
-//! Works on the snapshots that this host and its peers have given for `check`: adds what they lack,
+//! Works on the views that this host and its peers have given for `check`: adds what they lack,
 //! and for `--sync` brings the peers up to date.
 //!
-//! `here` is this host's inventory, and `answers` has those of the peers. Each has a snapshot of
+//! `here` is this host's inventory, and `answers` has those of the peers. Each has a view of
 //! the checked domUs.
 
 use crate::check::decide::CheckedDomu;
@@ -10,36 +10,36 @@ use crate::core::fleet::model::HostAnswer;
 use crate::core::inventory::Inventory;
 use crate::core::report::exit::CommandResult;
 use crate::core::report::names::{DomuName, HostName, ResourceName};
-use crate::core::snapshot::DomuSnapshot;
 use crate::core::standby::delivery::SyncCause;
+use crate::core::view::DomuView;
 use crate::host::context::Context;
 use crate::host::observe::details::Inquiries;
-use crate::host::observe::inspect::{HostState, SnapshotPurpose};
+use crate::host::observe::inspect::{HostState, ViewPurpose};
 use crate::msg;
 use crate::standby;
 use std::collections::BTreeMap;
 
-/// The snapshots in an inventory. They are in `health`, the part that `check` asks for.
-pub(super) fn snapshots_in(inventory: &Inventory) -> &[DomuSnapshot] {
+/// The views in an inventory. They are in `health`, the part that `check` asks for.
+pub(super) fn views_in(inventory: &Inventory) -> &[DomuView] {
     match &inventory.health {
-        Some(health) => health.snapshots.as_slice(),
+        Some(health) => health.views.as_slice(),
         None => &[],
     }
 }
 
-fn snapshots_in_mut(inventory: &mut Inventory) -> &mut [DomuSnapshot] {
+fn views_in_mut(inventory: &mut Inventory) -> &mut [DomuView] {
     match &mut inventory.health {
-        Some(health) => health.snapshots.as_mut_slice(),
+        Some(health) => health.views.as_mut_slice(),
         None => &mut [],
     }
 }
 
-fn snapshot_of<'a>(inventory: &'a mut Inventory, domu: &DomuName) -> Option<&'a mut DomuSnapshot> {
-    let mut snapshots = snapshots_in_mut(inventory).iter_mut();
-    snapshots.find(|snapshot| snapshot.domu == *domu)
+fn view_of<'a>(inventory: &'a mut Inventory, domu: &DomuName) -> Option<&'a mut DomuView> {
+    let mut views = views_in_mut(inventory).iter_mut();
+    views.find(|view| view.domu == *domu)
 }
 
-/// Takes a domU's snapshot here again if it runs on a peer with resources that the snapshot lacks,
+/// Takes a domU's view here again if it runs on a peer with resources that the view lacks,
 /// as when it has got a new disk there.
 pub(super) fn add_disks_of_peers(
     context: Context<'_>,
@@ -48,24 +48,24 @@ pub(super) fn add_disks_of_peers(
     answers: &[HostAnswer],
 ) -> CommandResult<()> {
     let inventories = answers.iter().filter_map(|peer| peer.answer.as_ref().ok());
-    for there in inventories.flat_map(snapshots_in) {
+    for there in inventories.flat_map(views_in) {
         if there.running_domain().is_some()
-            && let Some(local) = snapshot_of(here, &there.domu)
+            && let Some(local) = view_of(here, &there.domu)
             && there.resources().any(|name| local.replica(name).is_none())
         {
             let resources: Vec<ResourceName> = there.resources().cloned().collect();
-            *local = host_state.snapshot(
+            *local = host_state.view(
                 context.system,
                 &there.domu,
                 &resources,
-                SnapshotPurpose::General,
+                ViewPurpose::General,
             )?;
         }
     }
     Ok(())
 }
 
-/// Completes the snapshots with the details that the checks of a migration need, such as the CPUID.
+/// Completes the views with the details that the checks of a migration need, such as the CPUID.
 /// The first pass collects the questions for all possible migrations, and the second stores the
 /// replies.
 pub(super) fn add_details(context: Context<'_>, here: &mut Inventory, answers: &mut [HostAnswer]) {
@@ -76,7 +76,7 @@ pub(super) fn add_details(context: Context<'_>, here: &mut Inventory, answers: &
     });
     let details = inquiries.ask(context.system, &this_host, None);
     for_each_migration(here, answers, |source, target, _| {
-        details.add_to_snapshots(source, target)
+        details.add_to_views(source, target)
     });
 }
 
@@ -84,16 +84,16 @@ pub(super) fn add_details(context: Context<'_>, here: &mut Inventory, answers: &
 fn for_each_migration(
     here: &mut Inventory,
     answers: &mut [HostAnswer],
-    mut visit: impl FnMut(&mut DomuSnapshot, &mut DomuSnapshot, &HostName),
+    mut visit: impl FnMut(&mut DomuView, &mut DomuView, &HostName),
 ) {
-    let mut local_snapshots: BTreeMap<DomuName, &mut DomuSnapshot> = snapshots_in_mut(here)
+    let mut local_views: BTreeMap<DomuName, &mut DomuView> = views_in_mut(here)
         .iter_mut()
-        .map(|snapshot| (snapshot.domu.clone(), snapshot))
+        .map(|view| (view.domu.clone(), view))
         .collect();
     for HostAnswer { host, answer } in answers {
         let Ok(inventory) = answer else { continue };
-        for there in snapshots_in_mut(inventory) {
-            match local_snapshots.get_mut(&there.domu) {
+        for there in views_in_mut(inventory) {
+            match local_views.get_mut(&there.domu) {
                 Some(local) if local.running_domain().is_some() => visit(local, there, host),
                 Some(local) if there.running_domain().is_some() => visit(there, local, host),
                 _ => {}
@@ -111,8 +111,8 @@ pub(super) fn sync_configs_and_marks(
 ) {
     for HostAnswer { host, answer } in answers {
         let Ok(inventory) = answer else { continue };
-        for there in snapshots_in_mut(inventory) {
-            if let Some(local) = snapshot_of(here, &there.domu)
+        for there in views_in_mut(inventory) {
+            if let Some(local) = view_of(here, &there.domu)
                 && let Err(why) = standby::configs::sync(context.system, local, there, host)
             {
                 context.err(msg!("{}: {}", local.domu, why));

@@ -1,47 +1,45 @@
-//! Adds to a snapshot what DRBD shows of the domU's disks, and which other domUs use them.
+//! Adds to a view what DRBD shows of the domU's disks, and which other domUs use them.
 //!
-//! A snapshot keeps two lists of such users. `resources_used_by_others` is about the domU's own
+//! A view keeps two lists of such users. `resources_used_by_others` is about the domU's own
 //! resources, and `disk_users` about its volumes and images on shared resources.
 
-use super::SnapshotPurpose;
+use super::ViewPurpose;
 use crate::core::host_facts::asked::IfRequested;
 use crate::core::report::names::{DomuName, ResourceName, unique};
-use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot, domain_name_kind};
 use crate::core::storage::own_resources_of;
+use crate::core::view::{DomuView, ResourceView, domain_name_kind};
 use crate::host::observe::generations;
 use crate::host::observe::inspect::HostState;
 use crate::host::observe::shared_resources::resources_below;
 use crate::system::System;
 
 impl HostState {
-    /// Adds the domU's replicas, and what else DRBD knows about them. `snapshot` must have its
+    /// Adds the domU's replicas, and what else DRBD knows about them. `view` must have its
     /// disks and its config already.
     pub(super) fn add_drbd_facts(
         &self,
         system: &dyn System,
         known_resources: &[ResourceName],
-        purpose: SnapshotPurpose,
-        snapshot: &mut DomuSnapshot,
+        purpose: ViewPurpose,
+        view: &mut DomuView,
     ) {
-        let is_arrival = purpose == SnapshotPurpose::Arrival;
-        self.add_replicas(system, known_resources, snapshot);
-        self.add_other_replicas_of_config(snapshot);
-        let of_config = snapshot
-            .config_requirements()
-            .map_or(&[][..], |it| &it.disks);
-        snapshot.shared_replicas = self.shared_replicas(snapshot.disks.iter().chain(of_config));
+        let is_arrival = purpose == ViewPurpose::Arrival;
+        self.add_replicas(system, known_resources, view);
+        self.add_other_replicas_of_config(view);
+        let of_config = view.config_requirements().map_or(&[][..], |it| &it.disks);
+        view.shared_replicas = self.shared_replicas(view.disks.iter().chain(of_config));
         if !is_arrival {
-            snapshot.disk_users = self.conflicting_disk_users(system, snapshot);
+            view.disk_users = self.conflicting_disk_users(system, view);
         }
-        self.add_guests_of_disconnected_resources(system, snapshot);
+        self.add_guests_of_disconnected_resources(system, view);
         if is_arrival {
             return;
         }
-        self.add_absent_hosts(system, snapshot);
+        self.add_absent_hosts(system, view);
         // For many domUs, a caller that needs the data generations reads them all together.
         if !self.is_for_many_domus {
             self.drbd
-                .add_generations(system, generations::replicas_of(snapshot));
+                .add_generations(system, generations::replicas_of(view));
         }
     }
 
@@ -51,11 +49,11 @@ impl HostState {
         &self,
         system: &dyn System,
         known_resources: &[ResourceName],
-        snapshot: &mut DomuSnapshot,
+        view: &mut DomuView,
     ) {
-        let entry = snapshot.state_entry.iter();
+        let entry = view.state_entry.iter();
         let with_changed_options = entry.flat_map(|entry| &entry.resources_to_restore);
-        let of_disks = snapshot.disks.iter().filter_map(|it| it.resource.as_ref());
+        let of_disks = view.disks.iter().filter_map(|it| it.resource.as_ref());
         let names = unique(of_disks.chain(with_changed_options).chain(known_resources)).into_iter();
         let replicas = names.filter_map(|name| {
             let mut resource = self.drbd.resource_without_options(name)?;
@@ -64,13 +62,13 @@ impl HostState {
                 .add_options(system, &mut resource, self.drbd_options.get());
             Some(resource)
         });
-        snapshot.replicas = replicas.collect();
+        view.replicas = replicas.collect();
     }
 
     /// Adds the replicas that only the config names, because the running domain does not use them.
-    fn add_other_replicas_of_config(&self, snapshot: &mut DomuSnapshot) {
-        let in_use = Vec::from_iter(snapshot.resources().cloned());
-        if let IfRequested::Known(Some(config)) = &mut snapshot.config
+    fn add_other_replicas_of_config(&self, view: &mut DomuView) {
+        let in_use = Vec::from_iter(view.resources().cloned());
+        if let IfRequested::Known(Some(config)) = &mut view.config
             && let Some(requirements) = &mut config.requirements
         {
             let mut names = own_resources_of(&requirements.disks);
@@ -82,25 +80,21 @@ impl HostState {
 
     /// For each resource of the domU that is disconnected, adds the domUs that run on top of it
     /// here. It may have a split brain, and the advice for that must spare all of them.
-    fn add_guests_of_disconnected_resources(
-        &self,
-        system: &dyn System,
-        snapshot: &mut DomuSnapshot,
-    ) {
+    fn add_guests_of_disconnected_resources(&self, system: &dyn System, view: &mut DomuView) {
         // Besides a shared resource, one of the domU itself can have volumes or images of guests.
         let may_carry_guests = |name: &ResourceName| {
-            snapshot.shared_replica(name).is_some()
-                || (snapshot.replica(name).is_some() && self.has_guest_on_top(system, name))
+            view.shared_replica(name).is_some()
+                || (view.replica(name).is_some() && self.has_guest_on_top(system, name))
         };
         let guests = self.guests_while_disconnected(system, may_carry_guests);
-        snapshot.guests_while_disconnected = guests;
+        view.guests_while_disconnected = guests;
     }
 
     /// Adds what this host knows about absent hosts: which of them count as dead, and which of them
     /// its disks are ahead of. That is for a peer which is still connected, so it only matters for
     /// a resource with at least three hosts.
-    fn add_absent_hosts(&self, system: &dyn System, snapshot: &mut DomuSnapshot) {
-        let with_thirds: Vec<ResourceName> = snapshot
+    fn add_absent_hosts(&self, system: &dyn System, view: &mut DomuView) {
+        let with_thirds: Vec<ResourceName> = view
             .all_replicas()
             .filter(|resource| has_third_host(resource))
             .map(|resource| resource.replica.resource.clone())
@@ -108,12 +102,12 @@ impl HostState {
         if with_thirds.is_empty() {
             return;
         }
-        snapshot.dead_hosts = self
+        view.dead_hosts = self
             .drbd
             .valid_dead_declarations(system, |name| with_thirds.contains(name));
         for name in &with_thirds {
             for host in self.drbd.absent_hosts_left_behind(system, name) {
-                snapshot.ahead_of_absent_hosts.push((name.clone(), host));
+                view.ahead_of_absent_hosts.push((name.clone(), host));
             }
         }
     }
@@ -124,7 +118,7 @@ impl HostState {
         &self,
         system: &dyn System,
         domu: &DomuName,
-        replicas: &[ResourceSnapshot],
+        replicas: &[ResourceView],
     ) -> Vec<(ResourceName, DomuName)> {
         let mut users = Vec::new();
         for (domain, disks) in self.domains_with_disks(system) {
@@ -146,6 +140,6 @@ impl HostState {
     }
 }
 
-fn has_third_host(resource: &ResourceSnapshot) -> bool {
+fn has_third_host(resource: &ResourceView) -> bool {
     resource.configured.peers.len() > 1
 }

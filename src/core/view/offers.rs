@@ -1,13 +1,13 @@
 //! What a host offers to a domU. The checks before a migration compare it with the domU's
 //! [`Needs`](crate::core::host_facts::needs::Needs).
 //!
-//! Every snapshot has the part that can be read without running another program. The rest costs
+//! Every view has the part that can be read without running another program. The rest costs
 //! more, so a host is asked for it only if it matters: the question is an
 //! [`Inquiry`](super::Inquiry), and the answer is [`Details`].
 //!
 //! What is not known never refuses a migration.
 
-use super::{Details, DomainNameKind, DomuSnapshot};
+use super::{Details, DomainNameKind, DomuView};
 use crate::core::host_facts::network::Bridges;
 use serde::{Deserialize, Serialize};
 
@@ -33,7 +33,7 @@ pub struct Offers {
 
 /// Whether a guest may see another CPU on one host than on the other. They have different CPUs, or
 /// different versions of Xen, which decides what features a guest gets. False if a CPU is unknown.
-pub(crate) fn known_to_differ_in_cpu(one: &DomuSnapshot, other: &DomuSnapshot) -> bool {
+pub(crate) fn known_to_differ_in_cpu(one: &DomuView, other: &DomuView) -> bool {
     match (one.cpu_digest(), other.cpu_digest()) {
         (Some(one_digest), Some(other_digest)) => {
             one_digest != other_digest || one.xen_version != other.xen_version
@@ -42,7 +42,7 @@ pub(crate) fn known_to_differ_in_cpu(one: &DomuSnapshot, other: &DomuSnapshot) -
     }
 }
 
-impl DomuSnapshot {
+impl DomuView {
     fn cpu_digest(&self) -> Option<&str> {
         self.offers.as_ref()?.cpu_digest.as_deref()
     }
@@ -56,7 +56,7 @@ impl DomuSnapshot {
     /// a suffix such as `--incoming`.
     pub(crate) fn memory(&self) -> u64 {
         let domain = self.domain_named(DomainNameKind::Plain);
-        domain.map_or(0, |snapshot| snapshot.domain.memory)
+        domain.map_or(0, |view| view.domain.memory)
     }
 
     /// The memory that the domU needs on another host, in MiB.

@@ -1,4 +1,4 @@
-//! The *minimal* snapshot of a domU, with which every other snapshot begins. It is made of what the
+//! The *minimal* view of a domU, with which every other view begins. It is made of what the
 //! [`HostState`] has read already, and of small files such as the locks and the domU's notes.
 
 use crate::core::config::migrate_options;
@@ -6,8 +6,8 @@ use crate::core::memory_stream::WireAbilities;
 use crate::core::report::names::{DomuName, ResourceName};
 use crate::core::report::stored_note::StoredNote;
 use crate::core::report::xen::{Domain, NO_DOMAIN_NAME};
-use crate::core::snapshot::{DomainSnapshot, DomuSnapshot, domain_name_kind};
-use crate::core::storage::{DiskSnapshot, own_resources_of};
+use crate::core::storage::{DiskView, own_resources_of};
+use crate::core::view::{DomainView, DomuView, domain_name_kind};
 use crate::host::observe::inspect::HostState;
 use crate::host::observe::{hostname, inventory};
 use crate::host::store::domu_lock::{lock_name, receive_lock_name};
@@ -18,18 +18,18 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 impl HostState {
-    /// A snapshot without disks, DRBD's options and the config, for which neither Xen's nor DRBD's
+    /// A view without disks, DRBD's options and the config, for which neither Xen's nor DRBD's
     /// tools are run. It is enough for [`crate::core::migration::authorize`] to judge the request
     /// of a peer.
     ///
     /// Its replicas are those of `known_resources`, and those whose options a migration has changed
     /// according to the state entry.
-    pub(crate) fn minimal_snapshot(
+    pub(crate) fn minimal_view(
         &self,
         system: &dyn System,
         domu: &DomuName,
         known_resources: &[ResourceName],
-    ) -> DomuSnapshot {
+    ) -> DomuView {
         let state_entry = self.state_file.state_entry(domu).cloned();
         let with_changed_options = state_entry.iter().flat_map(|it| &it.resources_to_restore);
         let names: BTreeSet<&ResourceName> = with_changed_options.chain(known_resources).collect();
@@ -41,15 +41,15 @@ impl HostState {
         let max_pause = entry.and_then(|it| migrate_options::written_max_pause(&it.options));
         let ignored = options.iter().flat_map(|options| &options.ignored_checks);
         let domains = self.domains.iter();
-        let read_host = || self.snapshot_of_host(system, domu);
+        let read_host = || self.view_of_host(system, domu);
         let of_host = if self.is_for_many_domus {
-            self.lazy.snapshot_of_host.get_or_init(read_host).clone()
+            self.lazy.view_of_host.get_or_init(read_host).clone()
         } else {
             read_host()
         };
-        DomuSnapshot {
+        DomuView {
             domu: domu.clone(),
-            domains: Vec::from_iter(domains.filter_map(|it| minimal_domain_snapshot(domu, it))),
+            domains: Vec::from_iter(domains.filter_map(|it| minimal_domain_view(domu, it))),
             replicas,
             state_entry,
             table_hosts: entry.map(|entry| entry.hosts.clone()),
@@ -63,16 +63,16 @@ impl HostState {
         }
     }
 
-    /// What is the same in the minimal snapshots of all domUs. Of `domu` it has only the name.
-    fn snapshot_of_host(&self, system: &dyn System, domu: &DomuName) -> DomuSnapshot {
+    /// What is the same in the minimal views of all domUs. Of `domu` it has only the name.
+    fn view_of_host(&self, system: &dyn System, domu: &DomuName) -> DomuView {
         let fqdn = self
             .lazy
             .fqdn
             .get_or_init(|| hostname::fqdn(system, &self.host));
         let nameless_domains = self.domains.iter().filter(|it| it.name == NO_DOMAIN_NAME);
         let has_no_key = !ssh::has_key(system, &self.host);
-        let empty = DomuSnapshot::empty(self.host.clone(), domu.clone(), self.toolstack);
-        DomuSnapshot {
+        let empty = DomuView::empty(self.host.clone(), domu.clone(), self.toolstack);
+        DomuView {
             fqdn: fqdn.clone(),
             drbd_version: self.drbd.major_version,
             nameless_domain_count: nameless_domains.count() as u32,
@@ -95,24 +95,24 @@ impl HostState {
         }
     }
 
-    /// Like `minimal_snapshot`, with the resources of these disks.
-    pub(crate) fn minimal_snapshot_for_disks(
+    /// Like `minimal_view`, with the resources of these disks.
+    pub(crate) fn minimal_view_for_disks(
         &self,
         system: &dyn System,
         domu: &DomuName,
-        disks: &[DiskSnapshot],
-    ) -> DomuSnapshot {
+        disks: &[DiskView],
+    ) -> DomuView {
         let own: Vec<_> = own_resources_of(disks).into_iter().cloned().collect();
-        DomuSnapshot {
+        DomuView {
             shared_replicas: self.shared_replicas(disks),
-            ..self.minimal_snapshot(system, domu, &own)
+            ..self.minimal_view(system, domu, &own)
         }
     }
 }
 
 /// What `xl list` shows of a domain. `None` if it is not a domain of this domU.
-fn minimal_domain_snapshot(domu: &DomuName, domain: &Domain) -> Option<DomainSnapshot> {
-    Some(DomainSnapshot {
+fn minimal_domain_view(domu: &DomuName, domain: &Domain) -> Option<DomainView> {
+    Some(DomainView {
         name_kind: domain_name_kind(domu, &domain.name)?,
         domain: domain.clone(),
         block_devices: None,

@@ -7,13 +7,13 @@ use crate::core::domu_config::{BOOT_FOLDER, CONFIG_COPIES_FOLDER};
 use crate::core::host_facts::needs::Needs;
 use crate::core::report::names::{ResourceName, join, unique};
 use crate::core::report::xen::Toolstack;
-use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
-use crate::core::storage::{DiskSnapshot, Promoter, own_resources_of, writable_disks_only_in};
+use crate::core::storage::{DiskView, Promoter, own_resources_of, writable_disks_only_in};
+use crate::core::view::{DomuView, ResourceView};
 use serde::{Deserialize, Serialize};
 
 /// The config file of a domU on one host.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ConfigSnapshot {
+pub struct ConfigView {
     pub path: String,
     /// SHA-256 of its bytes, in hex; empty where they could not be read.
     pub digest: String,
@@ -38,7 +38,7 @@ pub struct ConfigSnapshot {
     pub has_foreign_disk: bool,
 }
 
-impl ConfigSnapshot {
+impl ConfigView {
     /// Whether this is a copy that a peer has sent because this host had no config of its own.
     pub(crate) fn is_copy(&self) -> bool {
         self.path.starts_with(CONFIG_COPIES_FOLDER)
@@ -54,17 +54,17 @@ impl ConfigSnapshot {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ConfigRequirements {
-    pub disks: Vec<DiskSnapshot>,
-    /// The resources of these disks that are not in [`DomuSnapshot::replicas`], because the running
+    pub disks: Vec<DiskView>,
+    /// The resources of these disks that are not in [`DomuView::replicas`], because the running
     /// domain does not use them.
-    pub other_replicas: Vec<ResourceSnapshot>,
+    pub other_replicas: Vec<ResourceView>,
     pub bridges: Vec<String>,
     pub needs: Needs,
     /// Why the config cannot be started on its host.
     pub obstacle: Option<String>,
 }
 
-impl DomuSnapshot {
+impl DomuView {
     /// What a start from the domU's config on this host would use, if that is known.
     pub(crate) fn config_requirements(&self) -> Option<&ConfigRequirements> {
         self.config.found()?.requirements.as_ref()
@@ -81,7 +81,7 @@ impl DomuSnapshot {
 
     /// Whether this host sends its config to `there`, which has the disks but no config, or an
     /// older copy of it. With `xm` no config is copied, because `xm` runs it as a program.
-    pub(crate) fn should_send_config_to(&self, there: &DomuSnapshot) -> bool {
+    pub(crate) fn should_send_config_to(&self, there: &DomuView) -> bool {
         let Some(config_here) = self.config.found().filter(|c| c.read_error.is_none()) else {
             return false;
         };
@@ -124,13 +124,13 @@ impl DomuSnapshot {
     }
 }
 
-/// The disks in a host's config. `None`: the snapshot does not tell.
-pub(crate) fn config_disks(snapshot: &DomuSnapshot) -> Option<&[DiskSnapshot]> {
-    match snapshot.config_requirements() {
+/// The disks in a host's config. `None`: the view does not tell.
+pub(crate) fn config_disks(view: &DomuView) -> Option<&[DiskView]> {
+    match view.config_requirements() {
         Some(requirements) => Some(&requirements.disks),
-        // Not every snapshot has the requirements. Its `disks` are the config's if the domU has no domain on
+        // Not every view has the requirements. Its `disks` are the config's if the domU has no domain on
         // that host, and otherwise the domain's.
-        None if snapshot.domains.is_empty() => snapshot.disks.known().map(Vec::as_slice),
+        None if view.domains.is_empty() => view.disks.known().map(Vec::as_slice),
         None => None,
     }
 }
@@ -138,12 +138,12 @@ pub(crate) fn config_disks(snapshot: &DomuSnapshot) -> Option<&[DiskSnapshot]> {
 /// Whether `there` has taken the domU over, and its copy of the config names a disk that the home's
 /// config lacks. The domU may have written to that disk since, and the copy may be all that shows
 /// where the newest data is. So such a copy must not be replaced.
-pub(crate) fn has_other_disks_in_copy(home: &DomuSnapshot, there: &DomuSnapshot) -> bool {
+pub(crate) fn has_other_disks_in_copy(home: &DomuView, there: &DomuView) -> bool {
     let (Some(disks_at_home), Some(disks_there)) = (config_disks(home), config_disks(there)) else {
         return false;
     };
     there.takeover().is_some()
-        && there.config.found().is_some_and(ConfigSnapshot::is_copy)
+        && there.config.found().is_some_and(ConfigView::is_copy)
         && writable_disks_only_in(disks_there, disks_at_home)
             .next()
             .is_some()

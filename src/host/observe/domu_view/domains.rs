@@ -1,15 +1,15 @@
-//! Adds to a snapshot what the toolstack tells of the domU's domains. There are two sources:
+//! Adds to a view what the toolstack tells of the domU's domains. There are two sources:
 //!
 //! * The *block devices* (`xl block-list`) show whether a domain has its disks connected.
 //! * The *stored config* (`xl list -l`) is the configuration that the toolstack keeps for a domain.
 //!   It has the disks, bridges and guest type, and may differ from the domU's config file.
 
-use super::SnapshotPurpose;
+use super::ViewPurpose;
 use crate::core::drbd::Role;
 use crate::core::host_facts::asked::IfRequested;
 use crate::core::report::xen::{BlockDevice, Domain, Toolstack};
-use crate::core::snapshot::{DomainNameKind, DomainSnapshot, DomuSnapshot};
-use crate::core::storage::DiskSnapshot;
+use crate::core::storage::DiskView;
+use crate::core::view::{DomainNameKind, DomainView, DomuView};
 use crate::host::observe::inspect::HostState;
 use crate::host::store::caps;
 use crate::system::System;
@@ -17,42 +17,42 @@ use crate::xen::{self, XenError};
 use std::path::Path;
 
 impl HostState {
-    /// Completes each of `snapshot.domains`. From their stored configs it also sets the `disks`,
-    /// `bridges_used` and `needs` of the snapshot.
+    /// Completes each of `view.domains`. From their stored configs it also sets the `disks`,
+    /// `bridges_used` and `needs` of the view.
     pub(super) fn add_domain_facts(
         &self,
         system: &dyn System,
-        purpose: SnapshotPurpose,
-        snapshot: &mut DomuSnapshot,
+        purpose: ViewPurpose,
+        view: &mut DomuView,
     ) {
         // The block devices are only needed to check a domU at the end of its migration, on its
         // target. Neither the source nor a report on many domUs does that.
-        let wants_block_devices = purpose != SnapshotPurpose::Sending && !self.is_for_many_domus;
+        let wants_block_devices = purpose != ViewPurpose::Sending && !self.is_for_many_domus;
 
-        // The domains are taken out, so that each can be changed together with the snapshot.
-        let mut domains = std::mem::take(&mut snapshot.domains);
+        // The domains are taken out, so that each can be changed together with the view.
+        let mut domains = std::mem::take(&mut view.domains);
         for observed in &mut domains {
             if wants_block_devices {
-                self.add_block_devices(system, observed, &mut snapshot.read_errors);
+                self.add_block_devices(system, observed, &mut view.read_errors);
             }
             observed.has_lost_xl_monitor =
                 self.toolstack == Toolstack::Xl && xen::has_lost_monitor(system, &observed.domain);
-            observed.has_migration_cap = caps::is_set(system, &snapshot.domu, observed.domain.id);
+            observed.has_migration_cap = caps::is_set(system, &view.domu, observed.domain.id);
 
             // After an arrival the stored config is read only if a disk seems to be missing. It may
             // show that this is harmless: an HVM guest need not connect its block devices, and the
             // domU may not use a resource that is Secondary.
-            if purpose != SnapshotPurpose::Arrival || seems_to_miss_a_disk(observed, snapshot) {
-                self.add_stored_config(system, observed, snapshot);
+            if purpose != ViewPurpose::Arrival || seems_to_miss_a_disk(observed, view) {
+                self.add_stored_config(system, observed, view);
             }
         }
-        snapshot.domains = domains;
+        view.domains = domains;
     }
 
     fn add_block_devices(
         &self,
         system: &dyn System,
-        observed: &mut DomainSnapshot,
+        observed: &mut DomainView,
         read_errors: &mut Vec<String>,
     ) {
         let blocks = xen::block_devices(system, self.toolstack, observed.domain.id);
@@ -67,14 +67,14 @@ impl HostState {
         observed.block_devices = blocks.ok();
     }
 
-    /// Adds the facts from the stored config of one domain, to that domain and to the snapshot. Of
+    /// Adds the facts from the stored config of one domain, to that domain and to the view. Of
     /// several domains, the first that has disks gives the disks. The bridges and needs are those
     /// of the last one that can be read.
     fn add_stored_config(
         &self,
         system: &dyn System,
-        observed: &mut DomainSnapshot,
-        snapshot: &mut DomuSnapshot,
+        observed: &mut DomainView,
+        view: &mut DomuView,
     ) {
         // `xl list -l` leaves out a domain that it cannot read. Asked for that one alone, it says
         // why.
@@ -89,30 +89,30 @@ impl HostState {
                 let runs_the_domu = observed.name_kind == DomainNameKind::Plain
                     && observed.domain.state.is_executing();
                 if runs_the_domu {
-                    snapshot.read_errors.push(error.to_string());
+                    view.read_errors.push(error.to_string());
                 }
                 return;
             }
         };
-        observed.domain.uuid = xen::uuid(system, self.toolstack, &snapshot.xen_version, &stored);
+        observed.domain.uuid = xen::uuid(system, self.toolstack, &view.xen_version, &stored);
         observed.guest_type = stored.kind;
-        if snapshot.disks.known().is_none_or(Vec::is_empty) {
-            let disks = self.running_disks(system, &stored.disks, &mut snapshot.read_errors);
-            snapshot.disks = IfRequested::Known(disks);
+        if view.disks.known().is_none_or(Vec::is_empty) {
+            let disks = self.running_disks(system, &stored.disks, &mut view.read_errors);
+            view.disks = IfRequested::Known(disks);
         }
-        snapshot.bridges_used = IfRequested::Known(stored.bridges);
-        snapshot.needs = stored.needs;
+        view.bridges_used = IfRequested::Known(stored.bridges);
+        view.needs = stored.needs;
         // A boot file that is missing here too is not required of another host.
         let exists = |path: &String| system.access(Path::new(path)).is_ok();
-        snapshot.needs.boot_files.retain(exists);
+        view.needs.boot_files.retain(exists);
     }
 
-    /// Each domain of this host with its disks. Unlike for the domU of a snapshot, a disk that
+    /// Each domain of this host with its disks. Unlike for the domU of a view, a disk that
     /// cannot be understood is no error here: it is left out, or counts as one outside DRBD.
     pub(crate) fn domains_with_disks(
         &self,
         system: &dyn System,
-    ) -> impl Iterator<Item = (&Domain, &[DiskSnapshot])> {
+    ) -> impl Iterator<Item = (&Domain, &[DiskView])> {
         let all = self.lazy.domain_disks.get_or_init(|| {
             let configs = self.stored_configs_of_all_domains(system).iter();
             configs
@@ -149,11 +149,11 @@ impl HostState {
 }
 
 /// Whether a block device of the domain is missing or not connected, or a replica is not Primary.
-/// At this step the snapshot has only the replicas that the caller or the state entry has named.
-fn seems_to_miss_a_disk(observed: &DomainSnapshot, snapshot: &DomuSnapshot) -> bool {
-    let mut replicas = snapshot.replicas.iter();
+/// At this step the view has only the replicas that the caller or the state entry has named.
+fn seems_to_miss_a_disk(observed: &DomainView, view: &DomuView) -> bool {
+    let mut replicas = view.replicas.iter();
     let lacks_one = |blocks: &[BlockDevice]| {
-        blocks.len() < snapshot.replicas.len() || blocks.iter().any(|block| !block.is_connected())
+        blocks.len() < view.replicas.len() || blocks.iter().any(|block| !block.is_connected())
     };
     replicas.any(|resource| resource.replica.role != Role::Primary)
         || observed.block_devices.as_deref().is_some_and(lacks_one)

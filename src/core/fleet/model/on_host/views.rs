@@ -1,13 +1,13 @@
-//! Shortcuts to [`DomuOnHost`], for callers that have only a snapshot.
+//! Shortcuts to [`DomuOnHost`], for callers that have only a view.
 
 use super::DomuOnHost;
 use crate::core::drbd::links::DrbdLink;
 use crate::core::report::advice::{Advice, Note};
-use crate::core::snapshot::DomuSnapshot;
+use crate::core::view::DomuView;
 
 use crate::msg;
 
-impl DomuSnapshot {
+impl DomuView {
     pub(crate) fn is_in_migration(&self) -> bool {
         DomuOnHost::of(self).is_in_migration()
     }

@@ -2,10 +2,10 @@
 //! does.
 
 use crate::core::report::names::HostName;
-use crate::core::snapshot::DomuSnapshot;
 use crate::core::stored::state_file::StateEntry;
+use crate::core::view::DomuView;
 
-impl DomuSnapshot {
+impl DomuView {
     /// Whether `host` may fetch the domU from here.
     pub(crate) fn may_be_fetched_by(&self, host: &HostName) -> bool {
         let by_files =
@@ -21,7 +21,7 @@ impl DomuSnapshot {
 
 /// Whether `host` may fetch a domU, judging only by the domU's entries in this host's files. It may
 /// if the table entry names it, or if the domU is visiting from it. `None`: the domU has neither a
-/// table entry nor a state entry, so [`DomuSnapshot::may_be_fetched_by`] has to decide.
+/// table entry nor a state entry, so [`DomuView::may_be_fetched_by`] has to decide.
 pub(crate) fn may_fetch_by_files(
     table_hosts: Option<&[HostName]>,
     state_entry: Option<&StateEntry>,

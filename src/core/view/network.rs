@@ -1,11 +1,11 @@
-//! What two snapshots show of a domU's network.
+//! What two views show of a domU's network.
 
-use super::DomuSnapshot;
+use super::DomuView;
 use crate::core::host_facts::network::{Bridges, LostUplink, Uplink, lost_uplinks, uplink_of};
 use crate::core::report::advice::{Advice, Note};
 use crate::msg;
 
-impl DomuSnapshot {
+impl DomuView {
     /// The bridges of its host.
     pub(crate) fn bridges(&self) -> Option<&Bridges> {
         self.offers.as_ref().map(|offers| &offers.bridges)
@@ -23,10 +23,7 @@ impl DomuSnapshot {
 }
 
 /// The uplinks that a domU has on `source` and would lose on `target`.
-pub(crate) fn uplinks_lost_by_move(
-    source: &DomuSnapshot,
-    target: &DomuSnapshot,
-) -> Vec<LostUplink> {
+pub(crate) fn uplinks_lost_by_move(source: &DomuView, target: &DomuView) -> Vec<LostUplink> {
     let (Some(source_bridges), Some(target_bridges)) = (source.bridges(), target.bridges()) else {
         return Vec::new();
     };
@@ -39,7 +36,7 @@ pub(crate) fn uplinks_lost_by_move(
 }
 
 /// The settings of the target's bridges that interrupt a domU's network, or a part of it.
-pub(crate) fn bridge_warnings(source: &DomuSnapshot, target: &DomuSnapshot) -> Vec<Note> {
+pub(crate) fn bridge_warnings(source: &DomuView, target: &DomuView) -> Vec<Note> {
     let (from, to) = (&source.host, &target.host);
     let mut notes = Vec::new();
     for name in &source.bridges_used {
@@ -87,8 +84,8 @@ pub(crate) fn bridge_warnings(source: &DomuSnapshot, target: &DomuSnapshot) -> V
 
 /// A warning for each card of a running domU whose config has no `mac=`. `xl` picks a random
 /// address at each start, and a router goes on sending to the old one. The present addresses come
-/// from the snapshot `running`, and the config from `with_config`, which may be the same snapshot.
-pub(crate) fn cards_without_mac(running: &DomuSnapshot, with_config: &DomuSnapshot) -> Vec<Note> {
+/// from the view `running`, and the config from `with_config`, which may be the same view.
+pub(crate) fn cards_without_mac(running: &DomuView, with_config: &DomuView) -> Vec<Note> {
     let config = with_config.config.found();
     let Some((config, at_next_start)) = config.zip(with_config.config_requirements()) else {
         return Vec::new();

@@ -1,17 +1,17 @@
 //! The questions that are put to the two hosts before a migration, and their answers.
 //!
 //! Each host gets one [`Inquiry`], which can cover the migrations of several domUs. Its answer, the
-//! [`Details`], is then divided among the snapshots of those domUs.
+//! [`Details`], is then divided among the views of those domUs.
 //!
-//! `source` and `target` are the snapshots of one domU on the two hosts. The `target` of a *disk*
+//! `source` and `target` are the views of one domU on the two hosts. The `target` of a *disk*
 //! is something else: xl's word for its path.
 
 use super::known_to_differ_in_cpu;
 use crate::core::host_facts::cpu::{Cpuid, HostCpuid};
 use crate::core::report::names::DomuName;
 use crate::core::report::xen::Toolstack;
-use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
-use crate::core::storage::{DiskAtPath, DiskSnapshot};
+use crate::core::storage::{DiskAtPath, DiskView};
+use crate::core::view::{DomuView, ResourceView};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -51,7 +51,7 @@ pub struct Details {
     pub disks: BTreeMap<String, DiskAtPath>,
     /// The resources below `disks`. A host without the domU's config shows them only here.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub replicas: Vec<ResourceSnapshot>,
+    pub replicas: Vec<ResourceView>,
 }
 
 impl Inquiry {
@@ -60,7 +60,7 @@ impl Inquiry {
     }
 
     /// Adds the questions for the source of a migration.
-    pub(crate) fn add_for_source(&mut self, source: &DomuSnapshot, target: &DomuSnapshot) {
+    pub(crate) fn add_for_source(&mut self, source: &DomuView, target: &DomuView) {
         self.root_ssh |= needs_root_ssh(source);
         // The rest is about a guest that runs.
         if source.running_domain().is_none() {
@@ -78,7 +78,7 @@ impl Inquiry {
 
     /// Adds the questions for the target of a migration. There are none if no guest runs that could
     /// move.
-    pub(crate) fn add_for_target(&mut self, source: &DomuSnapshot, target: &DomuSnapshot) {
+    pub(crate) fn add_for_target(&mut self, source: &DomuView, target: &DomuView) {
         if source.running_domain().is_none() {
             return;
         }
@@ -115,9 +115,9 @@ impl Details {
 
     /// The part of these answers that concerns the domU of `source`, which is to migrate to the
     /// host that gave them. One inquiry can cover several domUs.
-    pub(crate) fn for_migration_from(&self, source: &DomuSnapshot) -> Details {
+    pub(crate) fn for_migration_from(&self, source: &DomuView) -> Details {
         // A resource below a disk concerns this domU if the source has it below one of its disks.
-        // A snapshot lists such resources as `shared_replicas`.
+        // A view lists such resources as `shared_replicas`.
         let mut replicas = self.replicas.clone();
         replicas.retain(|resource| source.shared_replica(resource.name()).is_some());
         let files = source
@@ -138,7 +138,7 @@ impl Details {
     }
 
     /// The answers about the disks of one domU.
-    pub(crate) fn disks_of(&self, domu: &DomuSnapshot) -> BTreeMap<String, DiskAtPath> {
+    pub(crate) fn disks_of(&self, domu: &DomuView) -> BTreeMap<String, DiskAtPath> {
         let paths = domu.disks_to_ask_about().map(|disk| &disk.target);
         paths
             .filter_map(|path| Some((path.clone(), self.disks.get(path)?.clone())))
@@ -149,8 +149,8 @@ impl Details {
 /// Whether the domU may need another CPU pool than the default one on the target. A live migration
 /// keeps the pool of the running guest, and a cold move goes by the config of one of the hosts. An
 /// inquiry does not know which of them will follow.
-fn may_need_cpu_pool(source: &DomuSnapshot, target: &DomuSnapshot) -> bool {
-    let config_has_pool = |host: &DomuSnapshot| {
+fn may_need_cpu_pool(source: &DomuView, target: &DomuView) -> bool {
+    let config_has_pool = |host: &DomuView| {
         host.config_requirements()
             .is_some_and(|config| config.needs.pool.is_some())
     };
@@ -159,12 +159,12 @@ fn may_need_cpu_pool(source: &DomuSnapshot, target: &DomuSnapshot) -> bool {
 
 /// Whether to ask `sender` if it can log in as root, which it must to send a domU without a
 /// migration key. xend is not asked, because it sends a domU without ssh.
-fn needs_root_ssh(sender: &DomuSnapshot) -> bool {
+fn needs_root_ssh(sender: &DomuView) -> bool {
     sender.has_no_key && sender.toolstack == Toolstack::Xl
 }
 
 /// Whether a host has to be asked what lies below this disk. For most paths only its kernel knows.
-fn is_worth_asking_about(disk: &DiskSnapshot) -> bool {
+fn is_worth_asking_about(disk: &DiskView) -> bool {
     let is_path = disk.target.starts_with('/');
     if !is_path {
         return false;
@@ -179,7 +179,7 @@ fn is_worth_asking_about(disk: &DiskSnapshot) -> bool {
     !names_drbd && disk.is_writable_disk()
 }
 
-impl DomuSnapshot {
+impl DomuView {
     /// The files that the domU's config names. A host must have them if a cold move copies the
     /// config there.
     fn files_of_config(&self) -> impl Iterator<Item = &String> {
@@ -189,7 +189,7 @@ impl DomuSnapshot {
     }
 
     /// The domU's disks that an inquiry may ask about: of those in use, and of those in its config.
-    fn disks_to_ask_about(&self) -> impl Iterator<Item = &DiskSnapshot> {
+    fn disks_to_ask_about(&self) -> impl Iterator<Item = &DiskView> {
         let of_config = self
             .config_requirements()
             .into_iter()

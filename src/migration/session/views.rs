@@ -1,20 +1,20 @@
 //! How a [`Session`] inspects its domU, on this host and on the peer.
 //!
-//! Inspecting this host takes two steps: reading the [`HostState`], and making the domU's snapshot
+//! Inspecting this host takes two steps: reading the [`HostState`], and making the domU's view
 //! from it. A caller that has just read the state itself needs only the second.
 //!
 //! | | both steps | only the second |
 //! | --- | --- | --- |
-//! | with disks and config | [`Session::inspect_here`] | [`Session::snapshot_from`] |
-//! | without, and quicker | [`Session::inspect_domains`] | [`Session::domains_snapshot_from`] |
+//! | with disks and config | [`Session::inspect_here`] | [`Session::view_from`] |
+//! | without, and quicker | [`Session::inspect_domains`] | [`Session::domains_view_from`] |
 
-use super::{BothSnapshots, DEAD_PEER_LIMIT, Session};
+use super::{BothViews, DEAD_PEER_LIMIT, Session};
 use crate::core::migration::by_hand::recover_afterwards;
 use crate::core::report::advice::Advice;
 use crate::core::report::exit::{CommandResult, Exit, Failure};
 use crate::core::report::names::{DomuName, HostName, ResourceName, add_missing};
-use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
-use crate::host::observe::inspect::{self, HostState, InspectError, SnapshotPurpose};
+use crate::core::view::{DomuView, ResourceView};
+use crate::host::observe::inspect::{self, HostState, InspectError, ViewPurpose};
 use crate::host::peers::signs_of_life;
 use crate::msg;
 use crate::peer::{PeerError, PeerFault, RemoteHost};
@@ -26,15 +26,15 @@ const SSH_CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl<'a> Session<'a> {
     /// Inspects the domU on this host. The session remembers what it has seen, for its later steps.
-    pub(crate) fn inspect_here(&mut self) -> CommandResult<DomuSnapshot> {
+    pub(crate) fn inspect_here(&mut self) -> CommandResult<DomuView> {
         let host_state = self.read_host_state()?;
-        self.snapshot_from(&host_state)
+        self.view_from(&host_state)
     }
 
     /// Like `inspect_here`, but without disks, DRBD options and config, which is quicker.
-    pub(crate) fn inspect_domains(&mut self) -> CommandResult<DomuSnapshot> {
+    pub(crate) fn inspect_domains(&mut self) -> CommandResult<DomuView> {
         let host_state = self.read_host_state()?;
-        Ok(self.domains_snapshot_from(&host_state))
+        Ok(self.domains_view_from(&host_state))
     }
 
     /// Reads the state of this host. What the session has cached is not read again.
@@ -47,12 +47,12 @@ impl<'a> Session<'a> {
         host_state.map_err(|error| self.inspection_failure(error))
     }
 
-    /// Makes the domU's snapshot from a state of this host that has just been read, and remembers
+    /// Makes the domU's view from a state of this host that has just been read, and remembers
     /// what the later inspections and steps can use.
-    pub(crate) fn snapshot_from(&mut self, host_state: &HostState) -> CommandResult<DomuSnapshot> {
+    pub(crate) fn view_from(&mut self, host_state: &HostState) -> CommandResult<DomuView> {
         let system = self.context.system;
-        let purpose = SnapshotPurpose::Sending;
-        let here = host_state.snapshot(system, &self.domu, &self.resources, purpose);
+        let purpose = ViewPurpose::Sending;
+        let here = host_state.view(system, &self.domu, &self.resources, purpose);
         self.known_host = Some(host_state.clone());
         self.drbd = Some(host_state.drbd.clone());
         let here = here.map_err(|error| self.inspection_failure(error))?;
@@ -61,11 +61,11 @@ impl<'a> Session<'a> {
         Ok(here)
     }
 
-    /// Like `snapshot_from`, but without disks, DRBD options and config. So what the session
+    /// Like `view_from`, but without disks, DRBD options and config. So what the session
     /// remembers of the replicas stays as it was.
-    pub(crate) fn domains_snapshot_from(&mut self, host_state: &HostState) -> DomuSnapshot {
+    pub(crate) fn domains_view_from(&mut self, host_state: &HostState) -> DomuView {
         self.known_host = Some(host_state.clone());
-        host_state.snapshot_of_domains(self.context.system, &self.domu)
+        host_state.view_of_domains(self.context.system, &self.domu)
     }
 
     /// The failure for an inspection of this host. If something may have been changed already, the
@@ -79,7 +79,7 @@ impl<'a> Session<'a> {
             .with_advice(recover_afterwards(&self.domu))
     }
 
-    /// Adds resources that the snapshots of both hosts are to show from now on.
+    /// Adds resources that the views of both hosts are to show from now on.
     pub(crate) fn include_resources<'r>(
         &mut self,
         resources: impl IntoIterator<Item = &'r ResourceName>,
@@ -102,7 +102,7 @@ impl<'a> Session<'a> {
     }
 
     /// Inspects the domU on the peer. `None` without a migration key.
-    pub(crate) fn inspect_peer(&self) -> Option<Result<DomuSnapshot, PeerError>> {
+    pub(crate) fn inspect_peer(&self) -> Option<Result<DomuView, PeerError>> {
         let peer = self.peer.as_ref()?;
         self.warn_if_drbd_lost_peer(&peer.host);
         let there = peer.inspect(&self.domu, &self.resources);
@@ -111,7 +111,7 @@ impl<'a> Session<'a> {
     }
 
     /// Inspects the domU on both hosts at the same time.
-    pub(crate) fn inspect_both(&mut self) -> CommandResult<BothSnapshots> {
+    pub(crate) fn inspect_both(&mut self) -> CommandResult<BothViews> {
         let (here, mut there) = self.inspect_here_while(RemoteHost::inspect_while)?;
         // The peer was asked before the resources here were known, so it has shown only those of
         // its own config. If one is missing, it is asked again.
@@ -125,7 +125,7 @@ impl<'a> Session<'a> {
 
     /// Inspects the domU on this host while the peer answers a request, to save time.
     ///
-    /// `request` is a method of [`RemoteHost`] that returns the peer's snapshot: `inspect_while` or
+    /// `request` is a method of [`RemoteHost`] that returns the peer's view: `inspect_while` or
     /// `finish_migration`. Its last argument is the work to do while it waits for the answer.
     pub(super) fn inspect_here_while(
         &mut self,
@@ -134,8 +134,8 @@ impl<'a> Session<'a> {
             &DomuName,
             &[ResourceName],
             &mut dyn FnMut(),
-        ) -> Result<DomuSnapshot, PeerError>,
-    ) -> CommandResult<BothSnapshots> {
+        ) -> Result<DomuView, PeerError>,
+    ) -> CommandResult<BothViews> {
         // The peer is taken out for the time of the request, because `inspect_here` borrows all of
         // `self`.
         let Some(peer) = self.peer.take() else {
@@ -159,7 +159,7 @@ impl<'a> Session<'a> {
     fn warn_if_drbd_lost_peer(&self, peer: &HostName) {
         // A resource that is down or StandAlone does not try to connect, so it tells nothing about
         // the peer.
-        let is_lost = |resource: &ResourceSnapshot| {
+        let is_lost = |resource: &ResourceView| {
             resource.replica.is_up()
                 && !resource.is_connected_to(peer)
                 && !resource.is_standalone_towards(peer)
@@ -176,7 +176,7 @@ impl<'a> Session<'a> {
 
     /// Remembers whether the peer could be reached. If it has answered, that also ends a
     /// declaration that it is dead.
-    fn note_reachability(&self, there: &Result<DomuSnapshot, PeerError>) {
+    fn note_reachability(&self, there: &Result<DomuView, PeerError>) {
         let is_unreachable = |error: &PeerError| matches!(error.fault, PeerFault::Unreachable(_));
         self.peer_unreachable
             .set(there.as_ref().is_err_and(is_unreachable));

@@ -7,7 +7,7 @@
 
 use crate::core::drbd::{Connection, Fencing, Options, Peer, Role};
 use crate::core::report::names::HostName;
-use crate::core::snapshot::ResourceSnapshot;
+use crate::core::view::ResourceView;
 
 /// A change of options, for a resource or one of its connections.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -19,7 +19,7 @@ pub struct OptionChange {
     pub wanted: Options,
 }
 
-impl ResourceSnapshot {
+impl ResourceView {
     /// Whether the options in force differ from drbd.conf, or could not be read.
     pub(crate) fn has_changed_options(&self) -> bool {
         self.changes_to_restore()
@@ -136,7 +136,7 @@ mod tests {
     use crate::core::migration::testing::replica;
 
     /// The strongest fencing towards beta, none towards gamma, and that is in force.
-    fn three_hosts() -> ResourceSnapshot {
+    fn three_hosts() -> ResourceView {
         let mut resource = replica(Role::Primary, Role::Secondary);
         for (name, fencing) in [("beta", Fencing::Stonith), ("gamma", Fencing::DontCare)] {
             resource.configured.peers.push(ConfiguredPeer {
@@ -152,7 +152,7 @@ mod tests {
         resource
     }
 
-    fn apply(resource: &mut ResourceSnapshot, changes: Option<Vec<OptionChange>>) {
+    fn apply(resource: &mut ResourceView, changes: Option<Vec<OptionChange>>) {
         for change in changes.unwrap() {
             resource
                 .connections

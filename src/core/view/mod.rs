@@ -1,24 +1,24 @@
 //! What one host shows of one domU.
 //!
-//! A [`DomuSnapshot`] is plain data: hosts exchange it as JSON, and the decisions of
+//! A [`DomuView`] is plain data: hosts exchange it as JSON, and the decisions of
 //! [`crate::core::migration`] take two of them and nothing else.
 //!
-//! This file has the snapshot itself. Its main parts have files of their own, each with the methods
-//! of the snapshot that concern them:
+//! This file has the view itself. Its main parts have files of their own, each with the methods
+//! of the view that concern them:
 //!
-//! * `domains`: the domU's domains ([`DomainSnapshot`]).
-//! * `disks`: its disks ([`DiskSnapshot`]), and the DRBD resources below them
-//!   ([`ResourceSnapshot`]).
-//! * `config`: its config file ([`ConfigSnapshot`]).
+//! * `domains`: the domU's domains ([`DomainView`]).
+//! * `disks`: its disks ([`DiskView`]), and the DRBD resources below them
+//!   ([`ResourceView`]).
+//! * `config`: its config file ([`ConfigView`]).
 //! * `options`: the DRBD options of those resources, and how to change them.
 //! * `offers` and `inquiry`: what the host offers to a domU ([`Offers`]), and what it costs more to
 //!   find out ([`Details`]).
 //! * `network`: the bridges and network cards.
 //! * `fetch`: which hosts may ask for the domU to be sent to them.
 //!
-//! In the comments, "here" and "this host" are the host that the snapshot describes.
+//! In the comments, "here" and "this host" are the host that the view describes.
 //!
-//! Only a full snapshot has everything; [`crate::core`] lists the other kinds. A field of type
+//! Only a full view has everything; [`crate::core`] lists the other kinds. A field of type
 //! [`IfRequested`] tells whether it was read. Any other field that was not read is just empty, 0 or
 //! false. `#[serde(rename)]` keeps the keys of the protocol.
 
@@ -31,12 +31,12 @@ pub(crate) mod network;
 mod offers;
 mod options;
 
-pub use config::{ConfigRequirements, ConfigSnapshot};
+pub use config::{ConfigRequirements, ConfigView};
 pub(crate) use config::{config_disks, has_other_disks_in_copy};
-pub use disks::ResourceSnapshot;
+pub use disks::ResourceView;
 pub(crate) use disks::{OwedVerify, hosts_with_disk, snapshot_was_merged, verify_is_owed};
 pub(crate) use domains::domain_name_kind;
-pub use domains::{Crash, DomainNameKind, DomainSnapshot};
+pub use domains::{Crash, DomainNameKind, DomainView};
 pub(crate) use fetch::may_fetch_by_files;
 pub(crate) use inquiry::{Details, Inquiry};
 pub use offers::Offers;
@@ -54,7 +54,7 @@ use crate::core::report::command::OwnCommand;
 use crate::core::report::names::{DomuName, HostName, ResourceName, unique};
 use crate::core::report::stored_note::StoredNote;
 use crate::core::report::xen::Toolstack;
-use crate::core::storage::{self, DiskSnapshot};
+use crate::core::storage::{self, DiskView};
 use crate::core::stored::dead_host::DeadHost;
 use crate::core::stored::domu_list::KeptConfig;
 use crate::core::stored::domu_record::{DomuRecord, StopMark, Takeover};
@@ -69,8 +69,8 @@ pub const PROTOCOL: u32 = 1;
 
 /// What one host shows of one domU at one moment.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct DomuSnapshot {
-    // Whose snapshot this is, and the host's Xen.
+pub struct DomuView {
+    // Whose view this is, and the host's Xen.
     /// [`PROTOCOL`] of the program on this host.
     pub protocol: u32,
     /// The version of xen-drbd.
@@ -94,18 +94,18 @@ pub struct DomuSnapshot {
     // The domU's domains, disks and resources.
     /// The domains of the domU on this host, under any of its names.
     #[serde(rename = "copies")]
-    pub domains: Vec<DomainSnapshot>,
+    pub domains: Vec<DomainView>,
     /// Domains without a name in `xl list`: they are being created or destroyed.
     #[serde(rename = "nameless")]
     pub nameless_domain_count: u32,
     /// The disks of the domU's domain on this host. If it has none, those of its config file.
-    pub disks: IfRequested<Vec<DiskSnapshot>>,
+    pub disks: IfRequested<Vec<DiskView>>,
     /// The resources that only this domU uses.
-    pub replicas: Vec<ResourceSnapshot>,
+    pub replicas: Vec<ResourceView>,
     /// The shared resources on which the domU's disks lie. They are kept separate from `replicas`,
     /// whose roles and options this program changes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub shared_replicas: Vec<ResourceSnapshot>,
+    pub shared_replicas: Vec<ResourceView>,
 
     // The other guests and the differing data on this host's resources, mostly on shared ones.
     /// For each of the domU's resources that is not connected, and is shared or has guests on top:
@@ -126,7 +126,7 @@ pub struct DomuSnapshot {
     /// Only filled in for a host that may be about to start the domU. That host picks out the ones
     /// that the domU uses, because this host may not have the domU's config.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub differing_replicas: Vec<ResourceSnapshot>,
+    pub differing_replicas: Vec<ResourceView>,
 
     // What a migration of the domU depends on: DRBD, the config and the network.
     /// The version of DRBD, if it is known.
@@ -134,7 +134,7 @@ pub struct DomuSnapshot {
     pub drbd_version: Option<DrbdVersion>,
     /// The domU's config file. `None`: the host has none.
     #[serde(default)]
-    pub config: IfRequested<Option<ConfigSnapshot>>,
+    pub config: IfRequested<Option<ConfigView>>,
     /// Resources of the domU that another running domU uses, by that domU's config. That domU would
     /// lose them if this one migrated.
     #[serde(default)]
@@ -241,7 +241,7 @@ pub struct DomuSnapshot {
     /// What the running domain needs on another host.
     #[serde(default, skip_serializing_if = "Needs::is_empty")]
     pub needs: Needs,
-    /// What the host offers to a domU. `None`: this kind of snapshot leaves it out.
+    /// What the host offers to a domU. `None`: this kind of view leaves it out.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub offers: Option<Offers>,
     /// The checks that the domU's table entry ignores.
@@ -261,10 +261,10 @@ pub struct DomuSnapshot {
     pub is_rebooting: bool,
 }
 
-impl DomuSnapshot {
-    /// A snapshot by this program, for which nothing has been read yet.
-    pub(crate) fn empty(host: HostName, domu: DomuName, toolstack: Toolstack) -> DomuSnapshot {
-        DomuSnapshot {
+impl DomuView {
+    /// A view by this program, for which nothing has been read yet.
+    pub(crate) fn empty(host: HostName, domu: DomuName, toolstack: Toolstack) -> DomuView {
+        DomuView {
             protocol: PROTOCOL,
             version: env!("CARGO_PKG_VERSION").to_string(),
             host,
@@ -326,9 +326,9 @@ impl DomuSnapshot {
     }
 
     /// Marks what a peer has not read as [`IfRequested::NotRequested`]. In JSON such a field is
-    /// just empty. The kinds of snapshot that leave these fields out do not read the version of Xen
+    /// just empty. The kinds of view that leave these fields out do not read the version of Xen
     /// either, so they are recognised by that.
-    pub(crate) fn with_omitted_fields_marked(mut self) -> DomuSnapshot {
+    pub(crate) fn with_omitted_fields_marked(mut self) -> DomuView {
         if self.xen_version.is_empty() {
             self.disks.treat_empty_as_not_requested();
             self.config.treat_empty_as_not_requested();
@@ -373,7 +373,7 @@ impl DomuSnapshot {
     pub(crate) fn is_dual_primary_enabled(&self) -> bool {
         self.replicas
             .iter()
-            .any(ResourceSnapshot::is_temporarily_dual_primary)
+            .any(ResourceView::is_temporarily_dual_primary)
     }
 
     /// The host to which the domU went, by the state file.
@@ -418,14 +418,14 @@ impl DomuSnapshot {
 
 /// The checks that `--ignore` names, on the command line or in the domU's entry on either host.
 pub(crate) fn ignored_checks(
-    here: &DomuSnapshot,
-    there: Option<&DomuSnapshot>,
+    here: &DomuView,
+    there: Option<&DomuView>,
     ignored_by_option: &[Check],
 ) -> Vec<Check> {
     let in_entries = [Some(here), there]
         .into_iter()
         .flatten()
-        .flat_map(|snapshot| &snapshot.ignored_checks)
+        .flat_map(|view| &view.ignored_checks)
         .filter_map(|word| word.parse().ok());
     unique(ignored_by_option.iter().copied().chain(in_entries))
 }

@@ -7,15 +7,15 @@ use crate::core::report::advice::Advice;
 use crate::core::report::message::Message;
 use crate::core::report::names::{HostName, ResourceName, unique};
 use crate::core::report::similar::did_you_mean;
-use crate::core::snapshot::DomuSnapshot;
-use crate::core::storage::{self, DiskSnapshot};
+use crate::core::storage::{self, DiskView};
+use crate::core::view::DomuView;
 use crate::msg;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// One DRBD resource of the domU, as the kernel shows it and as drbd.conf defines it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ResourceSnapshot {
+pub struct ResourceView {
     /// Its state in the kernel.
     pub replica: Replica,
     /// The options in force; `None`: they could not be read.
@@ -72,7 +72,7 @@ pub(crate) fn hosts_with_disk(configured: &ResourceConfig) -> Vec<HostName> {
     with_disk.flat_map(hosts_of_section).collect()
 }
 
-impl ResourceSnapshot {
+impl ResourceView {
     pub(crate) fn name(&self) -> &ResourceName {
         &self.replica.resource
     }
@@ -160,38 +160,38 @@ impl ResourceSnapshot {
     }
 }
 
-impl DomuSnapshot {
+impl DomuView {
     /// The names of the domU's own resources.
     pub fn resources(&self) -> impl Iterator<Item = &ResourceName> {
-        self.replicas.iter().map(ResourceSnapshot::name)
+        self.replicas.iter().map(ResourceView::name)
     }
 
     /// The names of the domU's own resources that match.
     pub(crate) fn resources_where(
         &self,
-        matches: impl Fn(&ResourceSnapshot) -> bool,
+        matches: impl Fn(&ResourceView) -> bool,
     ) -> Vec<ResourceName> {
         let replicas = self.replicas.iter().filter(|resource| matches(resource));
         replicas.map(|resource| resource.name().clone()).collect()
     }
 
     /// The replica of one of the domU's own resources.
-    pub fn replica(&self, resource: &ResourceName) -> Option<&ResourceSnapshot> {
+    pub fn replica(&self, resource: &ResourceName) -> Option<&ResourceView> {
         self.replicas.iter().find(|r| r.name() == resource)
     }
 
-    pub(crate) fn shared_replica(&self, resource: &ResourceName) -> Option<&ResourceSnapshot> {
+    pub(crate) fn shared_replica(&self, resource: &ResourceName) -> Option<&ResourceView> {
         let mut shared = self.shared_replicas.iter();
-        shared.find(|snapshot| snapshot.name() == resource)
+        shared.find(|view| view.name() == resource)
     }
 
     /// The domU's own replica of this resource, or else a shared one.
-    pub(crate) fn any_replica(&self, resource: &ResourceName) -> Option<&ResourceSnapshot> {
+    pub(crate) fn any_replica(&self, resource: &ResourceName) -> Option<&ResourceView> {
         self.replica(resource).or(self.shared_replica(resource))
     }
 
     /// The domU's own replicas, and the shared ones.
-    pub(crate) fn all_replicas(&self) -> impl Iterator<Item = &ResourceSnapshot> + Clone {
+    pub(crate) fn all_replicas(&self) -> impl Iterator<Item = &ResourceView> + Clone {
         self.replicas.iter().chain(&self.shared_replicas)
     }
 
@@ -211,7 +211,7 @@ impl DomuSnapshot {
     pub(crate) fn why_tied_to_this_host(&self) -> Option<Message> {
         let disks = self.disks.iter().as_slice();
         let runs_on_drbd =
-            self.running_domain().is_some() && disks.iter().any(DiskSnapshot::is_on_drbd);
+            self.running_domain().is_some() && disks.iter().any(DiskView::is_on_drbd);
         if !runs_on_drbd {
             return None;
         }
@@ -243,7 +243,7 @@ impl DomuSnapshot {
     /// The connected hosts whose disks may disagree with those here although DRBD does not show it.
     pub(crate) fn hosts_to_compare_with(&self) -> Vec<HostName> {
         let replicas = self.all_replicas();
-        unique(replicas.flat_map(ResourceSnapshot::hosts_to_compare_with))
+        unique(replicas.flat_map(ResourceView::hosts_to_compare_with))
     }
 
     /// The advice "Did you mean …?", if `name` is no host of the disks in drbd.conf but is similar

@@ -3,13 +3,13 @@
 use crate::core::report::message::Message;
 use crate::core::report::names::DomuName;
 use crate::core::report::xen::{BlockDevice, Domain};
-use crate::core::snapshot::{DomuSnapshot, ResourceSnapshot};
+use crate::core::view::{DomuView, ResourceView};
 use crate::msg;
 use serde::{Deserialize, Serialize};
 
 /// One domain of the domU.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct DomainSnapshot {
+pub struct DomainView {
     #[serde(rename = "called")]
     pub name_kind: DomainNameKind,
     pub domain: Domain,
@@ -80,15 +80,15 @@ pub struct Crash {
     pub pid: u32,
 }
 
-impl DomuSnapshot {
-    pub fn domain_named(&self, kind: DomainNameKind) -> Option<&DomainSnapshot> {
+impl DomuView {
+    pub fn domain_named(&self, kind: DomainNameKind) -> Option<&DomainView> {
         self.domains.iter().find(|domain| domain.name_kind == kind)
     }
 
     /// The domain under the domU's own name, if it is running.
-    pub fn running_domain(&self) -> Option<&DomainSnapshot> {
+    pub fn running_domain(&self) -> Option<&DomainView> {
         self.domain_named(DomainNameKind::Plain)
-            .filter(|snapshot| snapshot.domain.state.is_executing())
+            .filter(|view| view.domain.state.is_executing())
     }
 
     /// Whether a domain has a cap that a migration has set.
@@ -98,7 +98,7 @@ impl DomuSnapshot {
 
     /// Whether both hosts have a domain of this name, and the one on `there` uses the domU's disks.
     /// So it is not just another domU with the same name.
-    pub(crate) fn exists_twice_with(&self, there: &DomuSnapshot) -> bool {
+    pub(crate) fn exists_twice_with(&self, there: &DomuView) -> bool {
         if self.domain_named(DomainNameKind::Plain).is_none()
             || there.domain_named(DomainNameKind::Plain).is_none()
         {
@@ -108,7 +108,7 @@ impl DomuSnapshot {
         // resource the role proves nothing, because both hosts are always Primary. In that case it
         // is enough that the disks on both hosts lie on the same one.
         let mut shared = self.shared_resources().into_iter();
-        there.replicas.iter().any(ResourceSnapshot::is_primary)
+        there.replicas.iter().any(ResourceView::is_primary)
             || shared.any(|name| there.shared_resources().contains(&name))
     }
 
@@ -118,7 +118,7 @@ impl DomuSnapshot {
         if self.domains.is_empty() {
             return msg!("no domain of {}", self.domu);
         }
-        let domains = self.domains.iter().map(|snapshot| &snapshot.domain);
+        let domains = self.domains.iter().map(|view| &view.domain);
         Message::join(domains.map(Domain::describe), ", ")
     }
 }
