@@ -28,7 +28,7 @@ impl StartPause {
         !self.length.is_zero()
     }
 
-    pub(crate) fn note_start(&mut self, context: Context<'_>) {
+    pub(crate) fn record_start(&mut self, context: Context<'_>) {
         self.last_start = Some(context.system.clock());
     }
 

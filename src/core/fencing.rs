@@ -8,12 +8,12 @@
 //! and asks Pacemaker whether the peer is down. From these facts, a [`LostPeer`], [`next_step`]
 //! decides whether to answer DRBD or to wait and look again.
 //!
-//! # The note in the cluster
+//! # The attribute in the cluster
 //!
 //! Suppose that a Primary in a cluster goes on alone. The peer's DRBD may still call its own data
 //! UpToDate, and the cluster might later start the domU there, from old data. So the Primary first
-//! writes a *note* in the cluster that the peer's data is outdated. A Secondary that finds such a
-//! note about itself is promoted only if its peer answers that the data there is outdated or
+//! writes an *attribute* in the cluster that the peer's data is outdated. A Secondary that finds such an
+//! attribute about itself is promoted only if its peer answers that the data there is outdated or
 //! inconsistent.
 
 use crate::core::drbd::links::links;
@@ -171,16 +171,16 @@ pub(crate) struct LostPeer {
     /// The state of the peer's data. `None`: the peer did not answer.
     pub peer_data: Option<DataState>,
     pub cluster: ClusterView,
-    /// The cluster has a note that the data here is outdated.
-    pub is_noted_outdated_here: bool,
+    /// The cluster has an attribute that the data here is outdated.
+    pub is_recorded_outdated_here: bool,
     /// How long DRBD has been waiting for the answer.
     pub waited: Duration,
-    /// How long ago this host noted in the cluster that the peer's data is outdated.
-    pub outdated_note_age: Option<Duration>,
+    /// How long ago this host recorded in the cluster that the peer's data is outdated.
+    pub attribute_age: Option<Duration>,
 }
 
 impl LostPeer {
-    /// Whether [`next_step`] waits only for seconds: for the others to notice, and a note to spread.
+    /// Whether [`next_step`] waits only for seconds: for the others to notice, and an attribute to spread.
     pub(crate) fn is_settled_soon(&self) -> bool {
         let needs_no_fence = matches!(
             self.cluster,
@@ -198,8 +198,8 @@ impl LostPeer {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum FenceStep {
     Answer(FenceExit),
-    /// Note in the cluster that the peer's data is outdated.
-    NotePeerOutdated,
+    /// Record in the cluster that the peer's data is outdated.
+    RecordPeerOutdated,
     /// Check again in a moment.
     Wait,
 }
@@ -212,12 +212,12 @@ const TIME_TO_NOTICE: Duration = Duration::from_secs(20);
 /// whose writes are suspended stands still meanwhile.
 const LONGEST_WAIT: Duration = Duration::from_mins(5);
 
-/// How long a note takes to reach every host that is still in the cluster.
+/// How long an attribute takes to reach every host that is still in the cluster.
 const TIME_TO_SPREAD: Duration = Duration::from_secs(10);
 
 /// When the handler answers at the latest. The time after [`LONGEST_WAIT`] is only for writing the
-/// note and letting it spread. drbdadm would end the handler after ten minutes.
-const NOTE_DEADLINE: Duration = Duration::from_mins(6);
+/// attribute and letting it spread. drbdadm would end the handler after ten minutes.
+const ATTRIBUTE_DEADLINE: Duration = Duration::from_mins(6);
 
 /// Whether a Primary whose peer is silent can do nothing but wait for the cluster.
 pub(crate) fn is_fence_expected(cluster: ClusterView, waited: Duration) -> bool {
@@ -230,7 +230,7 @@ pub(crate) fn is_fence_expected(cluster: ClusterView, waited: Duration) -> bool 
     }
 }
 
-/// Decides what the handler does next: answer DRBD, write its note in the cluster, or wait.
+/// Decides what the handler does next: answer DRBD, write its attribute in the cluster, or wait.
 pub(crate) fn next_step(lost: &LostPeer) -> FenceStep {
     use FenceExit::{OutdatedHere, PeerFenced, PeerInconsistent, PeerOutdated, Unknown};
     use FenceStep::Answer;
@@ -251,10 +251,10 @@ pub(crate) fn next_step(lost: &LostPeer) -> FenceStep {
     }
     if !lost.is_primary {
         // DRBD asks because it is about to promote. There is no need to wait: a promotion that is
-        // refused can be tried again. A note about this host means that the peer has gone on
+        // refused can be tried again. An attribute about this host means that the peer has gone on
         // without it, so the peer has the newer data even if it is down now.
         let is_peer_down = lost.cluster == ClusterView::Quorum(PeerInCluster::Down);
-        return Answer(if is_peer_down && !lost.is_noted_outdated_here {
+        return Answer(if is_peer_down && !lost.is_recorded_outdated_here {
             PeerFenced
         } else {
             Unknown
@@ -286,7 +286,7 @@ fn next_step_by_cluster(lost: &LostPeer) -> FenceStep {
         ClusterView::NoCluster => Answer(Unknown),
         // Without a quorum here, the other hosts may start the domU. So this one never goes on.
         // Each of a pair has a quorum alone, so a peer that awaits its fence may yet win. It would
-        // then start the domU without having seen a note.
+        // then start the domU without having seen an attribute.
         ClusterView::Unknown | ClusterView::Quorum(PeerInCluster::AwaitsFence) => {
             if lost.waited < LONGEST_WAIT {
                 Wait
@@ -299,34 +299,34 @@ fn next_step_by_cluster(lost: &LostPeer) -> FenceStep {
     }
 }
 
-/// The peer may only have left the cluster, and then its DRBD still shows UpToDate. So the note is
+/// The peer may only have left the cluster, and then its DRBD still shows UpToDate. So the attribute is
 /// written first. If that has not worked by the deadline, the Primary goes on without it.
 fn next_step_if_peer_is_down(lost: &LostPeer) -> FenceStep {
-    if lost.outdated_note_age.is_none() && lost.waited < NOTE_DEADLINE {
-        FenceStep::NotePeerOutdated
+    if lost.attribute_age.is_none() && lost.waited < ATTRIBUTE_DEADLINE {
+        FenceStep::RecordPeerOutdated
     } else {
         FenceStep::Answer(FenceExit::PeerFenced)
     }
 }
 
 /// The Primary waits until the others have had time to notice the lost link. Then it writes the
-/// note, waits until that has spread, and only then goes on.
+/// attribute, waits until that has spread, and only then goes on.
 fn next_step_if_peer_may_be_up(lost: &LostPeer, peer: PeerInCluster) -> FenceStep {
-    // The note could not be written, or has not spread in time.
-    if lost.waited >= NOTE_DEADLINE {
+    // The attribute could not be written, or has not spread in time.
+    if lost.waited >= ATTRIBUTE_DEADLINE {
         return FenceStep::Answer(FenceExit::Unknown);
     }
-    let wait_before_note = match peer {
+    let wait_before_attribute = match peer {
         PeerInCluster::Left => Duration::ZERO,
         PeerInCluster::Online => TIME_TO_NOTICE,
         // An `Unclear` peer may be about to be fenced.
         _ => LONGEST_WAIT,
     };
-    if lost.waited < wait_before_note {
+    if lost.waited < wait_before_attribute {
         return FenceStep::Wait;
     }
-    match lost.outdated_note_age {
-        None => FenceStep::NotePeerOutdated,
+    match lost.attribute_age {
+        None => FenceStep::RecordPeerOutdated,
         Some(age) if age < TIME_TO_SPREAD => FenceStep::Wait,
         Some(_) => FenceStep::Answer(FenceExit::PeerUnreachable),
     }
@@ -363,17 +363,22 @@ mod tests {
         for flags in 0..16 {
             for peer in peers {
                 for cluster in clusters {
-                    for waited in [Duration::ZERO, TIME_TO_NOTICE, LONGEST_WAIT, NOTE_DEADLINE] {
-                        for noted in [None, Some(SECOND), Some(TIME_TO_SPREAD)] {
+                    for waited in [
+                        Duration::ZERO,
+                        TIME_TO_NOTICE,
+                        LONGEST_WAIT,
+                        ATTRIBUTE_DEADLINE,
+                    ] {
+                        for recorded in [None, Some(SECOND), Some(TIME_TO_SPREAD)] {
                             all.push(LostPeer {
                                 is_primary: flags & 1 != 0,
                                 is_up_to_date: flags & 2 != 0,
                                 is_suspended: flags & 4 != 0,
-                                is_noted_outdated_here: flags & 8 != 0,
+                                is_recorded_outdated_here: flags & 8 != 0,
                                 peer_data: peer,
                                 cluster,
                                 waited,
-                                outdated_note_age: noted,
+                                attribute_age: recorded,
                             });
                         }
                     }
@@ -401,19 +406,19 @@ mod tests {
                 matches!(lost.peer_data, Some(DataState::Primary | DataState::Newer));
             match step {
                 FenceStep::Answer(FenceExit::PeerUnreachable) => {
-                    let is_noted = has_quorum && lost.outdated_note_age == Some(TIME_TO_SPREAD);
+                    let is_recorded = has_quorum && lost.attribute_age == Some(TIME_TO_SPREAD);
                     let no_cluster = lost.cluster == ClusterView::NoCluster && lost.is_suspended;
-                    assert!(lost.is_primary && (is_noted || no_cluster), "{lost:?}");
+                    assert!(lost.is_primary && (is_recorded || no_cluster), "{lost:?}");
                     assert!(!peer_goes_on, "{lost:?}");
                 }
-                FenceStep::NotePeerOutdated => {
+                FenceStep::RecordPeerOutdated => {
                     assert!(lost.is_primary && has_quorum && !peer_goes_on, "{lost:?}")
                 }
                 FenceStep::Wait => assert!(lost.is_primary, "{lost:?}"),
                 FenceStep::Answer(FenceExit::PeerFenced) => {
                     assert_eq!(lost.cluster, ClusterView::Quorum(PeerInCluster::Down));
                     assert!(
-                        !peer_goes_on && (lost.is_primary || !lost.is_noted_outdated_here),
+                        !peer_goes_on && (lost.is_primary || !lost.is_recorded_outdated_here),
                         "{lost:?}"
                     );
                 }
@@ -445,7 +450,10 @@ mod tests {
 
     #[test]
     fn it_ends_in_time() {
-        for lost in all().iter().filter(|lost| lost.waited == NOTE_DEADLINE) {
+        for lost in all()
+            .iter()
+            .filter(|lost| lost.waited == ATTRIBUTE_DEADLINE)
+        {
             assert!(matches!(next_step(lost), FenceStep::Answer(_)), "{lost:?}");
         }
     }
@@ -453,22 +461,22 @@ mod tests {
     /// What a Primary with good data and suspended writes answers in the end, and after how many
     /// seconds.
     fn answer(peer: Option<DataState>, cluster: ClusterView) -> (FenceExit, u64) {
-        let mut noted = None;
+        let mut recorded = None;
         for second in 0.. {
             let waited = SECOND * second;
             let step = next_step(&LostPeer {
                 is_primary: true,
                 is_up_to_date: true,
                 is_suspended: true,
-                is_noted_outdated_here: false,
+                is_recorded_outdated_here: false,
                 peer_data: peer,
                 cluster,
                 waited,
-                outdated_note_age: noted.map(|at| waited - at),
+                attribute_age: recorded.map(|at| waited - at),
             });
             match step {
                 FenceStep::Answer(exit) => return (exit, waited.as_secs()),
-                FenceStep::NotePeerOutdated => noted = Some(waited),
+                FenceStep::RecordPeerOutdated => recorded = Some(waited),
                 FenceStep::Wait => {}
             }
         }

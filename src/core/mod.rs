@@ -115,7 +115,8 @@
 //! * **fault**: an error in a file, or, as `PeerFault`, the way in which a request has failed.
 //!   **refusal**: nothing was changed. **failure**: something may have been changed.
 //! * **note**: a message with advice (`Note`). **finding**: a note with a code, a subject and a
-//!   severity (`Finding`). What a host stores is its **record**.
+//!   severity (`Finding`). What a host stores is its **record**, and what the cluster stores
+//!   about a host is an **attribute**.
 
 pub mod action;
 pub mod autostart;

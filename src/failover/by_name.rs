@@ -6,7 +6,7 @@
 use super::declare::save_declaration;
 use super::job::{Job, Work};
 use super::one::{self, End, Start};
-use super::{FailoverRun, cluster_checks, note_end_of_cleanup, survey, warn_of_maintenance};
+use super::{FailoverRun, cluster_checks, record_end_of_cleanup, survey, warn_of_maintenance};
 use crate::core::failover::Declaration;
 use crate::core::fleet::failover::Orphans;
 use crate::core::fleet::model::{DiskOnHost, Domu, Fleet};
@@ -35,7 +35,7 @@ pub(super) fn run(
     match confirm_and_start(context, job, domu) {
         Ok(exit) => {
             result.started(domu, &us);
-            note_end_of_cleanup(result, &us, exit);
+            record_end_of_cleanup(result, &us, exit);
             warn_of_maintenance(context);
         }
         Err(failure) => {

@@ -1,6 +1,6 @@
 //! What our cluster has to say before disks go on without dead hosts.
 //!
-//! Every failover heeds its notes of old data. One without a person also needs its proof that the
+//! Every failover heeds its attributes of old data. One without a person also needs its proof that the
 //! dead hosts are off, and have confirmed no write that is missing here.
 
 use crate::core::cluster::status::{ClusterStatus, NodeState};
@@ -133,7 +133,7 @@ pub(super) fn ask(
     let (attributes, why_not_asked) = match cluster_status::attributes(system) {
         Ok(attributes) => (attributes, None),
         Err(why) if is_unattended => return ClusterVerdict::NeedsPerson(why),
-        // A note outlasts a maintenance, and any other stop of Pacemaker.
+        // An attribute outlasts a maintenance, and any other stop of Pacemaker.
         Err(why) => match cluster_status::stored_attributes(system) {
             Some(attributes) => (attributes, Some(why)),
             None => {

@@ -8,7 +8,7 @@
 
 use super::cluster_checks::{self, ClusterVerdict};
 use super::job::Job;
-use super::{FailoverRun, note_end_of_cleanup, tell_cluster};
+use super::{FailoverRun, record_end_of_cleanup, tell_cluster};
 use crate::core::domu_config::BOOT_FOLDER;
 use crate::core::drbd::{DrbdVersion, Replica, Role};
 use crate::core::failover::Declaration;
@@ -25,7 +25,7 @@ use crate::host::observe::inspect::{self, DrbdState};
 use crate::host::observe::{cluster_drbd, cluster_status, hostname};
 use crate::host::placement;
 use crate::host::remember::inspect_host;
-use crate::host::stale_generations::own_notes;
+use crate::host::stale_generations::own_entries;
 use crate::host::start_facts::WantedStart;
 use crate::host::store::{dead_hosts, history, remembered_fleet, state_file};
 use crate::migration::session::Session;
@@ -69,14 +69,14 @@ impl FailoverRun<'_> {
         // After a signal or the deadline nothing more is changed, so the declaration is left
         // undone.
         if context.should_stop() {
-            return note_end_of_cleanup(self.result, us, Exit::PartlyFailed);
+            return record_end_of_cleanup(self.result, us, Exit::PartlyFailed);
         }
         // A stalled disk has not got ahead of the dead host, so the declaration would leave it out.
         if self.fleet.here.has_stall_by(dead) {
             self.end_stalls(dead);
         }
         let exit = self.save_and_repair(declaration);
-        note_end_of_cleanup(self.result, us, exit);
+        record_end_of_cleanup(self.result, us, exit);
         // After the failover of one domU, the cluster must not start all others.
         if job.is_unattended() || job.domu().is_some() {
             return;
@@ -154,7 +154,7 @@ pub(super) fn save_declaration(
             overruled_record: None,
         };
         dead.overruled_record = remembered_fleet::read(system).serial_if_mutual(&dead, us);
-        note_left_behind(context, &dead, declaration);
+        record_left_behind(context, &dead, declaration);
         let is_in_cluster =
             declaration.is_unattended || cluster_status::our_config(system).is_some();
         if let Err(why) = dead_hosts::add(system, dead, is_in_cluster) {
@@ -168,8 +168,8 @@ pub(super) fn save_declaration(
     exit
 }
 
-/// Notes which generation of each covered disk stays behind on the dead host.
-fn note_left_behind(context: Context<'_>, dead: &DeadHost, declaration: &Declaration) {
+/// Records which generation of each covered disk stays behind on the dead host.
+fn record_left_behind(context: Context<'_>, dead: &DeadHost, declaration: &Declaration) {
     for (resource, domu) in &declaration.disk_owners {
         let Some(uuids) = dead.disks.get(resource) else {
             continue;
@@ -179,7 +179,7 @@ fn note_left_behind(context: Context<'_>, dead: &DeadHost, declaration: &Declara
             host: dead.host.clone(),
             uuids: uuids.clone(),
         };
-        if let Err(why) = own_notes::note_failover(context.system, domu, left) {
+        if let Err(why) = own_entries::record_failover(context.system, domu, left) {
             context.warn(msg!("Warning: {}", why));
         }
     }

@@ -39,7 +39,7 @@ pub(super) struct CheckedFailover<'a> {
     pub fleet: Fleet,
     /// What was decided from all that.
     pub plan: FailoverPlan,
-    /// That the cluster has noted the data as old, or could not be asked.
+    /// That the cluster has recorded the data as old, or could not be asked.
     pub cluster_warning: Option<Message>,
     /// The reasons for consent of which neither the plan nor the gate warns.
     pub further_doubts: Vec<Message>,
@@ -74,7 +74,7 @@ impl CheckedFailover<'_> {
     fn find_further_doubts(&self, system: &dyn System) -> Vec<Message> {
         let (planned, domu) = (self.planned_start(), self.domu_in_fleet());
         let cause = self.plan.permit.cause();
-        let mut doubts = self.lost_notes();
+        let mut doubts = self.lost_record();
         // A peer that has used the data since it was filled from here has had none that is newer. The
         // failover of a host starts only a domU that has run.
         let is_used_elsewhere = domu.here().disks.iter().any(DiskOnHost::was_lost_in_use);
@@ -102,10 +102,10 @@ impl CheckedFailover<'_> {
     }
 
     /// The doubts because other hosts have lost what would tell of old data.
-    pub(super) fn lost_notes(&self) -> Vec<DiskDoubt> {
+    pub(super) fn lost_record(&self) -> Vec<DiskDoubt> {
         let in_fleet = self.domu_in_fleet();
         let others = in_fleet.on_other_answering_hosts().iter();
-        Vec::from_iter(DiskDoubt::by_lost_notes(others.filter_map(|it| it.view)))
+        Vec::from_iter(DiskDoubt::by_lost_record(others.filter_map(|it| it.view)))
     }
 }
 
@@ -217,7 +217,7 @@ fn make_plan(
     }
 }
 
-/// Notes in the view of this host which of its disks are ahead of the blank hosts.
+/// Records in the view of this host which of its disks are ahead of the blank hosts.
 fn add_blank_hosts_left_behind(system: &dyn System, gate: &StartCheck<'_>, fleet: &mut Fleet) {
     let drbd = &gate.host_state.drbd;
     for there in fleet.others.iter().flat_map(|other| &other.answer) {

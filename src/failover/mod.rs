@@ -136,7 +136,7 @@ fn perform(context: Context<'_>, job: &Job, result: &mut FailoverResult) -> Comm
 }
 
 /// For the steps after the starts, which print their own errors.
-fn note_end_of_cleanup(result: &mut FailoverResult, us: &HostName, exit: Exit) {
+fn record_end_of_cleanup(result: &mut FailoverResult, us: &HostName, exit: Exit) {
     if exit != Exit::Done {
         let text = msg!("{} could not finish what has to follow a failover.", us);
         let problem = Failure::new(exit, text).with_advice(OwnCommand::Check.as_see());

@@ -165,13 +165,15 @@ impl FailoverRun<'_> {
     fn check_domus_could_start(&self, host: &HostName) -> CommandResult<()> {
         let job = self.job;
         let system = self.context.system;
-        let notes = match cluster_status::our_config(system) {
+        let attributes = match cluster_status::our_config(system) {
             Some(_) => cluster_status::attributes(system)
                 .ok()
                 .or_else(|| cluster_status::stored_attributes(system)),
             None => Some(NodeAttributes::default()),
         };
-        let text = match notes.map(|notes| self.fleet.resources_only_good_on(host, &notes)) {
+        let text = match attributes
+            .map(|attributes| self.fleet.resources_only_good_on(host, &attributes))
+        {
             Some(resources) if resources.is_empty() => return Ok(()),
             Some(resources) => msg!(
                 "WARNING: no other host has an UpToDate disk of DRBD {}. A domU on it would go down, and may not start elsewhere.",

@@ -94,10 +94,10 @@ pub(super) struct QueuePlace<'a> {
 
 impl QueuePlace<'_> {
     /// Begins the configured pause between two starts.
-    pub(super) fn note_start(&self) {
+    pub(super) fn record_start(&self) {
         let mut state = self.queue.state();
         if !state.is_dry_run {
-            state.pause.note_start(self.context);
+            state.pause.record_start(self.context);
         }
     }
 

@@ -124,7 +124,7 @@ fn start_side_by_side(
         let outcome = one::attempt(quiet, job, domu, None, Some(&place));
         match &outcome {
             Ok(_) => {
-                place.note_start();
+                place.record_start();
                 if !verbose {
                     context.out(one::success_text(job, domu, us));
                 }

@@ -50,7 +50,7 @@ pub(super) fn share_probes(
 /// Tells the other workers which of the `dead` hosts have responded to this one.
 pub(super) fn share_responses(system: &dyn System, fleet: &Fleet, dead: &[HostName]) {
     for host in dead.iter().filter(|host| !fleet.may_be_dead(host)) {
-        last_probes::note_response(system, host);
+        last_probes::record_response(system, host);
     }
 }
 
@@ -77,7 +77,7 @@ impl SilenceCheck {
     ) -> SilenceCheck {
         let dead_hosts = checked.hosts_relied_on().to_vec();
         let probed_at = system.now();
-        last_probes::note_silence(system, &dead_hosts, probed_at);
+        last_probes::record_silence(system, &dead_hosts, probed_at);
         SilenceCheck {
             us: checked.fleet.here.host.clone(),
             dead_hosts,
@@ -103,7 +103,7 @@ impl SilenceCheck {
             return Err(responded_message(host));
         }
         self.last_silent_at = system.now();
-        last_probes::note_silence(system, &self.dead_hosts, self.last_silent_at);
+        last_probes::record_silence(system, &self.dead_hosts, self.last_silent_at);
         // The probe has taken time, in which a host may have responded to another worker.
         self.check_no_response(system)
     }

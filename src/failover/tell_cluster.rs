@@ -9,7 +9,7 @@ use crate::core::report::exit::{CommandResult, failed};
 use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, HostName, unique};
 use crate::failover::FailoverRun;
-use crate::host::act::cluster_notes;
+use crate::host::act::cluster_attributes;
 use crate::host::observe::cluster_status::{self, own_cluster};
 use crate::host::store::fences;
 use crate::msg;
@@ -45,7 +45,7 @@ fn add_excepted(system: &dyn System, job: &Job, fleet: &Fleet) -> Result<(), Mes
             continue;
         }
         domus.extend(attributes.excepted_domus(&node.name));
-        cluster_notes::set_excepted(system, &node.name, &unique(domus))?;
+        cluster_attributes::set_excepted(system, &node.name, &unique(domus))?;
     }
     Ok(())
 }
@@ -73,7 +73,7 @@ pub(super) fn end_exception(system: &dyn System, domu: &DomuName) -> Result<(), 
         let mut excepted = attributes.excepted_domus(&node.name);
         if excepted.contains(domu) {
             excepted.retain(|other| other != domu);
-            cluster_notes::set_excepted(system, &node.name, &excepted)?;
+            cluster_attributes::set_excepted(system, &node.name, &excepted)?;
         }
     }
     Ok(())
@@ -88,7 +88,7 @@ impl FailoverRun<'_> {
             if node.has_vote() || status.is_down(&node.name) {
                 continue;
             }
-            match cluster_notes::confirm_fence(context.system, &node.name) {
+            match cluster_attributes::confirm_fence(context.system, &node.name) {
                 Ok(()) => context.warn(msg!("The cluster now takes {} for fenced.", node.name)),
                 Err(why) => {
                     let text = msg!("Cannot tell the cluster that {} is off: {}", node.name, why);
@@ -103,7 +103,7 @@ impl FailoverRun<'_> {
 pub(super) fn take_back_death(system: &dyn System, host: &HostName) -> Result<(), Message> {
     let status = own_cluster(system).unwrap_or_default();
     match status.node(host) {
-        Some(node) if node.may_be_fenced() => cluster_notes::end_fence(system, &node.name),
+        Some(node) if node.may_be_fenced() => cluster_attributes::end_fence(system, &node.name),
         _ => Ok(()),
     }
 }

@@ -45,8 +45,8 @@ pub(crate) fn remember_this_host(
                 marks: &placement::marks(system),
                 dead_hosts: &dead_hosts::read(system),
             };
-            seen.note_in(remembered);
-            namesakes::note_own(system, host_state, remembered);
+            seen.record_in(remembered);
+            namesakes::record_own(system, host_state, remembered);
         }
     })
 }
@@ -107,24 +107,24 @@ pub(crate) fn ask_past_absent_peers(system: &dyn System, host_state: &HostState)
 pub(super) fn other_hosts(system: &dyn System, here: &Inventory) -> Vec<HostName> {
     let mut remembered = remembered_fleet::read(system);
     if here.read_errors.is_empty() {
-        SeenHost::of(here).note_in(&mut remembered);
+        SeenHost::of(here).record_in(&mut remembered);
     }
-    remembered.note_members(&here.host, remembered_fleet::members(system));
+    remembered.record_members(&here.host, remembered_fleet::members(system));
     remembered.other_hosts(&here.host)
 }
 
-/// Notes what the hosts have answered when they were asked about all their domUs.
+/// Records what the hosts have answered when they were asked about all their domUs.
 pub(crate) fn remember_answers(
     system: &dyn System,
     us: &HostName,
     inventories: &[&Inventory],
 ) -> RememberedFleet {
     let complete = inventories.iter().filter(|it| it.read_errors.is_empty());
-    roles::note_news_from(system, &Vec::from_iter(complete.clone().map(|it| &it.host)));
+    roles::record_news_from(system, &Vec::from_iter(complete.clone().map(|it| &it.host)));
     remembered_fleet::update(system, us, |remembered| {
         merge_records(remembered, inventories);
         for inventory in complete.clone() {
-            SeenHost::of(inventory).note_in(remembered);
+            SeenHost::of(inventory).record_in(remembered);
         }
     })
 }
@@ -193,12 +193,12 @@ impl<'a> SeenHost<'a> {
             || self.state_entries.iter().any(|entry| entry.domu == *domu)
     }
 
-    fn note_in(self, remembered: &mut RememberedFleet) {
-        remembered.note(self.host, self.peers.to_vec(), domus_to_miss(&self));
-        remembered.note_down(self.host, wanted_domus(&self));
-        remembered.note_starts(self.host, self.marks);
-        remembered.note_dead(self.host, self.dead_hosts);
-        remembered.note_maintenance(self.host, self.maintenance);
+    fn record_in(self, remembered: &mut RememberedFleet) {
+        remembered.record(self.host, self.peers.to_vec(), domus_to_miss(&self));
+        remembered.record_down(self.host, wanted_domus(&self));
+        remembered.record_starts(self.host, self.marks);
+        remembered.record_dead(self.host, self.dead_hosts);
+        remembered.record_maintenance(self.host, self.maintenance);
     }
 }
 

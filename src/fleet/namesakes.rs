@@ -1,7 +1,7 @@
 //! Keeps a host that was away from starting a guest that has been restored elsewhere meanwhile.
 //!
 //! DRBD cannot prevent that, because the restored guest has other disks. Its name is all that the
-//! two have in common. So each host notes which of its guests have run beside a namesake, and starts
+//! two have in common. So each host records which of its guests have run beside a namesake, and starts
 //! no other by itself while a namesake exists.
 
 use super::memory;
@@ -16,8 +16,8 @@ use crate::host::store::{dead_hosts, record, remembered_fleet};
 use crate::system::System;
 use std::slice;
 
-/// Notes which of the guests that run here have a namesake.
-pub(super) fn note_own(
+/// Records which of the guests that run here have a namesake.
+pub(super) fn record_own(
     system: &dyn System,
     host_state: &HostState,
     remembered: &mut RememberedFleet,
@@ -29,7 +29,7 @@ pub(super) fn note_own(
         running.extend(own_guest(system, host_state, &config.domu, resources));
     }
     let has_config = |domu: &DomuName| configs.iter().any(|config| config.domu == *domu);
-    remembered.note_namesakes(&host_state.host, &running, has_config);
+    remembered.record_namesakes(&host_state.host, &running, has_config);
 }
 
 /// Brings what this host remembers up to date, after it may have been away. In a fleet in which all

@@ -26,7 +26,7 @@ pub(crate) fn from_host_state(
     host_state: HostState,
     scope: &InventoryScope,
 ) -> Result<Inventory, InspectError> {
-    resyncs::note_progress(context.system, &host_state.drbd.replicas);
+    resyncs::record_progress(context.system, &host_state.drbd.replicas);
     take_inventory(context, &host_state, scope, None, |_| true)
 }
 
@@ -37,7 +37,7 @@ pub(crate) fn for_start(
     host_state: HostState,
     disks: &[ResourceName],
 ) -> Result<Inventory, InspectError> {
-    resyncs::note_progress(context.system, &host_state.drbd.replicas);
+    resyncs::record_progress(context.system, &host_state.drbd.replicas);
     let scope = &InventoryScope::default();
     take_inventory(context, &host_state, scope, None, |it| disks.contains(it))
 }

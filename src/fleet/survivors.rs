@@ -7,10 +7,10 @@
 //!    been back, and the declaration that C is dead counts.
 //! 2. A resyncs B. DRBD thereby changes B's bitmap UUID for C, say to 20, and B has lost its proof.
 //! 3. A and B exchange their *views*: a [`SurvivorView`] for each resource and absent host.
-//! 4. B learns that A has the same data, and still has 10. It saves a note that its 20 stands
+//! 4. B learns that A has the same data, and still has 10. It saves an alias that its 20 stands
 //!    for 10, and so has its proof again.
 //!
-//! This file does the exchange and saves the notes. [`crate::core::stored::absence`] decides on them.
+//! This file does the exchange and saves the aliases. [`crate::core::stored::absence`] decides on them.
 
 use crate::core::report::names::{HostName, ResourceName, unique};
 use crate::core::stored::absence::{AbsentPeer, SurvivorView};
@@ -98,7 +98,7 @@ pub(crate) fn answer_absences(
     learn_and_make_view(system, drbd, peer, &resources, their_view)
 }
 
-/// Saves a note for each proof that this host can adopt from `their_view`, which is that of `peer`.
+/// Saves an alias for each proof that this host can adopt from `their_view`, which is that of `peer`.
 /// Returns this host's view of the resources, with what it has just learned.
 fn learn_and_make_view(
     system: &dyn System,
@@ -119,10 +119,10 @@ fn learn_and_make_view(
             let theirs = their_view
                 .iter()
                 .find(|theirs| theirs.resource == *name && theirs.host == absent.host);
-            // There is a note to save if the peer has a proof that this host lacks, and both have
+            // There is an alias to save if the peer has a proof that this host lacks, and both have
             // the same data generation.
             if let Some(rewritten) =
-                theirs.and_then(|theirs| absent.note_for_adopted_proof(theirs, declared))
+                theirs.and_then(|theirs| absent.alias_for_adopted_proof(theirs, declared))
             {
                 rewritten_uuids::save(system, rewritten.clone());
                 absent.rewritten_uuids = Some(rewritten);

@@ -79,7 +79,7 @@ pub(crate) fn domu_not_found(
     if let Some(failure) = redirect_to_right_host(context, domu) {
         return failure;
     }
-    if let Some(note) = note_if_renamed(context, host_state, domu) {
+    if let Some(note) = record_if_renamed(context, host_state, domu) {
         return Failure::of_note(Exit::Usage, note);
     }
     if let Some(host) = other_host_of_domu(context.system, host_state, domu) {
@@ -100,7 +100,11 @@ pub(crate) fn domu_not_found(
 
 /// Tells the new name of a domU that this host does not know. The lists that the other hosts have
 /// sent show a rename: the domU is marked as removed, and another domU has the same disks.
-fn note_if_renamed(context: Context<'_>, host_state: &HostState, domu: &DomuName) -> Option<Note> {
+fn record_if_renamed(
+    context: Context<'_>,
+    host_state: &HostState,
+    domu: &DomuName,
+) -> Option<Note> {
     if host_state.knows_domu(context.system, domu) {
         return None;
     }

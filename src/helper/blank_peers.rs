@@ -1,4 +1,4 @@
-//! Notes that DRBD is about to fill a peer's empty disk from a replica that nobody uses.
+//! Records that DRBD is about to fill a peer's empty disk from a replica that nobody uses.
 
 use crate::core::drbd::links::{DrbdLink, links};
 use crate::core::drbd::{Disk, Replica, Replication, ResourceConfig, Role};
@@ -10,7 +10,7 @@ use crate::peer::ssh;
 use crate::system::System;
 
 /// For `before-resync-source`. An ordinary resync costs one call of `drbdsetup`.
-pub(super) fn note(system: &dyn System, operand: &str) -> Result<(), Message> {
+pub(super) fn remember(system: &dyn System, operand: &str) -> Result<(), Message> {
     let Some(replica) = replica_of(system, operand) else {
         return Ok(());
     };
@@ -18,7 +18,7 @@ pub(super) fn note(system: &dyn System, operand: &str) -> Result<(), Message> {
         return Ok(());
     }
     let us = hostname::host(system)?;
-    // Without a key, no answer could ever end the note.
+    // Without a key, no answer could ever end the record.
     if ssh::has_key(system, &us) {
         let drbd = cluster_drbd::read(system, &us);
         let name = &replica.resource;
@@ -32,7 +32,7 @@ pub(super) fn note(system: &dyn System, operand: &str) -> Result<(), Message> {
                 continue;
             }
             for host in &link.hosts {
-                record::note_within(system, LOCK_WAIT_IN_HANDLER, |record| {
+                record::remember_within(system, LOCK_WAIT_IN_HANDLER, |record| {
                     record.filled_peers.insert((name.clone(), host.clone()));
                 })?;
             }

@@ -1,4 +1,4 @@
-//! After a lost link: notes at once which replicas the guests here go on without, and has them
+//! After a lost link: records at once which replicas the guests here go on without, and has them
 //! outdated over ssh.
 //!
 //! DRBD reports each resource by itself, and each end of a link notices the loss in its own time. So
@@ -19,7 +19,7 @@ use crate::host::context::Context;
 use crate::host::cut_links;
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::{DrbdState, host_state};
-use crate::host::stale_generations::{Disks, own_notes};
+use crate::host::stale_generations::{Disks, own_entries};
 use crate::peer::{RemoteHost, ssh};
 use crate::system::{SleepEnd, System};
 use std::collections::{BTreeMap, BTreeSet};
@@ -54,7 +54,7 @@ pub(super) fn tell_standbys(context: Context<'_>) -> CommandResult<()> {
     let mut watch = Watch {
         system,
         us: &hostname::host(system)?,
-        noted: BTreeSet::new(),
+        recorded: BTreeSet::new(),
         told: BTreeSet::new(),
         standbys: BTreeMap::new(),
     };
@@ -72,8 +72,8 @@ pub(super) fn tell_standbys(context: Context<'_>) -> CommandResult<()> {
 struct Watch<'a> {
     system: &'a dyn System,
     us: &'a HostName,
-    /// The lost links of which this host has a note.
-    noted: BTreeSet<Link>,
+    /// The lost links of which this host has a record.
+    recorded: BTreeSet<Link>,
     /// Those for which nothing more can be done.
     told: BTreeSet<Link>,
     standbys: BTreeMap<HostName, RemoteHost<'a>>,
@@ -115,19 +115,19 @@ impl Watch<'_> {
                 }
             }
         }
-        self.noted.retain(|it| lost.contains(it));
+        self.recorded.retain(|it| lost.contains(it));
         self.told.retain(|it| lost.contains(it));
-        if lost.iter().any(|it| !self.noted.contains(it)) {
-            self.note(drbd, &lost);
+        if lost.iter().any(|it| !self.recorded.contains(it)) {
+            self.record(drbd, &lost);
         }
         self.tell(drbd, &lost);
         lost.iter()
             .all(|it| self.told.contains(it) && !connected.contains(&it.1))
     }
 
-    fn note(&mut self, drbd: &DrbdState, lost: &[Link]) {
+    fn record(&mut self, drbd: &DrbdState, lost: &[Link]) {
         let system = self.system;
-        let new = lost.iter().filter(|it| !self.noted.contains(it));
+        let new = lost.iter().filter(|it| !self.recorded.contains(it));
         begin_generations(system, drbd, &unique(new.map(|(name, _)| name)));
         let disks = Disks {
             metadata: &ReadAhead::of(&drbd.conf.resources, &drbd.replicas),
@@ -135,8 +135,9 @@ impl Watch<'_> {
         };
         let mut replicas = Vec::from_iter(&drbd.replicas);
         replicas.retain(|it| goes_on(drbd, it));
-        self.noted.extend(disks.note_hosts_left_behind(&replicas));
-        own_notes::note_forks(disks, &unique(lost.iter().map(|(name, _)| name.clone())));
+        self.recorded
+            .extend(disks.record_hosts_left_behind(&replicas));
+        own_entries::record_forks(disks, &unique(lost.iter().map(|(name, _)| name.clone())));
     }
 
     fn tell(&mut self, drbd: &DrbdState, lost: &[Link]) {

@@ -43,11 +43,11 @@ pub(crate) fn run(context: Context<'_>, cli: &DrbdHelperCli) -> CommandResult<i3
             start_task(context, LEAVE_THIRDS, operand);
         }
         "before-resync-target" if connection.refuses_resync() => return Ok(REFUSED),
-        "before-resync-target" => connection.note_resync_to_here(),
+        "before-resync-target" => connection.record_resync_to_here(),
         "before-resync-source" => {
             connection.forget_resync_to_here();
             connection.forget_split_brain();
-            if let Err(why) = blank_peers::note(system, operand) {
+            if let Err(why) = blank_peers::remember(system, operand) {
                 system.log(&why.english());
                 // Unless a mark of the loss prevents all starts, the filled disk would count as current.
                 if record::read(system).is_ok() {
@@ -58,7 +58,7 @@ pub(crate) fn run(context: Context<'_>, cli: &DrbdHelperCli) -> CommandResult<i3
         // A verify has found differences, and its marks have no direction.
         "out-of-sync" => connection.forget_resync_to_here(),
         "after-resync-target" => {
-            connection.note_cancelled_resyncs();
+            connection.record_cancelled_resyncs();
             system.log_error(connection.finish_resync());
         }
         TELL_STANDBYS => return lost_links::tell_standbys(context).map(|()| 0),

@@ -101,7 +101,7 @@ impl<'a> EventLink<'a> {
         }
     }
 
-    pub(super) fn note_resync_to_here(&self) {
+    pub(super) fn record_resync_to_here(&self) {
         if let Some(id) = self.peer_node_id {
             resync_sources::begin(self.system, self.operand, id);
         }
@@ -114,7 +114,7 @@ impl<'a> EventLink<'a> {
     }
 
     /// For `after-resync-target`, when DRBD has cancelled the other resyncs to this disk.
-    pub(super) fn note_cancelled_resyncs(&self) {
+    pub(super) fn record_cancelled_resyncs(&self) {
         self.forget_resync_to_here();
         if resync_sources::has_any(self.system, self.operand)
             && let Ok(here) = self.inspect()
@@ -134,7 +134,7 @@ impl<'a> EventLink<'a> {
             !self.system.exists(&self.path_of(ResyncAnswer::Allow)) && self.is_third_a_danger()
         };
         if refuses {
-            refused_resyncs::note(self.system, self.operand);
+            refused_resyncs::remember(self.system, self.operand);
         }
         refuses
     }
@@ -158,8 +158,8 @@ impl<'a> EventLink<'a> {
         {
             let accepted = Entry::new(EntryCause::Accepted, current);
             let now = Moment::from(self.system.now());
-            record::note_within(self.system, LOCK_WAIT_IN_HANDLER, |record| {
-                record.left_behind.note(accepted.clone(), now);
+            record::remember_within(self.system, LOCK_WAIT_IN_HANDLER, |record| {
+                record.left_behind.add(accepted.clone(), now);
             })?;
         }
         Ok(())
@@ -293,7 +293,7 @@ impl<'a> EventLink<'a> {
             .wait_while(is_staying)
         {
             self.forget_split_brain();
-            refused_resyncs::note(self.system, here.name().as_str());
+            refused_resyncs::remember(self.system, here.name().as_str());
         }
     }
 }

@@ -14,7 +14,7 @@ use crate::core::stored::stale_generations::{OldGeneration, StaleGenerations};
 use crate::core::stored::state_file::Moment;
 use crate::host::act::services::delete_or_log;
 use crate::host::observe::inspect::{DrbdState, drbd_state};
-use crate::host::stale_generations::{Disks, own_notes};
+use crate::host::stale_generations::{Disks, own_entries};
 use crate::host::store::boot_record::BootRecord;
 use crate::host::store::brief_lock::brief_lock;
 use crate::host::store::{boot_record, record, refused_resyncs, resyncs};
@@ -87,7 +87,7 @@ fn lock(system: &dyn System) -> Result<Box<dyn LockGuard + '_>, Message> {
 }
 
 /// Answers the request of `asker`. It succeeds only when DRBD shows all its resources as outdated,
-/// and the older ones are noted.
+/// and the older ones are recorded.
 pub(crate) fn answer(
     system: &dyn System,
     us: &HostName,
@@ -124,18 +124,18 @@ pub(crate) fn answer(
     })?;
     if request.kind == OutdateKind::Unwritten && due.is_empty() {
         for own in names.iter().filter_map(|name| disks.current(name)) {
-            own_notes::take_back_outdated(system, &own)?;
+            own_entries::take_back_outdated(system, &own)?;
             boot_record::update(system, |record| record.unwritten.push(own.clone()))?;
         }
         return Ok(());
     }
-    let noted = disks.note_outdated(request);
+    let recorded = disks.record_outdated(request);
     drbd::outdate(system, before.major_version, &Vec::from_iter(&due))?;
     for name in due.iter().map(|file| &file.resource) {
         system.log(&format!("{name}: outdated, {asker} goes on alone"));
     }
     if due.is_empty() || judge(&read())?.is_empty() {
-        noted
+        recorded
     } else {
         Err(msg!("DRBD has not marked its data as outdated"))
     }
@@ -293,10 +293,10 @@ fn ask(
     answer.map_err(|why| msg!("cannot outdate the other replicas: {}", why.message()))
 }
 
-/// For the timer: notes which resources are replicated now and how far the resyncs have come, and
+/// For the timer: records which resources are replicated now and how far the resyncs have come, and
 /// ends the bids for connected ones.
-pub(crate) fn note_connections(system: &dyn System, here: &DrbdState) {
-    resyncs::note_progress(system, &here.replicas);
+pub(crate) fn record_connections(system: &dyn System, here: &DrbdState) {
+    resyncs::record_progress(system, &here.replicas);
     refused_resyncs::forget_settled(system, &here.replicas);
     let now = Moment::from(system.now());
     for replica in &here.replicas {
@@ -308,7 +308,7 @@ pub(crate) fn note_connections(system: &dyn System, here: &DrbdState) {
     let may_exist = |name: &ResourceName| {
         !here.read_errors.is_empty() || here.configured_resource(name).is_some()
     };
-    let _ = record::note(system, |record| {
+    let _ = record::remember(system, |record| {
         record.last_replicated.retain(|name, _| may_exist(name));
         for replica in &here.replicas {
             let name = &replica.resource;

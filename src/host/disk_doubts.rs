@@ -17,7 +17,7 @@ use crate::host::observe::lvm::MappingCheck;
 use crate::host::old_copies;
 use crate::host::snapshots;
 use crate::host::stale_generations::Disks;
-use crate::host::stale_generations::own_notes::left_with;
+use crate::host::stale_generations::own_entries::left_with;
 use crate::host::store::autostart_files::PlannedStart;
 use crate::host::store::{dead_hosts, record};
 use crate::msg;
@@ -115,9 +115,9 @@ pub(super) fn outlived_disks(
         let all_links = links(replica, Some(file));
         let has_survivor = all_links.iter().any(DrbdLink::is_up_to_date);
         for link in &all_links {
-            let mut noted = Vec::from_iter(record.entries_of(name).iter().map(|it| &it.data));
-            noted.retain(|it| link.leads_only_to(&it.host));
-            if noted.is_empty() || (link.is_connected() && !link.has_lost_its_disk()) {
+            let mut recorded = Vec::from_iter(record.entries_of(name).iter().map(|it| &it.data));
+            recorded.retain(|it| link.leads_only_to(&it.host));
+            if recorded.is_empty() || (link.is_connected() && !link.has_lost_its_disk()) {
                 continue;
             }
             let tells_its_record = |it: &DomuView| link.leads_only_to(&it.host);
@@ -128,10 +128,10 @@ pub(super) fn outlived_disks(
             let has_marks = link.peer.is_some_and(|it| it.out_of_sync_kib() > 0);
             if !(is_heard && has_survivor && has_marks) {
                 let own = left_with(disks.system, disks.metadata, (replica, file), link);
-                noted.retain(|it| own.as_ref() == Some(it));
+                recorded.retain(|it| own.as_ref() == Some(it));
             }
-            noted.retain(|it| record.has_outlived(disks.us, it, is_heard));
-            found.extend(noted.into_iter().cloned());
+            recorded.retain(|it| record.has_outlived(disks.us, it, is_heard));
+            found.extend(recorded.into_iter().cloned());
         }
     }
     found

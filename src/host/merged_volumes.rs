@@ -66,7 +66,7 @@ fn with_earlier(system: &dyn System, drbd: &DrbdState, mut merges: SeenMerges) -
 }
 
 /// For the timer.
-pub(crate) fn note(system: &dyn System, drbd: &DrbdState) {
+pub(crate) fn remember(system: &dyn System, drbd: &DrbdState) {
     if !drbd.read_errors.is_empty() {
         return;
     }
@@ -83,7 +83,7 @@ pub(crate) fn note(system: &dyn System, drbd: &DrbdState) {
     system.log_error(record::update(system, |it| it.merges.clone_from(&merges)));
 }
 
-/// Whether [`note`] has anything to do. No program is run to find that out.
+/// Whether [`remember`] has anything to do. No program is run to find that out.
 pub(crate) fn has_news(system: &dyn System) -> bool {
     let seen = &record::known(system).merges;
     let files = system.list(Path::new(ARCHIVE)).unwrap_or_default();

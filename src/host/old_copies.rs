@@ -58,7 +58,7 @@ fn presence_mark(resource: &ResourceName) -> String {
     format!("/run/xen-migrate/moving-{resource}")
 }
 
-pub(crate) fn note_presence(system: &dyn System, resource: &ResourceName) {
+pub(crate) fn record_presence(system: &dyn System, resource: &ResourceName) {
     let _ = write(system, &presence_mark(resource), b"");
 }
 
@@ -81,7 +81,7 @@ pub(crate) fn all(system: &dyn System, us: &HostName, drbd: &DrbdState) -> Vec<F
 /// What failovers have left behind on hosts that DRBD has not met since.
 pub(crate) fn abandoned_by_failovers(system: &dyn System, drbd: &DrbdState) -> Vec<OldGeneration> {
     let mut notes = Vec::from_iter(stale_generations::read(system).of_failovers().cloned());
-    // A note outlasts the return of its host, but the bitmap's UUIDs do not.
+    // A record outlasts the return of its host, but the bitmap's UUIDs do not.
     notes.retain(|note| {
         let name = &note.resource;
         let now = drbd.bitmap_uuids(system, name, &note.host);
@@ -147,7 +147,7 @@ fn save(system: &dyn System, us: &HostName, news: &MoveNews) -> Result<(), Messa
         news.resource,
         join(&news.now_on, ", ")
     ));
-    record::note(system, |saved| {
+    record::remember(system, |saved| {
         record.clone().put_into(&mut saved.former_replicas)
     })
 }

@@ -9,12 +9,12 @@ use crate::host::store::record;
 use crate::system::System;
 
 /// Inspects this host. A host that DRBD has had contact with no longer counts as dead after this,
-/// and the roles of the others are noted.
+/// and the roles of the others are recorded.
 pub(crate) fn inspect_host(context: Context<'_>) -> Result<HostState, InspectError> {
     let host_state = inspect::host_state(context.system, context.toolstack)?;
     let (system, drbd) = (context.system, &host_state.drbd);
     signs_of_life::declarations_in_force(system, drbd);
-    roles::note_without_domains(system, drbd);
+    roles::record_without_domains(system, drbd);
     forget_regained_replicas(system, drbd);
     cut_links::forget_lifted_marks(system, drbd);
     Ok(host_state)
@@ -25,7 +25,7 @@ fn forget_regained_replicas(system: &dyn System, drbd: &DrbdState) {
     if record::known(system).lost_replicas.names.is_empty() {
         return;
     }
-    let _ = record::note(system, |record| {
+    let _ = record::remember(system, |record| {
         record.lost_replicas.names.retain(|name| {
             let replica = drbd.kernel_replica(name);
             replica.is_none_or(|it| it.volumes.iter().all(|volume| volume.disk.is_lost()))

@@ -2,7 +2,7 @@
 //! domU may start here.
 //!
 //! A forecast only reads. A start also ends the declaration about a dead host that DRBD has met again,
-//! saves what the answers tell of old data, notes forks, and ends this host's own fence.
+//! saves what the answers tell of old data, records forks, and ends this host's own fence.
 
 use crate::core::autostart::boot_state::BootState;
 use crate::core::fleet::model::is_useless_migration_domain;
@@ -20,7 +20,7 @@ use crate::core::view::{DomuView, domain_name_kind};
 use crate::host::disk_doubts;
 use crate::host::observe::inspect::HostState;
 use crate::host::peers::{before_joining, signs_of_life};
-use crate::host::stale_generations::own_notes;
+use crate::host::stale_generations::own_entries;
 use crate::host::store::autostart_files::{self, PlannedStart};
 use crate::host::store::{disk_jobs, domu_lock, maintenance};
 use crate::msg;
@@ -166,7 +166,7 @@ impl<'a> WantedStart<'a> {
             if answers.were_asked {
                 doubts.extend(disk_doubts::filled_peers(system, &resources, others));
             }
-            doubts.extend(DiskDoubt::by_lost_notes(others.iter()));
+            doubts.extend(DiskDoubt::by_lost_record(others.iter()));
             let newer_config = disk_doubts::newer_config(system, host_state, planned, others);
             let own = own_resources_of(&planned.disks);
             let unverified = disk_doubts::unverified_disks(system, disks.us, drbd, &own, others);
@@ -188,7 +188,7 @@ impl<'a> WantedStart<'a> {
         if let Occasion::Start(holder) = occasion {
             busy = holder;
             if is_down_here {
-                doubts.extend(self.end_fence_and_note_forks(system, host_state));
+                doubts.extend(self.end_fence_and_record_forks(system, host_state));
             }
             disks.learn(told);
         }
@@ -229,7 +229,7 @@ impl<'a> WantedStart<'a> {
     }
 
     /// Returns the doubt if the fence of this host may still stand.
-    fn end_fence_and_note_forks(
+    fn end_fence_and_record_forks(
         self,
         system: &dyn System,
         host_state: &HostState,
@@ -243,7 +243,7 @@ impl<'a> WantedStart<'a> {
         let peer = before_joining::end_own_fence(system, &host_state.host, &standbys);
         if self.cause.is_automatic() || self.cause == StartCause::Operator {
             let disks = host_state.drbd.disks(system, &host_state.host);
-            own_notes::note_forks(disks, &self.own_resources());
+            own_entries::record_forks(disks, &self.own_resources());
         }
         peer.map(DiskDoubt::FenceMayStand)
     }

@@ -9,7 +9,7 @@ use crate::core::report::xen::Toolstack;
 use crate::core::start::hotplug::may_restart;
 use crate::host::context::Context;
 use crate::host::peers::roles;
-use crate::host::stale_generations::own_notes;
+use crate::host::stale_generations::own_entries;
 use crate::hotplug::caller::XlProcess;
 use crate::hotplug::reservation::{self, ReservedFor};
 use crate::hotplug::resource::LockedResource;
@@ -38,10 +38,10 @@ pub(super) fn remove(context: Context<'_>, path: &str) -> Result<(), Message> {
     // If a peer's disk has failed, a later start needs proof that the guest went on running here,
     // and so left the newest data here. A read by pygrub is no such proof.
     if backend.domid != DOM0_ID {
-        own_notes::note_failed_disks(system, &resource.replica, &resource.configured);
+        own_entries::record_failed_disks(system, &resource.replica, &resource.configured);
         // After a plain `xl create` or an upgrade, nothing else may have recorded who has written.
         if !resource.replica.peer_is_primary() {
-            roles::note_own_writes_if_unknown(system, resource.name());
+            roles::record_own_writes_if_unknown(system, resource.name());
         }
     }
     if let Some(purpose) = reason_to_reserve(&resource, backend, minor) {

@@ -1,4 +1,4 @@
-//! Notes in `/run` that a resource is Primary for a disk that is about to be attached.
+//! Records in `/run` that a resource is Primary for a disk that is about to be attached.
 //!
 //! The hotplug script `block-drbd` normally demotes a resource when Xen detaches its disk. But when
 //! a guest reboots, or pygrub has read its disk, the same `xl` attaches the disk again a moment
@@ -37,7 +37,7 @@ pub(super) enum ReservedFor {
     Claim,
 }
 
-/// The note that one disk is about to be attached.
+/// The record that one disk is about to be attached.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Reservation {
     pub purpose: ReservedFor,

@@ -110,7 +110,7 @@ impl<'a> LockedResource<'a> {
 
     /// The domU that `xen-drbd-auto` or `failover` is starting on this resource.
     pub(crate) fn domu_being_started(&self) -> Option<DomuName> {
-        // A claim notes its domU for each resource whose options it has to restore. The domU's lock
+        // A claim records its domU for each resource whose options it has to restore. The domU's lock
         // shows that the start is still going on.
         let boot_state = autostart_files::try_boot_state(self.system).ok()?;
         let domu = boot_state.options_to_restore.get(self.name())?;

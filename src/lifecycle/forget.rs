@@ -1,6 +1,6 @@
 //! `xen-migrate forget DOMU`: removes what the hosts keep of a domU that no longer exists.
 //!
-//! That is its state entry, the copies of its config, its notes (such as the mark of a `stop`) and
+//! That is its state entry, the copies of its config, its records (such as the mark of a `stop`) and
 //! its records in the lists. What the operator has written stays, and is only named. Beside a
 //! config of the operator, the mark of a `stop` stays too. Every host must first show that the domU
 //! is not running, or be named with `--dead`.
@@ -251,9 +251,9 @@ fn operator_config(view: &DomuView) -> Option<&ConfigView> {
     view.config.found().filter(|config| !config.is_copy())
 }
 
-/// The notes that outlast a `forget`. A `stop` stays if the operator's config would start the domU
+/// The records that outlast a `forget`. A `stop` stays if the operator's config would start the domU
 /// again at the next boot, or if a host that was called dead may return with its config.
-fn notes_to_keep(view: &DomuView, has_dead_hosts: bool) -> DomuRecord {
+fn record_to_keep(view: &DomuView, has_dead_hosts: bool) -> DomuRecord {
     let has_config_left = has_dead_hosts || operator_config(view).is_some();
     let is_needed = view.is_kept_off() && has_config_left;
     DomuRecord {
@@ -281,7 +281,7 @@ fn has_something_to_forget(view: &DomuView) -> bool {
     view.state_entry.is_some()
         || !view.listed_homes.is_empty()
         || view.config.found().is_some_and(ConfigView::is_copy)
-        || view.notes != notes_to_keep(view, has_dead_hosts)
+        || view.record != record_to_keep(view, has_dead_hosts)
 }
 
 /// Removes what this host keeps of a domU. The caller holds the domU's lock, and has seen that it
@@ -297,7 +297,7 @@ pub(super) fn forget_here(
     }
     domu_lists::forget(system, domu)?;
     remembered_fleet::update(system, &here.host, |fleet| fleet.forget_domu(domu));
-    let _ = record::note(system, |record| {
+    let _ = record::remember(system, |record| {
         record
             .last_primaries
             .retain(|name, _| !is_disk_of(here, name))
@@ -308,7 +308,7 @@ pub(super) fn forget_here(
     if operator_config(here).is_none() {
         autostart_files::forget_decision_if(system, domu, BootState::has_decision_about);
     }
-    domu_records::replace_all(system, domu, notes_to_keep(here, has_dead_hosts))
+    domu_records::replace_all(system, domu, record_to_keep(here, has_dead_hosts))
 }
 
 /// Names what the operator has written on that host, which `forget` does not remove.

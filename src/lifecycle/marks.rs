@@ -41,10 +41,10 @@ pub(super) fn warn_of_unnotified(
         warn(host, no_answer.describe_with_host(host), retry_later(host));
     }
     for FailedPlacementWrite { host, error, .. } in failed_writes {
-        let lost_notes = domu.on(host).and_then(|it| it.view?.lost_notes.as_ref());
+        let lost_record = domu.on(host).and_then(|it| it.view?.lost_record.as_ref());
         let advice = match error {
             // `init --write` there also takes back the mark.
-            _ if let Some(fix) = lost_notes.and_then(|it| it.to_note().advice.pop()) => {
+            _ if let Some(fix) = lost_record.and_then(|it| it.to_note().advice.pop()) => {
                 fix.on(host)
             }
             // The host is reachable, and has refused the mark from this one. So the advice is to

@@ -49,7 +49,7 @@ fn replace_config(context: Context<'_>, domu: &DomuName) -> CommandResult {
     // A copy is not the operator's. It has come from a peer, and is kept up to date without asking.
     let own_config = here.config.found().filter(|config| !config.is_copy());
     let path = config_copies::received_path(system, domu);
-    let (Some(received), Some(path), Some(own_config)) = (&here.notes.config, path, own_config)
+    let (Some(received), Some(path), Some(own_config)) = (&here.record.config, path, own_config)
     else {
         context.out(msg!(
             "No new config of {} is waiting on {}.",

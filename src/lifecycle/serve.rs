@@ -15,7 +15,7 @@ use crate::core::view::DomuView;
 use crate::host::act::shutdown::{OnSignal, shut_down};
 use crate::host::context::Context;
 use crate::host::placement;
-use crate::host::stale_generations::own_notes;
+use crate::host::stale_generations::own_entries;
 use crate::host::store::config_copies;
 use crate::host::store::history::HistoryRecorder;
 use crate::lifecycle::{LockedDomu, forget, inspect};
@@ -142,7 +142,7 @@ fn act(
             placement::save_here(system, &here.domu, &PlacementWrite::EndTakeover)
         }
         LifecycleRequest::AcceptOldData => {
-            own_notes::forget(system, &here.domu, |name| here.any_replica(name).is_some())
+            own_entries::forget(system, &here.domu, |name| here.any_replica(name).is_some())
         }
         LifecycleRequest::HideConfig => config_copies::hide(system, &here.domu),
         // The steps of a cold move: the source shuts the domU down, the target starts it, and the

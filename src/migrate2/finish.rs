@@ -54,7 +54,7 @@ pub(super) fn finish_arrival(
         }
         // Bring the view up to date, without inspecting the host again.
         if let Action::RestoreOptions(name) = &action {
-            note_restored_options(&mut view, name);
+            record_restored_options(&mut view, name);
         }
         view.state_entry = state_file::read(system, &view.host)?
             .state_entry(domu)
@@ -71,7 +71,7 @@ fn wait_for_receiver(system: &dyn System, domu: &DomuName) {
 
 /// Puts the options of drbd.conf into the view of this resource. `RestoreOptions` has just
 /// checked that they are in force.
-fn note_restored_options(view: &mut DomuView, name: &ResourceName) {
+fn record_restored_options(view: &mut DomuView, name: &ResourceName) {
     let mut replicas = view.replicas.iter_mut();
     if let Some(resource) = replicas.find(|r| r.replica.resource == *name) {
         resource.options = Some(resource.configured.options.clone());

@@ -9,7 +9,7 @@ use crate::host::observe::inspect::{self, ViewPurpose};
 use crate::host::remember::inspect_host;
 
 /// The full view of a domU on this host. `resources` are those that the peer says it has. This
-/// also notes the signs of life that DRBD shows, which end the declaration that a peer is dead.
+/// also records the signs of life that DRBD shows, which end the declaration that a peer is dead.
 pub(super) fn full_view(
     context: Context<'_>,
     domu: &DomuName,

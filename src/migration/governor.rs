@@ -14,14 +14,14 @@
 use crate::cli::send_stream::SendStreamCli;
 use crate::core::memory_stream::options::WireOptions;
 use crate::core::pause::controller::{PauseController, PauseLimit};
-use crate::core::pause::{MaxPause, MemoryCopyEvent, StreamControl, TransportNote};
+use crate::core::pause::{MaxPause, MemoryCopyEvent, StreamControl, TransportReport};
 use crate::core::report::xen::Toolstack;
 use crate::host::act::cap::Throttle;
 use crate::migration::handover::HandoverGuard;
 use crate::system::{Background, System};
 use crate::xen::{self, argv};
 
-/// Connects the controller of the pause to Xen: it sets the caps, and writes the notes to the log.
+/// Connects the controller of the pause to Xen: it sets the caps, and writes the reports to the log.
 pub struct PauseGovernor<'a> {
     system: &'a dyn System,
     /// Writes a line to the log of `xl migrate`.
@@ -93,8 +93,8 @@ impl<'a> PauseGovernor<'a> {
         if event == MemoryCopyEvent::Tick {
             self.start_suspend_check_if_due();
         }
-        for note in self.controller.take_notes() {
-            self.log_note(&note);
+        for report in self.controller.take_reports() {
+            self.log_report(&report);
         }
         // If the stream is to end, no time is spent on the cap, because the guest may be standing
         // still. `finish` lifts it.
@@ -142,8 +142,8 @@ impl<'a> PauseGovernor<'a> {
         self.suspend_check = None;
         let domains = xen::parse_domains(Toolstack::Xl, answer).unwrap_or_default();
         match domains.iter().find(|domain| Some(domain.id) == self.domid) {
-            Some(domain) if domain.state.is_suspended() => self.controller.note_guest_suspended(),
-            Some(_) => self.controller.note_guest_running(),
+            Some(domain) if domain.state.is_suspended() => self.controller.record_guest_suspended(),
+            Some(_) => self.controller.record_guest_running(),
             None => {}
         }
     }
@@ -168,15 +168,15 @@ impl<'a> PauseGovernor<'a> {
             Ok(slowdown) => {
                 self.controller.set_least_percent(slowdown.least_percent);
                 self.controller
-                    .note_cap_change(self.system.clock(), Some(slowdown.speed_share));
+                    .record_cap_change(self.system.clock(), Some(slowdown.speed_share));
                 // The controller may just have raised its percent to `least_percent`. That is no
                 // reason to set the cap again.
                 self.wanted_percent = self.controller.percent();
-                self.log_note(&TransportNote::Slowed(slowdown.cap));
+                self.log_report(&TransportReport::Slowed(slowdown.cap));
             }
             Err(why) => {
                 self.controller.do_without_caps();
-                self.log_note(&TransportNote::NoCap(why.english()));
+                self.log_report(&TransportReport::NoCap(why.english()));
             }
         }
     }
@@ -188,12 +188,12 @@ impl<'a> PauseGovernor<'a> {
             return;
         };
         if throttle.lift().or_else(|_| throttle.lift()).is_ok() {
-            self.controller.note_cap_change(self.system.clock(), None);
-            self.log_note(&TransportNote::FullSpeed);
+            self.controller.record_cap_change(self.system.clock(), None);
+            self.log_report(&TransportReport::FullSpeed);
         }
     }
 
-    fn log_note(&self, note: &TransportNote) {
-        (self.log)(&note.line());
+    fn log_report(&self, report: &TransportReport) {
+        (self.log)(&report.line());
     }
 }

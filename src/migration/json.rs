@@ -107,7 +107,7 @@ struct EventsSoFar {
 }
 
 impl EventsSoFar {
-    /// Notes an event, and returns whether it must not be printed yet. That is so for `done`, which
+    /// Records an event, and returns whether it must not be printed yet. That is so for `done`, which
     /// `final_events` returns.
     fn record_and_hold_back(&mut self, event: &Event) -> bool {
         match event {

@@ -2,7 +2,7 @@
 //! source. It passes `--max-pause` to the transport, prints what the transport reports about
 //! slowing the guest, and measures how long the pause was.
 
-use crate::core::pause::{MaxPause, TransportNote, millis};
+use crate::core::pause::{MaxPause, TransportReport, millis};
 use crate::core::report::advice::Advice;
 use crate::core::report::event::Event;
 use crate::core::report::exit::{Failure, failed};
@@ -52,7 +52,7 @@ impl TransportPauseLimit {
     }
 }
 
-/// Follows the log of `xl migrate`, to measure the pause and to print the transport's notes.
+/// Follows the log of `xl migrate`, to measure the pause and to print the transport's reports.
 pub(super) struct PauseWatch<'a, 'p> {
     context: Context<'a>,
     here: &'p DomuView,
@@ -82,55 +82,55 @@ impl<'a, 'p> PauseWatch<'a, 'p> {
         self.suspended_at = Some(self.context.system.clock());
     }
 
-    /// Takes one line of the output of `xl migrate`, which includes the transport's notes.
+    /// Takes one line of the output of `xl migrate`, which includes the transport's reports.
     pub(super) fn on_line(&mut self, line: &str, progress: &Progress<'_>) {
         if xen::is_target_running_line(line) && self.measured_pause.is_none() {
             let now = self.context.system.clock();
             self.measured_pause = self.suspended_at.map(|began| now.saturating_sub(began));
         }
-        if let Some(note) = TransportNote::of_line(line) {
-            progress.print_above_bar(|| self.on_note(note));
+        if let Some(report) = TransportReport::of_line(line) {
+            progress.print_above_bar(|| self.on_report(report));
         }
     }
 
-    /// Prints or records what one note of the transport says.
-    fn on_note(&mut self, note: TransportNote) {
+    /// Prints or records what one report of the transport says.
+    fn on_report(&mut self, report: TransportReport) {
         let (context, us, domu) = (self.context, &self.here.host, &self.here.domu);
         let notice = |text: Message| context.console.print_message(To::Notice, &text);
-        match note {
-            TransportNote::NotShrinking(pause_ms) => notice(msg!(
+        match report {
+            TransportReport::NotShrinking(pause_ms) => notice(msg!(
                 "Warning: {} changes its memory faster than it can be sent.\n  Expect a pause of {}. To limit it, use --max-pause.",
                 domu,
                 format_seconds(pause_ms)
             )),
-            TransportNote::Slowed(cap) => {
+            TransportReport::Slowed(cap) => {
                 if !self.was_slowed {
                     notice(msg!("Slowing {} to keep its pause short.", domu));
                 }
                 self.was_slowed = true;
                 context.step(msg!("  {}: {} has {} % of a CPU", us, domu, cap));
             }
-            TransportNote::FullSpeed if self.was_slowed => {
+            TransportReport::FullSpeed if self.was_slowed => {
                 context.step(msg!("  {}: {} has its full speed again", us, domu));
             }
-            TransportNote::FullSpeed => {}
-            TransportNote::NoCap(why) => notice(msg!("Warning: cannot slow {}: {}", domu, why)),
-            TransportNote::NotFollowed => notice(msg!(
+            TransportReport::FullSpeed => {}
+            TransportReport::NoCap(why) => notice(msg!("Warning: cannot slow {}: {}", domu, why)),
+            TransportReport::NotFollowed => notice(msg!(
                 "Warning: max-pause has no effect, because this Xen copies memory in an unknown way."
             )),
-            TransportNote::WouldTake(last_round_ms) => {
+            TransportReport::WouldTake(last_round_ms) => {
                 self.cancel_reason = Some(msg!(
                     "the last round would take {}, more than --max-pause",
                     // Rounded up, or it could read as the limit itself.
                     format_seconds(last_round_ms.next_multiple_of(100))
                 ));
             }
-            TransportNote::TooLong => {
+            TransportReport::TooLong => {
                 self.cancel_reason = Some(msg!("the last round took longer than --max-pause"));
             }
             // A guest without Xen's drivers is not asked to suspend through xenstore, so
             // `on_suspend_request` is not called. Its pause began with the last copy.
-            TransportNote::LastCopy(copy_ms) => {
+            TransportReport::LastCopy(copy_ms) => {
                 let copy_time = Duration::from_millis(copy_ms.into());
                 let began = context.system.clock().saturating_sub(copy_time);
                 self.suspended_at.get_or_insert(began);

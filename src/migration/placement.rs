@@ -53,7 +53,7 @@ pub(super) fn record_outcome(
         Outcome::Stayed(_) => &here.host,
         _ => return false,
     };
-    if *host != here.host && here.notes.is_started_as_standby {
+    if *host != here.host && here.record.is_started_as_standby {
         end_starts_as_standby(session.context.system, |domu| *domu == here.domu);
     }
     if here.takeover().is_some() || there.takeover().is_some() {

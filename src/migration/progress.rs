@@ -64,7 +64,7 @@ impl<'a> Progress<'a> {
             return;
         }
         let sent_before = self.sent_bytes.unwrap_or(0);
-        self.note_sent(sent_bytes, memory_bytes);
+        self.record_sent(sent_bytes, memory_bytes);
 
         let tenths = (sent_bytes * 10 / memory_bytes).min(10);
         if tenths > self.printed_tenths && self.needs_lines() {
@@ -93,10 +93,10 @@ impl<'a> Progress<'a> {
         }
     }
 
-    /// Notes that `bytes` of the `memory` have been sent: for the bar, for `status`, and for
+    /// Records that `bytes` of the `memory` have been sent: for the bar, for `status`, and for
     /// `--json`. A peer that reports only each tenth may report less than was known before. That is
     /// ignored, so the bar never runs backwards.
-    pub(crate) fn note_sent(&mut self, bytes: u64, memory: u64) {
+    pub(crate) fn record_sent(&mut self, bytes: u64, memory: u64) {
         let now = self.context.system.clock();
         let before = self.sent_bytes.unwrap_or(0);
         let bytes = bytes.max(before);
@@ -111,7 +111,7 @@ impl<'a> Progress<'a> {
             self.bar = self.bars.add(self.bar.clone());
         }
         self.sent_bytes = Some(bytes);
-        self.meter.note(now, bytes, memory);
+        self.meter.record(now, bytes, memory);
         self.bar.set_length(memory);
         self.bar.set_position(bytes);
         if let Some(events) = self.context.events {
@@ -186,7 +186,7 @@ struct Reading {
 }
 
 impl RateMeter {
-    fn note(&mut self, time: Duration, sent: u64, memory: u64) {
+    fn record(&mut self, time: Duration, sent: u64, memory: u64) {
         // A peer's percentage becomes `memory / 100 * percent`, and this has to round alike.
         let tenth = (memory / 100 * 10).max(1);
         let bytes = (sent / tenth).min(10) * tenth;
@@ -232,9 +232,9 @@ mod tests {
         for second in 0..=35_u64 {
             let time = Duration::from_secs(second);
             let tenths = second.saturating_sub(15).min(10);
-            source.note(time, memory / 10 * tenths + 4096 * second, memory);
+            source.record(time, memory / 10 * tenths + 4096 * second, memory);
             if (16..=25).contains(&second) {
-                target.note(time, memory / 100 * (10 * tenths), memory);
+                target.record(time, memory / 100 * (10 * tenths), memory);
             }
         }
         assert_eq!(source.rate().as_deref(), Some("4.0"));

@@ -19,7 +19,7 @@ use crate::core::report::names::HostName;
 use crate::core::stored::failover_result::why_excepted;
 use crate::core::stored::state_file::Moment;
 use crate::failover;
-use crate::host::act::cluster_notes::{self, end_fence};
+use crate::host::act::cluster_attributes::{self, end_fence};
 use crate::host::act::stalls;
 use crate::host::context::Context;
 use crate::host::observe::{cluster_drbd, cluster_status, hostname};
@@ -117,7 +117,7 @@ fn is_our_turn(
         && (is_coordinator || record.has_waited_for_coordinator(now))
 }
 
-/// Runs the failover for one fenced host, and notes what has come of it.
+/// Runs the failover for one fenced host, and records what has come of it.
 fn fail_over(context: Context<'_>, us: &HostName, record: &mut FenceRecord, is_coordinator: bool) {
     let system = context.system;
     let now = || Moment::from(system.now());
@@ -133,14 +133,14 @@ fn fail_over(context: Context<'_>, us: &HostName, record: &mut FenceRecord, is_c
     failover::log_result(system, &record.host, &result);
     // Only the coordinator knows whether every host has saved the death.
     if is_coordinator && result.is_complete() {
-        let noted = cluster_notes::note_failed_over(system, us, &record.host);
-        record.is_done = noted.is_ok();
-        system.log_error(noted);
+        let recorded = cluster_attributes::record_failed_over(system, us, &record.host);
+        record.is_done = recorded.is_ok();
+        system.log_error(recorded);
     }
     if !record.is_done {
         record.schedule_retry(now());
     }
-    record.note_result(result);
+    record.record_result(result);
 }
 
 /// Whether the host is up again, in the cluster or outside of it.

@@ -1,11 +1,11 @@
 //! Lets the handlers of all disks wait together for the fence of a silent peer.
 //!
 //! DRBD runs a handler for each resource. One of them watches the cluster, and pings the peer
-//! meanwhile. After the fence it writes the notes for all. The others only wait for its result.
+//! meanwhile. After the fence it writes the attributes for all. The others only wait for its result.
 
 use crate::core::fencing::{ClusterView, PeerInCluster, is_fence_expected};
 use crate::core::report::names::{HostName, ResourceName};
-use crate::host::act::{cluster_notes, stalls};
+use crate::host::act::{cluster_attributes, stalls};
 use crate::host::context::Context;
 use crate::host::observe::cluster_status;
 use crate::host::observe::inspect::DrbdState;
@@ -26,8 +26,9 @@ pub(super) struct WatchResult {
     number: u64,
     /// The last ping that has ended got no response.
     pub is_peer_silent: bool,
-    /// The peer is fenced, and the cluster has the note that its data of these resources is old.
-    pub noted: Vec<ResourceName>,
+    /// The peer is fenced, and the cluster has the attribute that its data of these resources is old.
+    #[serde(rename = "noted")]
+    pub recorded: Vec<ResourceName>,
 }
 
 /// Waits until the peer is fenced or responds, or no fence is expected any more.
@@ -79,7 +80,7 @@ fn watch(
     loop {
         let cluster = cluster_status::view_of_host(system, peer);
         if cluster == ClusterView::Quorum(PeerInCluster::Down) {
-            result.noted = note_stalled_resources(system, us, peer, drbd);
+            result.recorded = record_stalled_resources(system, us, peer, drbd);
         }
         if !is_fence_expected(cluster, system.clock().saturating_sub(began_at)) {
             return result;
@@ -99,8 +100,8 @@ fn watch(
     }
 }
 
-/// Returns the resources that have got their note. If that fails, each handler writes its own.
-fn note_stalled_resources(
+/// Returns the resources that have got their attribute. If that fails, each handler writes its own.
+fn record_stalled_resources(
     system: &dyn System,
     us: &HostName,
     peer: &HostName,
@@ -114,7 +115,7 @@ fn note_stalled_resources(
             resources.push(stall.resource.clone());
         }
     }
-    match cluster_notes::note_old_data_of_all(system, us, peer, &resources) {
+    match cluster_attributes::record_old_data_of_all(system, us, peer, &resources) {
         Ok(()) => resources,
         Err(why) => {
             system.log(&why.english());

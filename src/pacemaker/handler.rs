@@ -4,7 +4,7 @@
 //!   on alone. This module gathers the facts, and [`next_step`] decides.
 //! * `after-resync-target` runs when a resync has brought the data here up to date.
 //!
-//! A *note* is a record in the Pacemaker cluster that a host's data of a resource is outdated.
+//! An *attribute* is a record in the Pacemaker cluster that a host's data of a resource is outdated.
 //! `fence-peer` writes one about the lost peer, and `after-resync-target` removes obsolete ones.
 
 use crate::cli::drbd_handler::DrbdEvent;
@@ -17,7 +17,7 @@ use crate::core::fencing::{
 use crate::core::report::exit::{CommandResult, failed};
 use crate::core::report::message::Message;
 use crate::core::report::names::{HostName, ResourceName};
-use crate::host::act::{cluster_notes, stalls};
+use crate::host::act::{cluster_attributes, stalls};
 use crate::host::context::{Context, Environment};
 use crate::host::observe::{cluster_drbd, cluster_status, hostname};
 use crate::host::peers::signs_of_life;
@@ -57,7 +57,7 @@ pub(crate) fn run(context: Context<'_>, event: DrbdEvent) -> i32 {
         // DRBD is blocked until the handler ends, so there is only one attempt. The resource
         // agent's `monitor` tries again later.
         DrbdEvent::AfterResyncTarget => {
-            old_data::remove_obsolete_notes(system).unwrap_or_else(log);
+            old_data::remove_obsolete_attributes(system).unwrap_or_else(log);
             0
         }
     }
@@ -80,8 +80,8 @@ struct FenceHandler<'a> {
     us: &'a HostName,
     resource: &'a ResourceName,
     began_at: Duration,
-    /// When it noted in the cluster that the peer's data is outdated.
-    noted_at: Option<Duration>,
+    /// When it recorded in the cluster that the peer's data is outdated.
+    recorded_at: Option<Duration>,
     /// It has yet to join the [`fence_watch`].
     may_watch: bool,
     /// That watch has just found the peer silent.
@@ -103,7 +103,7 @@ fn fence_peer(
         us: &us,
         resource,
         began_at: system.clock(),
-        noted_at: None,
+        recorded_at: None,
         may_watch: waits_for_fence && cluster_status::our_config(system).is_some(),
         is_peer_silent: false,
         logged: Vec::new(),
@@ -115,18 +115,18 @@ fn fence_peer(
             system.log(&format!("{resource}: connected again"));
             return Ok(FenceExit::Unknown);
         };
-        if next_step(&lost) == FenceStep::NotePeerOutdated {
+        if next_step(&lost) == FenceStep::RecordPeerOutdated {
             let status = cluster_status::status(system).unwrap_or_default();
             let node = status.node(&peer).map_or(&peer, |node| &node.name);
-            match cluster_notes::note_old_data(system, &us, node, resource) {
+            match cluster_attributes::record_old_data(system, &us, node, resource) {
                 Ok(()) => {
-                    handler.noted_at = Some(system.clock());
-                    lost.outdated_note_age = Some(Duration::ZERO);
+                    handler.recorded_at = Some(system.clock());
+                    lost.attribute_age = Some(Duration::ZERO);
                 }
                 Err(why) => handler.log_once(why.english()),
             }
         }
-        // A new note may change the step, so it is decided again, without another inspection. That
+        // A new attribute may change the step, so it is decided again, without another inspection. That
         // would keep the guest waiting for ssh to a dead host.
         if let FenceStep::Answer(exit) = next_step(&lost) {
             system.log(&format!("{resource}: {}", exit.describe(&peer)));
@@ -178,11 +178,11 @@ impl FenceHandler<'_> {
         let mut watched_view = None;
         if is_primary && is_up_to_date && mem::take(&mut self.may_watch) {
             let result = fence_watch::join(self.context, us, &peer, &drbd);
-            if !result.noted.contains(resource) {
+            if !result.recorded.contains(resource) {
                 self.is_peer_silent = result.is_peer_silent;
                 return self.inspect_and_outdate_peer(Some(&peer));
             }
-            self.noted_at = Some(system.clock());
+            self.recorded_at = Some(system.clock());
             watched_view = Some(ClusterView::Quorum(PeerInCluster::Down));
         }
         let is_peer_silent = mem::take(&mut self.is_peer_silent);
@@ -203,9 +203,9 @@ impl FenceHandler<'_> {
                 cluster_status::view_of_host(system, &peer),
             ),
         };
-        let is_noted_outdated = || match cluster_status::attributes(system) {
+        let is_recorded_outdated = || match cluster_status::attributes(system) {
             Ok(attributes) => attributes.why_old(us, resource).is_some(),
-            // If the notes cannot be read, any data may be outdated.
+            // If the attributes cannot be read, any data may be outdated.
             Err(_) => true,
         };
         let now = system.clock();
@@ -217,10 +217,10 @@ impl FenceHandler<'_> {
             is_suspended: file.options.fencing == Fencing::Stonith,
             peer_data,
             cluster,
-            // Notes do not count for a Primary: its data has been chosen since they were written.
-            is_noted_outdated_here: !is_primary && is_noted_outdated(),
+            // Attributes do not count for a Primary: its data has been chosen since they were written.
+            is_recorded_outdated_here: !is_primary && is_recorded_outdated(),
             waited: now.saturating_sub(self.began_at),
-            outdated_note_age: self.noted_at.map(|at| now.saturating_sub(at)),
+            attribute_age: self.recorded_at.map(|at| now.saturating_sub(at)),
         };
         Ok(Some((peer, lost)))
     }
@@ -246,7 +246,7 @@ impl FenceHandler<'_> {
         }
         if let Err(why) = &answer {
             if why.is_silence() && !is_primary && last_probes::is_in_use(system) {
-                last_probes::note_silence_to_handler(system, peer);
+                last_probes::record_silence_to_handler(system, peer);
             }
             self.log_once(why.reason());
         }

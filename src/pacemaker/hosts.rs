@@ -1,6 +1,6 @@
 //! The resource agent `ocf:xen-drbd:hosts`, which runs on every host of our cluster and has no domU.
 //!
-//! It only starts [`after_fence`] in the background, keeps this host's notes in the cluster up to
+//! It only starts [`after_fence`] in the background, keeps this host's attributes in the cluster up to
 //! date, and watches the [`fencer`] and the [`units`]. None of that can make an action fail:
 //! Pacemaker would answer a failure by a restart, and in the end by a fence.
 
@@ -12,7 +12,7 @@ use crate::core::cluster::status::{ClusterStatus, NodeState};
 use crate::core::report::message::Message;
 use crate::core::report::names::HostName;
 use crate::core::stored::state_file::Moment;
-use crate::host::act::{cluster_notes, stalls};
+use crate::host::act::{cluster_attributes, stalls};
 use crate::host::context::Context;
 use crate::host::observe::inspect::DrbdState;
 use crate::host::observe::{cluster_drbd, cluster_status, hostname};
@@ -87,7 +87,7 @@ fn monitor(context: Context<'_>) -> Result<(), Message> {
     let others_fenced = status.nodes.iter().any(|it| it.was_fenced && it.name != us);
     let drbd = cluster_drbd::read(system, &us);
     kept = kept.and(stalled_writes::keep_conf(system, &drbd));
-    roles::note_without_domains(system, &drbd);
+    roles::record_without_domains(system, &drbd);
     let stalls = stalls::abandoned(system, &drbd);
     if after_fence::is_running(system) {
         // That process may be busy for minutes with an earlier death.
@@ -111,13 +111,13 @@ fn monitor(context: Context<'_>) -> Result<(), Message> {
         system.log(&format!("hosts {ASK_SWITCHES}: {}", why.english()));
     }
 
-    let noted = update_notes(system, &us, &drbd, &status);
+    let recorded = update_attributes(system, &us, &drbd, &status);
     // Last, because the end of a fence needs the fencer.
-    noted.and(fencer::restart_if_needed(context)).and(kept)
+    recorded.and(fencer::restart_if_needed(context)).and(kept)
 }
 
-/// Brings what the cluster has noted of this host up to date.
-fn update_notes(
+/// Brings what the cluster has recorded of this host up to date.
+fn update_attributes(
     system: &dyn System,
     us: &HostName,
     drbd: &DrbdState,
@@ -128,11 +128,11 @@ fn update_notes(
     };
     let attributes = cluster_status::attributes(system)?;
     if own_node.was_fenced || attributes.find(us, FAILED_OVER).is_some() {
-        cluster_notes::end_fence(system, &own_node.name)?;
+        cluster_attributes::end_fence(system, &own_node.name)?;
     }
     // They were meant for the death from which this host is back, which may have had no fence.
     if !fences::has_joined_since_boot(system) && !attributes.excepted_domus(us).is_empty() {
-        cluster_notes::set_excepted(system, &own_node.name, &[])?;
+        cluster_attributes::set_excepted(system, &own_node.name, &[])?;
     }
     if !own_node.has_pending_fence && !before_joining::may_fence_be_hidden(system, us, status) {
         fences::set_joined(system)?;
@@ -141,21 +141,21 @@ fn update_notes(
     // The end of a fence removes these too, but the host may never have been fenced.
     for node in status.nodes.iter().filter(|node| node.has_vote()) {
         if attributes.has_old_exceptions(&node.name, Moment::from(system.now())) {
-            cluster_notes::set_excepted(system, &node.name, &[])?;
+            cluster_attributes::set_excepted(system, &node.name, &[])?;
         }
     }
 
     // A look that has failed says nothing against what was seen before.
     drbd.check_was_read()?;
-    let unprotected = cluster_status::unprotected_to_note(system, us, drbd, &attributes);
+    let unprotected = cluster_status::unprotected_to_record(system, us, drbd, &attributes);
     let unprotected = unprotected_value(&unprotected);
-    let noted = attributes.find(us, UNPROTECTED);
-    if noted.is_none_or(|noted| noted.value != unprotected) {
-        cluster_notes::set_attribute(system, &own_node.name, UNPROTECTED, &unprotected)?;
+    let recorded = attributes.find(us, UNPROTECTED);
+    if recorded.is_none_or(|recorded| recorded.value != unprotected) {
+        cluster_attributes::set_attribute(system, &own_node.name, UNPROTECTED, &unprotected)?;
     }
-    old_data::note_peers_left_behind(system, us, drbd, status, &attributes)?;
-    if attributes.old_data_notes().is_empty() {
+    old_data::record_peers_left_behind(system, us, drbd, status, &attributes)?;
+    if attributes.old_data_attributes().is_empty() {
         return Ok(());
     }
-    old_data::remove_obsolete_notes(system)
+    old_data::remove_obsolete_attributes(system)
 }

@@ -135,10 +135,10 @@ pub(crate) fn run(context: Context<'_>, action: &str) -> i32 {
         "stop" => stop::stop(context, &parameters),
         "monitor" | "status" => {
             let runs = monitor::monitor(context, &parameters);
-            // The cluster keeps a note while a host's replica lacks writes. DRBD's handler
+            // The cluster keeps an attribute while a host's replica lacks writes. DRBD's handler
             // `after-resync-target` removes it, but cannot while the cluster is down. So obsolete
-            // notes are removed here, too.
-            let _ = old_data::remove_obsolete_notes(context.system);
+            // records are removed here, too.
+            let _ = old_data::remove_obsolete_attributes(context.system);
             if matches!(runs, Ok(true)) && parameters.is_recurring {
                 migrate::recover_in_background(context, &parameters.domu);
             }

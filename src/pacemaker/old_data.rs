@@ -1,7 +1,7 @@
-//! Catches up on the notes in the cluster's configuration which say that a host has old data
+//! Catches up on the attributes in the cluster's configuration which say that a host has old data
 //! of a DRBD resource. They keep that host from starting a domU on this data.
 //!
-//! A note is a node attribute of the host with the old data. It is removed when DRBD shows that the
+//! An attribute is a node attribute of the host with the old data. It is removed when DRBD shows that the
 //! data is up to date again.
 
 use crate::core::cluster::attributes::NodeAttributes;
@@ -11,15 +11,15 @@ use crate::core::drbd::{Replica, Role};
 use crate::core::report::message::Message;
 use crate::core::report::names::HostName;
 use crate::core::stored::former_replica::FormerReplica;
-use crate::host::act::cluster_notes;
+use crate::host::act::cluster_attributes;
 use crate::host::observe::cluster_status::{self, run_tool};
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::{DrbdState, drbd_state};
 use crate::host::store::record;
 use crate::system::System;
 
-/// Writes the notes that no handler has written, as when the operator has resumed the writes.
-pub(super) fn note_peers_left_behind(
+/// Writes the attributes that no handler has written, as when the operator has resumed the writes.
+pub(super) fn record_peers_left_behind(
     system: &dyn System,
     us: &HostName,
     drbd: &DrbdState,
@@ -35,51 +35,56 @@ pub(super) fn note_peers_left_behind(
             if let Some(node) = link.host().and_then(|host| status.node(host))
                 && attributes.why_old(&node.name, resource).is_none()
             {
-                cluster_notes::note_old_data(system, us, &node.name, resource)?;
+                cluster_attributes::record_old_data(system, us, &node.name, resource)?;
             }
         }
     }
     Ok(())
 }
 
-/// Removes the notes about data that is up to date again.
-pub(super) fn remove_obsolete_notes(system: &dyn System) -> Result<(), Message> {
+/// Removes the attributes about data that is up to date again.
+pub(super) fn remove_obsolete_attributes(system: &dyn System) -> Result<(), Message> {
     remove_disproved(system, || {
         let observed = hostname::host(system).map(|us| drbd_state(system, &us));
         observed.unwrap_or_default()
     })
 }
 
-/// The work of [`remove_obsolete_notes`], with the reading of DRBD passed in for the tests.
-/// `inspect` is called after the notes were read, so that its result is not older than a note.
+/// The work of [`remove_obsolete_attributes`], with the reading of DRBD passed in for the tests.
+/// `inspect` is called after the attributes were read, so that its result is not older than an attribute.
 fn remove_disproved(
     system: &dyn System,
     inspect: impl FnOnce() -> DrbdState,
 ) -> Result<(), Message> {
     let attributes = cluster_status::attributes(system)?;
-    let notes = attributes.old_data_notes();
-    if notes.is_empty() {
+    let attributes = attributes.old_data_attributes();
+    if attributes.is_empty() {
         return Ok(());
     }
     let (drbd, record) = (inspect(), record::read(system));
-    for (resource, note) in notes {
+    for (resource, attribute) in attributes {
         let Some(replica) = drbd.kernel_replica(&resource) else {
             continue;
         };
         let configured = drbd.configured_resource(&resource);
         // DRBD says nothing about a host from which the replica has moved.
-        let is_about_it = |it: &FormerReplica| it.is_old_copy(&resource, &note.host);
+        let is_about_it = |it: &FormerReplica| it.is_old_copy(&resource, &attribute.host);
         let may_have_moved = record
             .as_ref()
             .map_or(true, |it| it.former_replicas.iter().any(is_about_it));
-        if may_have_moved && !configured.is_some_and(|it| it.has_host(&note.host)) {
+        if may_have_moved && !configured.is_some_and(|it| it.has_host(&attribute.host)) {
             continue;
         }
-        if !has_caught_up(replica) && !is_mirror_of_primary(&drbd, replica, &note.host) {
+        if !has_caught_up(replica) && !is_mirror_of_primary(&drbd, replica, &attribute.host) {
             continue;
         }
-        // `cibadmin` deletes the note only if its value matches, so a newer note stays.
-        let (host, id, name, value) = (&note.host, &note.id, &note.name, &note.value);
+        // `cibadmin` deletes the attribute only if its value matches, so a newer record stays.
+        let (host, id, name, value) = (
+            &attribute.host,
+            &attribute.id,
+            &attribute.name,
+            &attribute.value,
+        );
         let pair = format!(r#"<nvpair id="{id}" name="{name}" value="{value}"/>"#);
         let words = ["--delete", "--scope", "nodes", "--xml-text", &pair];
         run_tool(system, "cibadmin", &words)?;
@@ -121,18 +126,18 @@ mod tests {
     const QUERY: &str = "cibadmin --query --scope nodes";
 
     #[test]
-    fn notes_are_found_with_their_host() {
+    fn attributes_are_found_with_their_host() {
         let attributes =
             cluster_status::attributes(&FakeSystem::new().answers(QUERY, 0, NODES, "")).unwrap();
-        let notes = attributes.old_data_notes();
-        let [(resource, note)] = &notes[..] else {
-            panic!("{notes:?}")
+        let attributes = attributes.old_data_attributes();
+        let [(resource, attribute)] = &attributes[..] else {
+            panic!("{attributes:?}")
         };
         assert_eq!(
-            (note.host.as_str(), resource.as_str()),
+            (attribute.host.as_str(), resource.as_str()),
             ("dom0-beta", "web")
         );
-        assert_eq!(note.value, "dom0-alpha 2026-12-23T16:08:31Z");
+        assert_eq!(attribute.value, "dom0-alpha 2026-12-23T16:08:31Z");
     }
 
     #[test]
@@ -159,8 +164,8 @@ mod tests {
         replica(Connection::Connected, Disk::UpToDate, Established)
     }
 
-    /// Whether the note of [`NODES`] is deleted while DRBD shows this replica.
-    fn is_note_removed(system: FakeSystem, shown: Replica) -> bool {
+    /// Whether the attribute of [`NODES`] is deleted while DRBD shows this replica.
+    fn is_attribute_removed(system: FakeSystem, shown: Replica) -> bool {
         let pair = r#"<nvpair id="nodes-2-xen-drbd-old-data-web" name="xen-drbd-old-data-web" value="dom0-alpha 2026-12-23T16:08:31Z"/>"#;
         let words = ["--delete", "--scope", "nodes", "--xml-text", pair];
         let delete = Call::new("cibadmin", words).to_string();
@@ -176,31 +181,31 @@ mod tests {
     }
 
     #[test]
-    fn a_note_goes_when_the_data_has_caught_up_and_not_before() {
+    fn an_attribute_goes_when_the_data_has_caught_up_and_not_before() {
         for (connection, disk, replication, goes) in [
             (Connection::Connected, Disk::UpToDate, Established, true),
             (Connection::Connected, Disk::Inconsistent, SyncSource, false),
             (Connection::Connecting, Disk::UpToDate, Off, false),
         ] {
             let shown = replica(connection, disk, replication);
-            assert_eq!(is_note_removed(FakeSystem::new(), shown), goes);
+            assert_eq!(is_attribute_removed(FakeSystem::new(), shown), goes);
         }
     }
 
-    /// drbd.conf does not name the host of the note, and DRBD is content with the others.
+    /// drbd.conf does not name the host of the attribute, and DRBD is content with the others.
     #[test]
-    fn a_note_stays_if_its_host_may_have_an_old_copy() {
+    fn an_attribute_stays_if_its_host_may_have_an_old_copy() {
         let (web, beta) = ("web".parse().unwrap(), "dom0-beta".parse().unwrap());
         let moved = serde_json::to_string(&[FormerReplica::new(&web, &beta, 1)]).unwrap();
         for (record, goes) in [("[]", true), (moved.as_str(), false), ("[{", false)] {
             let system =
                 FakeSystem::new().file("/var/lib/xen-migrate/former-replicas.json", record);
-            assert_eq!(is_note_removed(system, in_sync()), goes, "{record}");
+            assert_eq!(is_attribute_removed(system, in_sync()), goes, "{record}");
         }
     }
 
     #[test]
-    fn a_tiebreaker_keeps_no_note_alive_but_a_failed_disk_does() {
+    fn a_tiebreaker_keeps_no_attribute_alive_but_a_failed_disk_does() {
         let mut shown = in_sync();
         let diskless = replica(Connection::Connected, Disk::Diskless, Established);
         shown.peers.extend(diskless.peers);

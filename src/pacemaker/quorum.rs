@@ -24,8 +24,8 @@ pub(super) fn should_survive(system: &dyn System) -> OcfExit {
     let is_first_host = config.names().first() == Some(&us);
     let drbd = cluster_drbd::read(system, &us);
     // Pacemaker may not answer while Corosync waits for this vote.
-    let no_notes = NodeAttributes::default();
-    let data = OwnData::judge(&us, &drbd.conf.resources, &drbd.replicas, &no_notes);
+    let no_record = NodeAttributes::default();
+    let data = OwnData::judge(&us, &drbd.conf.resources, &drbd.replicas, &no_record);
     if drbd.read_errors.is_empty() && qdevice::should_survive(data, &drbd.replicas, is_first_host) {
         OcfExit::Success
     } else {

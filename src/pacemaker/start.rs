@@ -103,7 +103,7 @@ fn start_without_missing_peers(
 
     let is_down = |peer: &MissingPeer| cluster.is_down(&peer.host);
     if missing.iter().all(is_down) {
-        check_old_data_notes(context, &host_state.host, &resources)?;
+        check_old_data_attributes(context, &host_state.host, &resources)?;
         let mut hosts: Vec<HostName> = missing.into_iter().map(|peer| peer.host).collect();
         hosts.sort();
         hosts.dedup();
@@ -121,7 +121,7 @@ fn start_without_missing_peers(
         }
     };
     if missing.iter().all(has_unusable_data) {
-        check_old_data_notes(context, &host_state.host, &resources)?;
+        check_old_data_attributes(context, &host_state.host, &resources)?;
         let cause = StartCause::ClusterWithOutdatedPeers;
         return single::start(context, domu, cause, AGENT_TRUSTS_QUORUM).map(drop);
     }
@@ -130,9 +130,9 @@ fn start_without_missing_peers(
     Err(refused)
 }
 
-/// Fails if the cluster's configuration has a note that the data here is old. A host that went on
-/// without this one leaves such a note, because DRBD may still show the data here as UpToDate.
-fn check_old_data_notes(
+/// Fails if the cluster's configuration has an attribute that the data here is old. A host that went on
+/// without this one leaves such an attribute, because DRBD may still show the data here as UpToDate.
+fn check_old_data_attributes(
     context: Context<'_>,
     us: &HostName,
     resources: &[&ResourceName],

@@ -243,7 +243,7 @@ impl<'a> FleetSetup<'a> {
                 self.has_problems = true;
                 self.context.err(msg!("{}: {}", host, why));
             } else if !former.contains(&host) && !self.host_names().contains(&host) {
-                self.note_lost_member(host, why);
+                self.record_lost_member(host, why);
             }
         }
         self.former_hosts = unique(former);
@@ -251,7 +251,7 @@ impl<'a> FleetSetup<'a> {
     }
 
     /// A member that no host names may be retired, unless that would end the alarm for its domUs.
-    fn note_lost_member(&mut self, host: HostName, why: Message) {
+    fn record_lost_member(&mut self, host: HostName, why: Message) {
         let remembered = remembered_fleet::read(self.context.system);
         let found = self.host_names();
         let is_elsewhere = |domu| {
@@ -266,7 +266,7 @@ impl<'a> FleetSetup<'a> {
         }
     }
 
-    /// Notes a further name of a host. Returns false if that host has not been found yet.
+    /// Records a further name of a host. Returns false if that host has not been found yet.
     fn add_name(&mut self, host: &HostName, name: &HostName) -> bool {
         let Some(found) = self.hosts.iter_mut().find(|it| it.names.contains(host)) else {
             return false;

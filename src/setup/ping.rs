@@ -74,7 +74,7 @@ fn diagnose_failure(
         if let Some(obstacle) = login::obstacle(&facts, host) {
             let failure = Failure::new(Exit::Unreachable, error.message());
             let show_line = OwnCommand::Setup(host.as_str()).as_see();
-            return failure.with_cause(obstacle.note_with(show_line));
+            return failure.with_cause(obstacle.record_with(show_line));
         }
     }
     let wrong_port = failed_login::wrong_port(system, host, &error);
@@ -102,7 +102,7 @@ fn check_who_answered(us: &HostName, host: &HostName, pong: &Pong) -> CommandRes
     Ok(())
 }
 
-/// Prints the answer to a ping, and notes it as a sign of life of that host. Fails if there is no
+/// Prints the answer to a ping, and records it as a sign of life of that host. Fails if there is no
 /// answer, or if it comes from the wrong host.
 pub(super) fn report_answer(
     context: Context<'_>,

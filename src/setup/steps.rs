@@ -274,7 +274,7 @@ fn cause_of_failed_login(system: &dyn System, us: &HostName, host: &HostName) ->
     }
     let facts = failed_login::facts(&remote);
     Some(match login::obstacle(&facts, host) {
-        Some(obstacle) => obstacle.note_with(OwnCommand::PrintKeyLines.as_see()),
+        Some(obstacle) => obstacle.record_with(OwnCommand::PrintKeyLines.as_see()),
         None => login::note_for_unexplained_denial(host, facts.source_address),
     })
 }

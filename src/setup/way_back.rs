@@ -75,7 +75,7 @@ pub(super) fn obstacle_of_own_sshd(
     show_line: Advice,
 ) -> Option<Note> {
     let obstacle = login::obstacle_in_settings(&failed_login::sshd_here(system)?, us)?;
-    Some(obstacle.note_with(show_line))
+    Some(obstacle.record_with(show_line))
 }
 
 /// Adds the host key of this host's sshd to the peer's known_hosts. Without it, ssh there would ask

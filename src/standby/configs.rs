@@ -124,11 +124,11 @@ fn sync_config(
     match configs::needed_update(here, there) {
         // The peer has no config, or a copy that differs.
         Some(ConfigUpdate::Copy) => send_to(system, here, there, &peer.host)?,
-        // The peer has a file of the operator that differs. That stays its config, so only its note
+        // The peer has a file of the operator that differs. That stays its config, so only its record
         // of the last config that it has received changes.
         Some(ConfigUpdate::Offer) => {
             let sent = transmit(system, here, &peer.host)?;
-            there.notes.config = sent.map(|config_here| ReceivedConfig {
+            there.record.config = sent.map(|config_here| ReceivedConfig {
                 from: here.host.clone(),
                 since: Moment::from(system.now()),
                 digest: config_here.digest.clone(),
@@ -154,11 +154,11 @@ fn sync_stop_mark(
 ) -> Result<(), Message> {
     if let Some(mark) = there.mark().filter(|mark| mark.replaces(here.mark())) {
         placement::record_here(system, here, PlacementEvent::MarkReceived(mark))?;
-        here.notes.mark = Some(mark.clone());
+        here.record.mark = Some(mark.clone());
     } else if let Some(mark) = here.mark().filter(|mark| mark.replaces(there.mark())) {
         peer.request_lifecycle(&here.domu, &LifecycleRequest::Mark(mark.clone()))
             .map_err(|error| error.message())?;
-        there.notes.mark = Some(mark.clone());
+        there.record.mark = Some(mark.clone());
     }
     Ok(())
 }

@@ -45,7 +45,7 @@ pub(super) fn tell_former_hosts(system: &dyn System) -> Result<(), Message> {
             }
         }
         // A `disk` command may have changed the record meanwhile.
-        record::note(system, |record| {
+        record::remember(system, |record| {
             if let Some(saved) = record.former_replicas.iter_mut().find(|it| **it == before) {
                 saved.clone_from(&after);
             }
@@ -54,7 +54,7 @@ pub(super) fn tell_former_hosts(system: &dyn System) -> Result<(), Message> {
     Ok(())
 }
 
-/// Notes in `former` what has been achieved. The error is that of a host which lets nobody in.
+/// Records in `former` what has been achieved. The error is that of a host which lets nobody in.
 fn tell(
     system: &dyn System,
     peer: &RemoteHost<'_>,

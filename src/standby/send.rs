@@ -35,7 +35,7 @@ use crate::host::observe::inspect::HostState;
 use crate::host::peers;
 use crate::host::placement::end_starts_as_standby;
 use crate::host::remember::inspect_host;
-use crate::host::stale_generations::{self, Disks, own_notes};
+use crate::host::stale_generations::{self, Disks, own_entries};
 use crate::host::store::{domu_lists, record};
 use crate::msg;
 use crate::peer::{PeerError, RemoteHost, ssh};
@@ -47,10 +47,10 @@ use sha2::{Digest, Sha256};
 /// problem only once.
 pub(crate) fn sync_by_timer(context: Context<'_>) -> CommandResult {
     let system = context.system;
-    domu_lists::note_timer_run(system).map_err(failed)?;
+    domu_lists::record_timer_run(system).map_err(failed)?;
     let earlier_problems = domu_lists::problems(system);
     if let Err(why) = sync(context, &SyncCause::Timer) {
-        domu_lists::note_sync_failure(system, Some(&why.english())).map_err(failed)?;
+        domu_lists::record_sync_failure(system, Some(&why.english())).map_err(failed)?;
     }
     record::mend(system);
     former::tell_former_hosts(system).map_err(failed)?;
@@ -102,7 +102,7 @@ pub(crate) fn warn_of_untold_standbys(context: Context<'_>) {
 /// Brings this host's list up to date and sends it. A success clears the saved failure of a sync.
 pub(crate) fn sync(context: Context<'_>, cause: &SyncCause) -> Result<(), Message> {
     derive_and_send(context, cause)?;
-    domu_lists::note_sync_failure(context.system, None)
+    domu_lists::record_sync_failure(context.system, None)
 }
 
 /// The work of a sync. Its inspection also ends declarations of dead hosts.
@@ -113,19 +113,19 @@ fn derive_and_send(context: Context<'_>, cause: &SyncCause) -> Result<(), Messag
     }
     // Without a migration key, no standby can be reached.
     if !ssh::has_key(system, &hostname::host(system)?) {
-        // The operator can end only the alarm of a merge that has been noted.
+        // The operator can end only the alarm of a merge that has been recorded.
         if *cause == SyncCause::Timer && merged_volumes::has_news(system) {
-            merged_volumes::note(system, &inspect_host(context)?.drbd);
+            merged_volumes::remember(system, &inspect_host(context)?.drbd);
         }
         return Ok(());
     }
     let lock = domu_lists::lock_own(system)?;
     let host_state = inspect_host(context)?;
-    peers::roles::note(system, &host_state);
-    own_notes::note_forks_of_running_domus(system, &host_state);
+    peers::roles::remember(system, &host_state);
+    own_entries::record_forks_of_running_domus(system, &host_state);
     if *cause == SyncCause::Timer {
         joined_sides::leave_all(system, &host_state.drbd);
-        cut_links::note_connections(system, &host_state.drbd);
+        cut_links::record_connections(system, &host_state.drbd);
         let drbd = &host_state.drbd;
         let disks = Disks {
             metadata: &ReadAhead::of(&drbd.conf.resources, &drbd.replicas),
@@ -143,7 +143,7 @@ fn derive_and_send(context: Context<'_>, cause: &SyncCause) -> Result<(), Messag
     if *cause == SyncCause::Timer {
         let told = sync_with_lost_peers(system, &host_state);
         stuck::end_where_writes_are_missed(context, &host_state);
-        merged_volumes::note(system, &host_state.drbd);
+        merged_volumes::remember(system, &host_state.drbd);
         system.log_error(routine_verify::go_on(system, &host_state));
         told?;
     }
@@ -267,7 +267,7 @@ fn is_only_tiebreaker(host_state: &HostState, host: &HostName) -> bool {
     host_state.drbd.is_in_conf(host) && as_peer.all(|peer| peer.diskless)
 }
 
-/// Sends the list to each standby for which that is due, and notes the result.
+/// Sends the list to each standby for which that is due, and records the result.
 fn deliver(
     system: &dyn System,
     host_state: &HostState,

@@ -16,7 +16,7 @@
 //!
 //! Neither may destroy the *proof* that A has stayed away, without which A no longer counts as
 //! dead. That proof is the bitmap UUID that each survivor keeps for A. A resync rewrites this UUID
-//! on its target, which then saves a *note* of the UUID that the new one stands for. The details
+//! on its target, which then saves an *alias* of the UUID that the new one stands for. The details
 //! are in [`crate::core::stored::absence`].
 //!
 //! The guest is down, so an error here is logged and does not stop its start. `failover` and
@@ -53,7 +53,7 @@ pub(super) struct OtherSurvivors<'a> {
     drbd: &'a DrbdState,
     /// The resource as drbd.conf defines it.
     file: &'a ResourceConfig,
-    /// The bitmap UUIDs here for each absent peer, with the note about them, before the promotion.
+    /// The bitmap UUIDs here for each absent peer, with the alias about them, before the promotion.
     absent_before: Vec<AbsentPeer>,
     /// The data generation of the disk here before the promotion.
     generation_before: Option<DataGeneration>,
@@ -62,7 +62,7 @@ pub(super) struct OtherSurvivors<'a> {
 }
 
 impl<'a> OtherSurvivors<'a> {
-    /// Notes the state before the promotion, and tries to make the disk here UpToDate. With fencing
+    /// Records the state before the promotion, and tries to make the disk here UpToDate. With fencing
     /// towards the absent hosts it would stay Consistent, so the claim has lifted that by now.
     pub(super) fn prepare(
         system: &'a dyn System,
@@ -108,9 +108,9 @@ impl<'a> OtherSurvivors<'a> {
     /// Resyncs the connected disks that the promotion has left behind.
     pub(super) fn finish(self, promoted: PromotionMethod) -> Result<(), Message> {
         let (system, file) = (self.system, self.file);
-        // Asked first, because `renew_notes` may begin another generation.
+        // Asked first, because `renew_aliases` may begin another generation.
         let has_own_generation = self.has_begun_own_generation(promoted);
-        self.renew_notes();
+        self.renew_aliases();
         let replica = self.read_replica()?;
         // A resync overwrites the peers with the data here. That is safe only if it is the newest,
         // and no other host may be writing.
@@ -139,7 +139,7 @@ impl<'a> OtherSurvivors<'a> {
         }
         if has_resynced {
             // The resync may have rewritten the peers' bitmap UUIDs for the absent host. This host
-            // tells them its own, so that they can save their notes.
+            // tells them its own, so that they can save their aliases.
             let now = self.drbd.clone().with_current_replicas(system);
             let us = hostname::host(system)?;
             survivors::renew_absence_proofs(system, &us, &now, &[&file.resource]);
@@ -158,14 +158,14 @@ impl<'a> OtherSurvivors<'a> {
             || self.generation_before != generation(self.system, &self.file.resource)
     }
 
-    /// Keeps this host's notes valid, if it has any from an earlier resync.
+    /// Keeps this host's aliases valid, if it has any from an earlier resync.
     ///
-    /// A note may hold only for the generation in which it was saved. The guest's first request
+    /// An alias may hold only for the generation in which it was saved. The guest's first request
     /// would begin a new one, and the proof would be lost. So this begins that generation now, and
-    /// saves again each note that has become invalid by it.
-    fn renew_notes(&self) {
-        let has_note = |peer: &AbsentPeer| peer.rewritten_uuids.is_some();
-        if !self.absent_before.iter().any(has_note) {
+    /// saves again each alias that has become invalid by it.
+    fn renew_aliases(&self) {
+        let has_attribute = |peer: &AbsentPeer| peer.rewritten_uuids.is_some();
+        if !self.absent_before.iter().any(has_attribute) {
             return;
         }
         let (system, name) = (self.system, &self.file.resource);
@@ -174,9 +174,9 @@ impl<'a> OtherSurvivors<'a> {
         for peer in now.absent_peers(system, name) {
             let mut all_before = self.absent_before.iter();
             if let Some(before) = all_before.find(|before| before.host == peer.host)
-                && let Some(note) = peer.renewed_note(before)
+                && let Some(alias) = peer.renewed_alias(before)
             {
-                rewritten_uuids::save(system, note);
+                rewritten_uuids::save(system, alias);
             }
         }
     }

@@ -144,7 +144,7 @@ impl<'a> Starter<'a> {
         };
         let outcome = match claim {
             Ok(claim) => {
-                roles::note_own_writes(context.system, wanted.own_resources());
+                roles::record_own_writes(context.system, wanted.own_resources());
                 claim.finish(context, &mut boot_state, turn)
             }
             Err(outcome) => outcome,
@@ -152,7 +152,7 @@ impl<'a> Starter<'a> {
         let to_restore = boot_state.resources_to_restore_for(domu);
         let saved = match &kept_lock {
             // Nobody else has saved the boot state since `begin`, so ours is saved as a whole.
-            Some(_) => note_and_save(context, wanted, &outcome, boot_state),
+            Some(_) => record_and_save(context, wanted, &outcome, boot_state),
             // Other starts may have saved the boot state meanwhile, so ours must not replace it.
             // Only the outcome is carried over, and which options the claim has restored.
             None => relock_and_save(context, &self.purpose, wanted, &outcome, &to_restore),
@@ -192,7 +192,7 @@ fn relock_and_save(
             boot_state.record_options_restored(&name);
         }
     }
-    note_and_save(context, wanted, outcome, boot_state)
+    record_and_save(context, wanted, outcome, boot_state)
 }
 
 /// Saves the boot state, with an entry for the domU if it was started: the daemon may be waiting to
@@ -200,7 +200,7 @@ fn relock_and_save(
 ///
 /// A cold move gets no entry: it is a migration, which the state file records. Nor does a config
 /// outside the daemon's folder, because the key of this entry is a file name in that folder.
-fn note_and_save(
+fn record_and_save(
     context: Context<'_>,
     wanted: WantedStart<'_>,
     outcome: &StartOutcome,

@@ -202,8 +202,8 @@ fn claim_after_possible_reboot<'a>(
     let Err(StartOutcome::Decided(Decision::Wait(why))) = &first_try else {
         return Ok(first_try);
     };
-    // If a possible reboot is the reason to wait, `decide_and_claim` has noted that in the boot
-    // state. The note is taken out again, because this process does the waiting itself.
+    // If a possible reboot is the reason to wait, `decide_and_claim` has recorded that in the boot
+    // state. The record is taken out again, because this process does the waiting itself.
     let may_be_rebooting = boot_state.maybe_rebooting.remove(planned.boot_state_key());
     if !may_be_rebooting {
         // Any other reason to wait ends this start.

@@ -116,7 +116,7 @@ impl<'a> CompanionProgram<'a> {
         })
     }
 
-    /// Reports the new lines of the companion, and notes its success. Returns false once it has
+    /// Reports the new lines of the companion, and records its success. Returns false once it has
     /// ended.
     fn follow(&mut self, watched: &mut WatchedProgram<'_>) -> bool {
         // The status comes before the reading, so that no line just before the end is missed.

@@ -1005,7 +1005,7 @@ fn hostile_requests_change_nothing() {
             && (request.from.is_none() || address == "192.0.2.1")
             && !matches!(
                 request.kind,
-                protocol::RequestKind::Ping | protocol::RequestKind::Snapshot { .. }
+                protocol::RequestKind::Ping | protocol::RequestKind::View { .. }
             )
             && request
                 .from
@@ -1027,7 +1027,7 @@ fn hostile_requests_change_nothing() {
             continue;
         }
         let ran = ask(&lab, B, Some(&text), address, argv);
-        let harmless = matches!(&parsed, Ok(r) if matches!(r.kind, protocol::RequestKind::Ping | protocol::RequestKind::Snapshot { .. }));
+        let harmless = matches!(&parsed, Ok(r) if matches!(r.kind, protocol::RequestKind::Ping | protocol::RequestKind::View { .. }));
         assert!(
             ran.code == 3 || (ran.code == 0 && harmless),
             "{text:?} from {address}: exit {} {}{}",

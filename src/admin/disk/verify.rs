@@ -40,11 +40,11 @@ pub(super) fn await_routine_verify(
     Ok(())
 }
 
-/// Compares the replicas, and notes that this is no longer owed.
+/// Compares the replicas, and records that this is no longer owed.
 pub(super) fn settle(hosts: &mut AdminHosts<'_>, job: &DiskJob) -> CommandResult<()> {
     compare_replicas(hosts, job)?;
     // From here on DRBD's own marks keep the guest from a replica that differs.
-    let tasks = hosts.tasks_for_all_hosts(job, &DiskStep::NoteVerified);
+    let tasks = hosts.tasks_for_all_hosts(job, &DiskStep::RecordVerified);
     do_tasks(hosts, job, &tasks)?;
     hosts.refresh(&job.hosts(), false)?;
     check_nothing_differs(job, &hosts.survey).map_err(as_failure)

@@ -144,7 +144,8 @@ pub(crate) enum SnapshotOrder {
     Create(u32, Vec<NewVolume>),
     Release(u32),
     /// Remember that these are deleted, for the hosts that miss it.
-    NoteDeleted(Vec<u32>),
+    #[serde(rename = "note-deleted")]
+    RecordDeleted(Vec<u32>),
     Delete(Vec<u32>),
 
     /// Give up the role that an interrupted rollback has left.

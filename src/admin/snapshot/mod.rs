@@ -92,12 +92,12 @@ pub(super) fn delete_found(
             holders.push(host.host.clone());
         }
     }
-    // A host remembers only so many ids, so the deletions that no host misses are not noted.
+    // A host remembers only so many ids, so the deletions that no host misses are not recorded.
     let missed = found.iter().filter(|it| it.may_have_unseen_copy(survey));
     let missed = Vec::from_iter(missed.map(|it| it.saved.id));
     if !missed.is_empty() {
         order_each(hosts, &holders, |_| {
-            SnapshotOrder::NoteDeleted(missed.clone())
+            SnapshotOrder::RecordDeleted(missed.clone())
         })?;
     }
     order_each(hosts, &holders, |_| SnapshotOrder::Delete(ids.clone()))?;

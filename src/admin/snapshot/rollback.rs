@@ -1,5 +1,5 @@
 //! `xen-migrate rollback`. Every disk is marked as half-written before any is changed, and no mark is
-//! removed before all are whole. A second run compares all blocks again, so it needs no notes.
+//! removed before all are whole. A second run compares all blocks again, so it needs no records.
 
 use crate::admin::engine::command::{HostSearch, is_agreed};
 use crate::admin::engine::decide::guest::SurveyedGuest;

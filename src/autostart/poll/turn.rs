@@ -122,7 +122,7 @@ impl Daemon {
         self.schedule_next_turn(system, round)
     }
 
-    /// Notes what the wait compares with and what the next turn recovers, and saves the time of that
+    /// Records what the wait compares with and what the next turn recovers, and saves the time of that
     /// turn in the boot state.
     fn schedule_next_turn(&mut self, system: &dyn System, mut round: Round) -> AfterTurn {
         // `watched_replicas` and `wait` need them sorted.

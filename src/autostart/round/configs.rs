@@ -178,7 +178,7 @@ impl<'a> ConfigChecker<'a> {
             // again, and would fill it.
             if matches!(result, StartOutcome::Started(_)) {
                 recording.end(Exit::Done);
-                self.pause.note_start(context);
+                self.pause.record_start(context);
             }
             // The boot state knows a config by its file name. For one outside the boot folder, such
             // as that of a domU that was taken over, it has the whole path.

@@ -1,7 +1,7 @@
 //! Undoes the claims whose process has crashed.
 //!
-//! A claim changes DRBD's options and promotes a resource. It notes that in the boot state's
-//! `options_to_restore`, and removes the note when it has restored the options. A note that is
+//! A claim changes DRBD's options and promotes a resource. It records that in the boot state's
+//! `options_to_restore`, and removes the record when it has restored the options. A record that is
 //! still there at the end of a round is left over, unless another command is working on the domU.
 
 use crate::core::autostart::boot_state::BootState;

@@ -128,7 +128,7 @@ pub(crate) fn run(
     Ok(round)
 }
 
-/// Reads the boot state and notes the options of this round. Before a round over all domUs it is
+/// Reads the boot state and records the options of this round. Before a round over all domUs it is
 /// saved as unfinished, so that a crash leaves a trace.
 fn begin_boot_state(context: Context<'_>, trigger: RoundTrigger, checks_all: bool) -> BootState {
     let system = context.system;

@@ -45,7 +45,7 @@ impl Planner {
         }
     }
 
-    /// Checks one migration, and notes the free memory of its target.
+    /// Checks one migration, and records the free memory of its target.
     pub(crate) fn check_target(
         &mut self,
         source: &DomuView,
@@ -79,7 +79,7 @@ impl Planner {
             steps = plan::plan(source, Some(target), migration);
         }
         // `--ignore memory` in the table is for this domU alone, which then needs none. On the
-        // command line it is for all domUs: see `note_free_memory`.
+        // command line it is for all domUs: see `record_free_memory`.
         let from_command_line: &[Check] = &[];
         let ignored_by_table = ignored_checks(source, Some(target), from_command_line);
         let needed_mib = if ignored_by_table.contains(&Check::Memory) {
@@ -89,7 +89,7 @@ impl Planner {
         };
         TargetOption {
             host: migration.to.clone(),
-            target_index: self.note_free_memory(target),
+            target_index: self.record_free_memory(target),
             needed_mib,
             objections,
             drawbacks,
@@ -141,7 +141,7 @@ impl Planner {
     }
 
     /// Counts the memory of a domU as free on its host, which it will leave. Call this after all
-    /// targets were checked: it only adds to free memory that is noted already.
+    /// targets were checked: it only adds to free memory that is recorded already.
     pub(crate) fn count_memory_as_freed(&mut self, source: &DomuView) {
         let index = self.index_of(&source.host);
         if let Some(free) = &mut self.targets[index].free_mib {
@@ -181,10 +181,10 @@ impl Planner {
             .is_some_and(|time_left| time > time_left)
     }
 
-    /// Notes the free memory of a target, and returns its index in `targets`. Of several views
+    /// Records the free memory of a target, and returns its index in `targets`. Of several views
     /// of one host, the one with the least free memory counts. With `--ignore memory` on the
     /// command line it stays `None`, which sets no limit.
-    fn note_free_memory(&mut self, target: &DomuView) -> usize {
+    fn record_free_memory(&mut self, target: &DomuView) -> usize {
         let index = self.index_of(&target.host);
         if !self.rules.ignored_checks.contains(&Check::Memory) {
             let available = target.memory_available();

@@ -118,7 +118,7 @@ impl Queues {
         next.number
     }
 
-    /// Notes that a migration has ended or has copied its memory, so that the next one may begin.
+    /// Records that a migration has ended or has copied its memory, so that the next one may begin.
     /// A second call for the same migration does nothing.
     pub fn mark_ended(&mut self, number: usize) {
         self.running.retain(|queued| queued.number != number);

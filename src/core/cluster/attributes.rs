@@ -1,4 +1,4 @@
-//! What the hosts have noted in the cluster's configuration, as attributes of its nodes. These
+//! What the hosts have recorded in the cluster's configuration, as attributes of its nodes. These
 //! outlive the host that they are about, and the one that has written them.
 
 use crate::core::report::message::Message;
@@ -90,23 +90,23 @@ impl NodeAttributes {
             .is_some_and(|since| now.0.abs_diff(since.parse().unwrap_or(0)) > TIME_TO_SWITCH_OFF)
     }
 
-    /// All notes of old data, each with its resource.
-    pub(crate) fn old_data_notes(&self) -> Vec<(ResourceName, &NodeAttribute)> {
+    /// All attributes of old data, each with its resource.
+    pub(crate) fn old_data_attributes(&self) -> Vec<(ResourceName, &NodeAttribute)> {
         let resource_of =
-            |note: &NodeAttribute| note.name.strip_prefix(OLD_DATA_PREFIX)?.parse().ok();
+            |attribute: &NodeAttribute| attribute.name.strip_prefix(OLD_DATA_PREFIX)?.parse().ok();
         self.0
             .iter()
-            .filter_map(|note| Some((resource_of(note)?, note)))
+            .filter_map(|attribute| Some((resource_of(attribute)?, attribute)))
             .collect()
     }
 
-    /// Says who has noted that the host's data is old, and when. `None`: nobody has.
+    /// Says who has recorded that the host's data is old, and when. `None`: nobody has.
     pub(crate) fn why_old(&self, host: &HostName, resource: &ResourceName) -> Option<Message> {
-        let note = self.find(host, &old_data_name(resource))?;
+        let attribute = self.find(host, &old_data_name(resource))?;
         Some(msg!(
             "the data of DRBD {} here is old ({})",
             resource,
-            note.value
+            attribute.value
         ))
     }
 

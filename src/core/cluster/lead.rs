@@ -43,20 +43,20 @@ impl OwnData {
         us: &HostName,
         resources: &[ResourceConfig],
         replicas: &[Replica],
-        notes: &NodeAttributes,
+        attributes: &NodeAttributes,
     ) -> OwnData {
         let (mut has_current, mut has_old) = (false, false);
         for ResourceConfig { resource, .. } in resources {
-            let is_noted_old = notes.why_old(us, resource).is_some();
+            let is_recorded_old = attributes.why_old(us, resource).is_some();
             let mut up = replicas.iter().filter(|it| it.is_up());
             match up.find(|it| it.resource == *resource) {
                 Some(replica) if !replica.is_up_to_date() => has_old = true,
-                // The data of a Primary has been chosen since the note was written.
-                Some(replica) if replica.role == Role::Primary || !is_noted_old => {
+                // The data of a Primary has been chosen since the attribute was written.
+                Some(replica) if replica.role == Role::Primary || !is_recorded_old => {
                     has_current = true
                 }
-                // Without a note, a resource that is down is not in use on the other host either.
-                _ => has_old |= is_noted_old,
+                // Without an attribute, a resource that is down is not in use on the other host either.
+                _ => has_old |= is_recorded_old,
             }
         }
         match (has_current, has_old) {

@@ -5,7 +5,7 @@
 //! anything there. A fence *stands* from its completion until its host shows life again. It is then
 //! taken out of Pacemaker's history, so that it can never count twice.
 //!
-//! * [`status`] reads `crm_mon`, and [`attributes`] what the hosts have noted about each other.
+//! * [`status`] reads `crm_mon`, and [`attributes`] what the hosts have recorded about each other.
 //! * [`config`] has corosync.conf and Pacemaker's configuration, and [`plan`] decides on them.
 //! * [`lead`] says how long a fence waits, and [`failed_fence`] why the last one has failed.
 //! * [`watchdog`] and [`qdevice`] are its optional parts, and [`installation`] says what a host lacks.

@@ -91,7 +91,7 @@ impl FenceRecord {
         !self.is_done && now.0.abs_diff(self.first_seen.0) < TIME_TO_NOTICE
     }
 
-    pub(crate) fn note_result(&mut self, result: FailoverResult) {
+    pub(crate) fn record_result(&mut self, result: FailoverResult) {
         let as_text = |note: &Note| ObstacleText {
             text: note.to_message().english(),
             command: None,
@@ -141,12 +141,12 @@ pub(crate) struct DisksWithoutPeers<'a> {
     pub resources: &'a [ResourceName],
     pub has_shared_resource: bool,
     /// The resources that drbd.conf here does not [protect](is_protected). What a dead host has
-    /// noted of its own can be half a minute old.
+    /// recorded of its own can be half a minute old.
     pub unprotected_here: Vec<ResourceName>,
 }
 
 impl DisksWithoutPeers<'_> {
-    /// A note of old data is a further reason, which also holds for a person.
+    /// An attribute of old data is a further reason, which also holds for a person.
     pub(crate) fn why_it_needs_a_person(
         &self,
         status: &ClusterStatus,

@@ -4,7 +4,7 @@
 //! For example, `xen-migrate migrate web` is typed on alpha while web runs on beta. The note then
 //! says "web is running on beta, not here.", and advises the same command on beta.
 //!
-//! [`TypedCommand::redirection`] makes that note. A [`Domu`] is what all hosts that have answered
+//! [`TypedCommand::redirection`] makes that record. A [`Domu`] is what all hosts that have answered
 //! show of one domU, and a [`DomuOnHost`] is the part of one host. The *right host* is the one on
 //! which the command works: the domU's home or the host that runs it, depending on the command.
 //!

@@ -196,7 +196,7 @@ fn should_offer(home: &DomuView, there: &DomuView, config_there: &ConfigView) ->
 
 /// Whether this very config was the last one that was sent to `there`.
 fn has_received(there: &DomuView, config: &ConfigView) -> bool {
-    let received = there.notes.config.as_ref();
+    let received = there.record.config.as_ref();
     received.is_some_and(|received| received.digest == config.digest)
 }
 
@@ -330,7 +330,7 @@ mod tests {
         let (here, mut there) = hosts(config("/etc/xen", "b", "512"));
         assert_eq!(needed_update(&here, &there), Some(ConfigUpdate::Offer));
         assert_eq!(needed_update(&there, &here), None, "only the home offers");
-        there.notes.config = Some(ReceivedConfig {
+        there.record.config = Some(ReceivedConfig {
             from: here.host.clone(),
             since: Moment(1),
             digest: "a".to_string(),

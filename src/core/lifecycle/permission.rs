@@ -272,7 +272,7 @@ mod tests {
     }
 
     fn kept_off(mut here: DomuView) -> DomuView {
-        here.notes.mark = Some(stop_mark());
+        here.record.mark = Some(stop_mark());
         here
     }
 

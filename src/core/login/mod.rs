@@ -124,7 +124,7 @@ fn in_key_line(what: Message, advice: Message) -> LoginObstacle {
 
 impl LoginObstacle {
     /// The note, which also advises `show_line` if the operator needs the key's line.
-    pub(crate) fn note_with(mut self, show_line: Advice) -> Note {
+    pub(crate) fn record_with(mut self, show_line: Advice) -> Note {
         if self.needs_key_line {
             self.note.advice.push(show_line);
         }

@@ -145,7 +145,7 @@ impl StreamParser {
         }
     }
 
-    /// Notes that `count` bytes of the body were passed on without being fed.
+    /// Records that `count` bytes of the body were passed on without being fed.
     pub fn skip(&mut self, count: u64) {
         self.body_left = self.body_left.saturating_sub(count);
     }

@@ -84,9 +84,9 @@ impl CapRecord {
         !has_own_cap_back && cap != self.original_cap && self.migration_caps.contains(&cap)
     }
 
-    /// Notes a cap before it is set. A guest that is rebooting may take an earlier cap along to its
+    /// Records a cap before it is set. A guest that is rebooting may take an earlier cap along to its
     /// new domain. So the last two stay in the record, and are still recognised as the migration's.
-    pub(crate) fn note_next_cap(&mut self, cap: u32) {
+    pub(crate) fn record_next_cap(&mut self, cap: u32) {
         let too_old = self.migration_caps.len().saturating_sub(2);
         self.migration_caps.drain(..too_old);
         self.migration_caps.push(cap);

@@ -9,7 +9,7 @@
 //! 1. The transport of `xl migrate` reports what passes through it as [`MemoryCopyEvent`]s.
 //! 2. The `controller` answers with a cap that slows the guest's processors, and with a
 //!    [`StreamControl`] for the stream.
-//! 3. The transport writes [`TransportNote`]s to the log, where `xen-migrate` reads what was done.
+//! 3. The transport writes [`TransportReport`]s to the log, where `xen-migrate` reads what was done.
 //!
 //! The controller measures with `rounds` and predicts with `outlook`. `cap` turns the speed that it
 //! asks for into a cap of Xen's scheduler.
@@ -115,7 +115,7 @@ pub enum StreamControl {
 /// A line of the transport in the log of `xl migrate`. Times are in milliseconds.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum TransportNote {
+pub(crate) enum TransportReport {
     /// The rounds shrink too slowly or not at all, and the last copy will take this long.
     NotShrinking(u32),
     /// The guest has this cap now, in percent of one processor.
@@ -134,24 +134,24 @@ pub(crate) enum TransportNote {
     LastCopy(u32),
 }
 
-const NOTE_PREFIX: &str = "xen-migrate: copy: ";
+const REPORT_PREFIX: &str = "xen-migrate: copy: ";
 
-impl TransportNote {
+impl TransportReport {
     /// Parses a line of the log. It may begin with a part of another program's line.
-    pub(crate) fn of_line(line: &str) -> Option<TransportNote> {
-        let (_, json) = line.split_once(NOTE_PREFIX)?;
+    pub(crate) fn of_line(line: &str) -> Option<TransportReport> {
+        let (_, json) = line.split_once(REPORT_PREFIX)?;
         serde_json::from_str(json).ok()
     }
 
     pub(crate) fn line(&self) -> String {
         format!(
-            "{NOTE_PREFIX}{}",
+            "{REPORT_PREFIX}{}",
             serde_json::to_string(self).unwrap_or_default()
         )
     }
 }
 
-/// A time as a [`TransportNote`] has it.
+/// A time as a [`TransportReport`] has it.
 pub(crate) fn millis(time: Duration) -> u32 {
     u32::try_from(time.as_millis()).unwrap_or(u32::MAX)
 }

@@ -116,7 +116,7 @@ impl Rounds {
         }
     }
 
-    /// Notes a batch of round `number`. With it the round has `bytes` in all, and the stream
+    /// Records a batch of round `number`. With it the round has `bytes` in all, and the stream
     /// reaches the position `end`. `is_last`: it is the last batch of its round.
     pub(super) fn add_batch(&mut self, number: usize, bytes: u64, end: u64, is_last: bool) {
         if number >= self.first_measured_round {
@@ -130,7 +130,7 @@ impl Rounds {
         self.newest_batch_end = end;
     }
 
-    /// Notes a receipt of the target.
+    /// Records a receipt of the target.
     pub(super) fn confirm(&mut self, time: Duration, position: u64) {
         self.receipt = Receipt { time, position };
         if self.measured_from.is_some_and(|from| position >= from) {

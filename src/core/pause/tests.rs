@@ -71,7 +71,7 @@ struct Outcome {
     was_suspended: bool,
     was_capped_at_suspend: bool,
     is_cancelled: bool,
-    notes: Vec<TransportNote>,
+    reports: Vec<TransportReport>,
 }
 
 struct Model {
@@ -190,7 +190,7 @@ impl Model {
             self.controller.on_event(self.now(), receipt);
         }
         let steering = self.controller.on_event(self.now(), event);
-        self.outcome.notes.extend(self.controller.take_notes());
+        self.outcome.reports.extend(self.controller.take_reports());
         if !self.case.has_caps && self.controller.percent().is_some() {
             self.controller.do_without_caps();
         }
@@ -202,7 +202,7 @@ impl Model {
             self.controller.set_least_percent(self.case.least_percent);
             self.cap = self.controller.percent();
             self.outcome.caps.extend(self.cap);
-            self.controller.note_cap_change(self.now(), self.share());
+            self.controller.record_cap_change(self.now(), self.share());
         }
         (steering != StreamControl::Stop).then_some(steering)
     }
@@ -394,8 +394,8 @@ fn without_caps_the_gate_cancels_before_the_suspend() {
     });
     assert!(ours.is_cancelled && !ours.was_suspended, "{ours:?}");
     assert!(matches!(
-        ours.notes[..],
-        [TransportNote::WouldTake(9000..9600)]
+        ours.reports[..],
+        [TransportReport::WouldTake(9000..9600)]
     ));
 }
 
@@ -406,16 +406,16 @@ fn what_passes_the_gate_meets_the_deadline() {
         ..DATABASE
     });
     assert!(ours.is_cancelled && ours.last_copy < 1.05, "{ours:?}");
-    assert_eq!(ours.notes, [TransportNote::TooLong]);
+    assert_eq!(ours.reports, [TransportReport::TooLong]);
 }
 
 #[test]
 fn rounds_that_do_not_shrink_are_reported_once_with_the_pause() {
     let ours = without_limit(DATABASE);
     let [
-        TransportNote::NotShrinking(expected),
-        TransportNote::LastCopy(taken),
-    ] = ours.notes[..]
+        TransportReport::NotShrinking(expected),
+        TransportReport::LastCopy(taken),
+    ] = ours.reports[..]
     else {
         panic!("{ours:?}");
     };
@@ -425,7 +425,7 @@ fn rounds_that_do_not_shrink_are_reported_once_with_the_pause() {
         ..DATABASE
     });
     assert!(
-        matches!(calm.notes[..], [TransportNote::LastCopy(_)]),
+        matches!(calm.reports[..], [TransportReport::LastCopy(_)]),
         "{calm:?}"
     );
 }
@@ -517,28 +517,28 @@ fn a_round_that_outlasts_the_limit_may_be_the_last_copy() {
     assert!(!controller.take_suspend_check());
     // Nobody has answered.
     assert!(wants_check_at(&mut controller, 9));
-    controller.note_guest_running();
+    controller.record_guest_running();
     assert!(!wants_check_at(&mut controller, 12));
     controller.on_event(at(12), batch(3, 3000 * PAGE, 6900 * PAGE));
     assert!(wants_check_at(&mut controller, 14));
     // An answer that comes late tells nothing of the next round.
     controller.on_event(at(14), batch(4, 3000 * PAGE, 9900 * PAGE));
-    controller.note_guest_suspended();
+    controller.record_guest_suspended();
     assert_eq!(tick(&mut controller, 16), StreamControl::Continue);
     assert!(controller.take_suspend_check());
-    controller.note_guest_suspended();
+    controller.record_guest_suspended();
     assert_eq!(tick(&mut controller, 16), StreamControl::Stop);
 }
 
 #[test]
 fn a_limit_that_cannot_hold_for_an_unknown_stream_is_reported() {
-    for (limit, notes) in [
-        (Some(ONE_SECOND), vec![TransportNote::NotFollowed]),
+    for (limit, reports) in [
+        (Some(ONE_SECOND), vec![TransportReport::NotFollowed]),
         (None, vec![]),
     ] {
         let mut controller = PauseController::new(limit, false);
         controller.on_event(Duration::ZERO, MemoryCopyEvent::UnknownFormat);
-        assert_eq!(controller.take_notes(), notes);
+        assert_eq!(controller.take_reports(), reports);
     }
 }
 

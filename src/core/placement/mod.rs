@@ -240,7 +240,7 @@ fn desired_state_of(newest: Option<&StopMark>, hosts: &[HostRecords<'_>]) -> Des
         return DesiredState::Off(mark.clone());
     }
     for records in hosts {
-        if let Some(why) = records.notes_read_error {
+        if let Some(why) = records.record_read_error {
             return DesiredState::Unknown {
                 host: records.host.clone(),
                 why: Message::plain(why),

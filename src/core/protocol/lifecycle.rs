@@ -17,7 +17,7 @@ const MAX_TIMEOUT_SECONDS: u64 = 86_400;
 /// A request to a peer about one domU. Each can be repeated without harm.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum LifecycleRequest {
-    /// Note a `stop` or a `start`, unless a later one is known.
+    /// Record a `stop` or a `start`, unless a later one is known.
     Mark(StopMark),
     /// Shut the domU down within this time. A `Mark` was sent before.
     Stop(Duration),

@@ -400,12 +400,12 @@ impl<'a> HostReplica<'a> {
 
     /// Whether the marks between the two are those of a cancelled resync from this disk.
     fn was_resync_source_of(self, other: HostReplica<'_>) -> bool {
-        let is_noted_by = |target: HostReplica<'_>, source: HostReplica<'_>| {
+        let is_recorded_by = |target: HostReplica<'_>, source: HostReplica<'_>| {
             target
                 .peer(source)
                 .is_some_and(|it| target.replica.resync_sources.contains(&it.name))
         };
-        is_noted_by(other, self) && !is_noted_by(self, other) && !other.is_last_writer(self)
+        is_recorded_by(other, self) && !is_recorded_by(self, other) && !other.is_last_writer(self)
     }
 
     /// Whether, as this host sees it, the two disks ought to be equal. The resource must have three

@@ -70,7 +70,7 @@ impl VerifySchedule {
         self.disks.retain(|name, _| is_configured(name));
     }
 
-    /// Notes what has happened since the last run. `size_of` gives the sectors of a volume. Returns
+    /// Records what has happened since the last run. `size_of` gives the sectors of a volume. Returns
     /// the resources whose verify has ended.
     pub(crate) fn update(
         &mut self,
@@ -144,7 +144,7 @@ impl VerifySchedule {
         })
     }
 
-    pub(crate) fn note_begun(&mut self, slice: &Slice<'_>) {
+    pub(crate) fn record_begun(&mut self, slice: &Slice<'_>) {
         if let Some(progress) = self.disks.get_mut(&slice.configured.resource) {
             progress.begun_with = Vec::from_iter(slice.peers.iter().map(|it| it.name.clone()));
             progress.refused_at = None;

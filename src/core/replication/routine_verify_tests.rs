@@ -40,7 +40,7 @@ impl Host {
         let slice = self
             .schedule
             .next_slice(&disks, &"a".parse().unwrap(), self.now)?;
-        self.schedule.note_begun(&slice);
+        self.schedule.record_begun(&slice);
         let peers = String::from_iter(slice.peers.iter().map(|it| it.name.as_str()));
         Some(format!(
             "{}/{} {peers}",

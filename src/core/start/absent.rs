@@ -69,7 +69,7 @@ pub(super) fn verdict(
         is_behind: is_dead
             || (is_outlived && (link.is_connected() || answer == SshAnswer::NoReplica)),
         is_dead,
-        // DRBD here noted that at the loss, and cannot know of a forced promotion since.
+        // DRBD here recorded that at the loss, and cannot know of a forced promotion since.
         is_outdated_for_all: link.is_outdated()
             && !survivors.is_empty()
             && survivors.iter().all(is_shown_outdated_by),

@@ -55,7 +55,7 @@ pub enum DiskDoubt {
     /// So the disk may hold that old data.
     UnreadGeneration { why: Message },
     /// Another host has lost what would tell of old data, as this note says.
-    LostNotes(Note),
+    LostRecord(Note),
     /// A rollback has begun to write the disk, and has not ended.
     HalfWritten(ResourceName),
     /// LVM has merged a snapshot below DRBD here, and the domU is not known to have last run here.
@@ -101,7 +101,7 @@ impl DiskDoubt {
             DiskDoubt::Unanswered(host, _) => {
                 vec![ping(host), Advice::failover_if_dead(host, domu)]
             }
-            DiskDoubt::MaybeOldCopy(why) | DiskDoubt::LostNotes(why) => why.advice.clone(),
+            DiskDoubt::MaybeOldCopy(why) | DiskDoubt::LostRecord(why) => why.advice.clone(),
             DiskDoubt::OldCopy(record) => record.note().advice,
             DiskDoubt::HalfWritten(_) => vec![advice_to_end_rollback(domu)],
             DiskDoubt::OldData(_) => {
@@ -118,7 +118,7 @@ impl DiskDoubt {
                 "cannot tell whether its data is from before a failover: {}",
                 why
             ),
-            DiskDoubt::LostNotes(why) => why.what.clone(),
+            DiskDoubt::LostRecord(why) => why.what.clone(),
             DiskDoubt::OldData(old) => old.describe(),
             DiskDoubt::HalfWritten(name) => half_written(name),
             DiskDoubt::Merged(name) => msg!(
@@ -244,11 +244,11 @@ impl DiskDoubt {
         ))
     }
 
-    pub(crate) fn by_lost_notes<'a>(
+    pub(crate) fn by_lost_record<'a>(
         mut others: impl Iterator<Item = &'a DomuView>,
     ) -> Option<DiskDoubt> {
-        let objection = others.find_map(DomuView::objection_by_lost_notes);
-        objection.map(DiskDoubt::LostNotes)
+        let objection = others.find_map(DomuView::objection_by_lost_record);
+        objection.map(DiskDoubt::LostRecord)
     }
 
     /// The doubt if that standby keeps a config from this host which the `own` list does not know,
@@ -313,7 +313,7 @@ impl DiskDoubt {
             DiskDoubt::OtherVolume(_)
             | DiskDoubt::NewerConfig(_)
             | DiskDoubt::UnreadGeneration { .. }
-            | DiskDoubt::LostNotes(..) => is_named_in_failover || is_cold_arrival,
+            | DiskDoubt::LostRecord(..) => is_named_in_failover || is_cold_arrival,
         }
     }
 }

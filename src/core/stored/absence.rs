@@ -10,12 +10,12 @@
 //! 1. A resyncs B. On the target of a resync, DRBD 9 replaces the bitmap UUID of every absent peer
 //!    with the target's own last generation, say 20. On B it now looks as if C had been back.
 //! 2. A, the source, still has 10, and tells B so in a [`SurvivorView`].
-//! 3. Both have the same data generation, so A's proof holds for B too. B saves a *note* that its
+//! 3. Both have the same data generation, so A's proof holds for B too. B saves an *alias* that its
 //!    20 stands for 10 ([`RewrittenUuids`]).
-//! 4. If B later resyncs A, it is A that loses the 10. B tells it the 10 from its note, and A saves
-//!    a note in turn.
+//! 4. If B later resyncs A, it is A that loses the 10. B tells it the 10 from its alias, and A saves
+//!    an alias in turn.
 //!
-//! If C returns, its bitmap UUID is cleared on all survivors, and no note matches again.
+//! If C returns, its bitmap UUID is cleared on all survivors, and no alias matches again.
 //!
 //! A resource has these UUIDs once for each volume. A [`BitmapUuids`] is always a proof, while a
 //! `Vec<u64>` is just what the metadata has, and may prove nothing.
@@ -44,7 +44,7 @@ pub struct SurvivorView {
     pub is_declared_dead: bool,
 }
 
-/// The note that the bitmap UUIDs on this host, which a resync has rewritten, stand for an earlier
+/// The alias that the bitmap UUIDs on this host, which a resync has rewritten, stand for an earlier
 /// proof.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct RewrittenUuids {
@@ -53,51 +53,51 @@ pub(crate) struct RewrittenUuids {
     pub host: HostName,
     /// The proof: 10 in the example.
     original: BitmapUuids,
-    /// The bitmap UUID of each volume when this note was made: 20 in the example.
+    /// The bitmap UUID of each volume when this alias was made: 20 in the example.
     bitmap: Vec<u64>,
-    /// The current UUID of each volume when this note was made.
+    /// The current UUID of each volume when this alias was made.
     current: Vec<u64>,
 }
 
-/// What this host has about one absent peer of a resource: DRBD's metadata, and any saved note.
+/// What this host has about one absent peer of a resource: DRBD's metadata, and any saved alias.
 #[derive(Debug, Clone)]
 pub(crate) struct AbsentPeer {
     pub resource: ResourceName,
     /// The absent peer.
     pub host: HostName,
     pub volumes: Vec<VolumeUuids>,
-    /// The saved note, which may no longer apply.
+    /// The saved alias, which may no longer apply.
     pub rewritten_uuids: Option<RewrittenUuids>,
 }
 
 impl AbsentPeer {
-    /// This host's proof: the generation since which the peer has been away. It comes from the note
+    /// This host's proof: the generation since which the peer has been away. It comes from the alias
     /// if that still applies, and otherwise from the metadata. The metadata proves nothing unless
     /// every volume has begun a generation without the peer.
     pub(crate) fn proof_of_absence(&self) -> Option<BitmapUuids> {
-        self.proof_from_note()
+        self.proof_from_alias()
             .cloned()
             .or_else(|| BitmapUuids::if_ahead_of_peer(&self.volumes))
     }
 
-    /// The proof in the saved note, unless the peer may have been back since the note was made.
-    fn proof_from_note(&self) -> Option<&BitmapUuids> {
-        let note = self.rewritten_uuids.as_ref()?;
-        if note.bitmap != self.bitmap_of_each_volume() {
+    /// The proof in the saved alias, unless the peer may have been back since the alias was made.
+    fn proof_from_alias(&self) -> Option<&BitmapUuids> {
+        let alias = self.rewritten_uuids.as_ref()?;
+        if alias.bitmap != self.bitmap_of_each_volume() {
             return None;
         }
-        // An unchanged bitmap UUID is usually enough. The exception is a note that was made while
+        // An unchanged bitmap UUID is usually enough. The exception is an alias that was made while
         // the bitmap UUID and the current UUID were the same, say 30:
         //
         // 1. The peer returns, and DRBD clears the bitmap UUID.
         // 2. The peer is lost again. DRBD makes the current 30 the bitmap UUID, and begins 40.
         //
         // The bitmap UUID is 30 again, and only the current UUID shows that something has happened.
-        let could_bitmap_recur = note.bitmap.iter().any(|uuid| note.current.contains(uuid));
-        if could_bitmap_recur && note.current != self.current_of_each_volume() {
+        let could_bitmap_recur = alias.bitmap.iter().any(|uuid| alias.current.contains(uuid));
+        if could_bitmap_recur && alias.current != self.current_of_each_volume() {
             return None;
         }
-        Some(&note.original)
+        Some(&alias.original)
     }
 
     /// What this host tells another survivor. `declared_here` is the proof that was saved when the
@@ -105,21 +105,21 @@ impl AbsentPeer {
     pub(crate) fn to_survivor_view(&self, declared_here: Option<&BitmapUuids>) -> SurvivorView {
         let away_since = self.proof_of_absence();
         let matches_declaration = declared_here.is_some() && away_since.as_ref() == declared_here;
-        // A note is made only for a proof with which some survivor has declared the peer dead.
-        let is_proof_from_note = self.proof_from_note().is_some();
+        // An alias is made only for a proof with which some survivor has declared the peer dead.
+        let is_proof_from_alias = self.proof_from_alias().is_some();
         SurvivorView {
             resource: self.resource.clone(),
             host: self.host.clone(),
             current_uuids: self.current_of_each_volume(),
             away_since,
-            is_declared_dead: matches_declaration || is_proof_from_note,
+            is_declared_dead: matches_declaration || is_proof_from_alias,
         }
     }
 
-    /// The note by which this host adopts the proof of a connected survivor, as in step 3 of the
+    /// The alias by which this host adopts the proof of a connected survivor, as in step 3 of the
     /// example. `None` if it does not need that proof, or cannot adopt it. `declared_here` is the
     /// proof that was saved when the peer was declared dead on this host, if it was.
-    pub(crate) fn note_for_adopted_proof(
+    pub(crate) fn alias_for_adopted_proof(
         &self,
         their_view: &SurvivorView,
         declared_here: Option<&BitmapUuids>,
@@ -142,30 +142,30 @@ impl AbsentPeer {
         if their_view.current_uuids != our_view.current_uuids {
             return None;
         }
-        Some(self.note_standing_for(their_proof))
+        Some(self.alias_standing_for(their_proof))
     }
 
-    /// A new note for the same proof, if a promotion has made the saved one invalid. `before` is
+    /// A new alias for the same proof, if a promotion has made the saved one invalid. `before` is
     /// from before the promotion, and `self` from after it.
     ///
     /// The promotion has begun a generation without the peer, and so has changed the current UUID.
-    /// [`Self::proof_from_note`] may take that for a return of the peer, but here the cause is
+    /// [`Self::proof_from_alias`] may take that for a return of the peer, but here the cause is
     /// known.
-    pub(crate) fn renewed_note(&self, before: &AbsentPeer) -> Option<RewrittenUuids> {
-        let proof = before.proof_from_note()?;
-        // The saved note still applies.
-        if self.proof_from_note().is_some() {
+    pub(crate) fn renewed_alias(&self, before: &AbsentPeer) -> Option<RewrittenUuids> {
+        let proof = before.proof_from_alias()?;
+        // The saved alias still applies.
+        if self.proof_from_alias().is_some() {
             return None;
         }
         // Only a new current UUID is excused. With another bitmap UUID the proof is lost.
         if self.bitmap_of_each_volume() != before.bitmap_of_each_volume() {
             return None;
         }
-        Some(self.note_standing_for(proof))
+        Some(self.alias_standing_for(proof))
     }
 
-    /// A note that the present UUIDs stand for `proof`.
-    fn note_standing_for(&self, proof: &BitmapUuids) -> RewrittenUuids {
+    /// An alias that the present UUIDs stand for `proof`.
+    fn alias_standing_for(&self, proof: &BitmapUuids) -> RewrittenUuids {
         RewrittenUuids {
             resource: self.resource.clone(),
             host: self.host.clone(),
@@ -242,23 +242,24 @@ mod tests {
     #[test]
     fn two_survivors_vouch_for_each_other_in_turn() {
         let source = peer(31, 10, None).to_survivor_view(Some(&declared()));
-        let noted = peer(30, 20, None).note_for_adopted_proof(&source, None);
-        let former_target = peer(41, 20, noted).to_survivor_view(None);
-        let noted = peer(40, 30, None).note_for_adopted_proof(&former_target, Some(&declared()));
-        assert_eq!(peer(40, 30, noted).proof_of_absence(), Some(declared()));
+        let recorded = peer(30, 20, None).alias_for_adopted_proof(&source, None);
+        let former_target = peer(41, 20, recorded).to_survivor_view(None);
+        let recorded =
+            peer(40, 30, None).alias_for_adopted_proof(&former_target, Some(&declared()));
+        assert_eq!(peer(40, 30, recorded).proof_of_absence(), Some(declared()));
     }
 
     #[test]
     fn a_return_ends_the_proof_also_if_the_peer_is_lost_again() {
         let source = peer(30, 10, None).to_survivor_view(Some(&declared()));
         for rewritten in [20, 30] {
-            let noted = peer(30, rewritten, None).note_for_adopted_proof(&source, None);
+            let recorded = peer(30, rewritten, None).alias_for_adopted_proof(&source, None);
             assert_eq!(
-                peer(30, rewritten, noted.clone()).proof_of_absence(),
+                peer(30, rewritten, recorded.clone()).proof_of_absence(),
                 Some(declared())
             );
-            assert_eq!(peer(30, 0, noted.clone()).proof_of_absence(), None);
-            assert_ne!(peer(40, 30, noted).proof_of_absence(), Some(declared()));
+            assert_eq!(peer(30, 0, recorded.clone()).proof_of_absence(), None);
+            assert_ne!(peer(40, 30, recorded).proof_of_absence(), Some(declared()));
         }
     }
 
@@ -266,10 +267,13 @@ mod tests {
     fn nothing_is_learnt_from_other_data_or_without_a_declaration() {
         let source = peer(30, 10, None);
         let told = source.to_survivor_view(Some(&declared()));
-        assert_eq!(peer(40, 30, None).note_for_adopted_proof(&told, None), None);
-        assert_eq!(peer(30, 0, None).note_for_adopted_proof(&told, None), None);
         assert_eq!(
-            peer(30, 20, None).note_for_adopted_proof(&source.to_survivor_view(None), None),
+            peer(40, 30, None).alias_for_adopted_proof(&told, None),
+            None
+        );
+        assert_eq!(peer(30, 0, None).alias_for_adopted_proof(&told, None), None);
+        assert_eq!(
+            peer(30, 20, None).alias_for_adopted_proof(&source.to_survivor_view(None), None),
             None
         );
     }

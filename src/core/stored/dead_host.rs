@@ -3,7 +3,7 @@
 //! Starts do not wait for a host that was declared dead. That is only safe while the host has not
 //! been back, and DRBD's metadata shows whether it has:
 //!
-//! 1. A disk that goes on without a peer begins a new data generation. DRBD notes the last
+//! 1. A disk that goes on without a peer begins a new data generation. DRBD records the last
 //!    generation that both had in its metadata, as the *bitmap UUID* for that peer.
 //! 2. That UUID survives reboots and power failures. The resync at the next connection replaces it,
 //!    whether or not any program is watching.

@@ -40,7 +40,7 @@ pub struct DomuRecord {
 /// A data generation that a host has begun without its peer.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DataFork {
-    /// What a failover on the peer would have noted.
+    /// What a failover on the peer would have recorded.
     pub common: OldGeneration,
     pub current: BitmapUuids,
 }

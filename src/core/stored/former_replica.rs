@@ -37,7 +37,7 @@ pub struct FormerReplica {
     /// The hosts of the resource. Only the record of a host about itself has them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub now_on: Vec<HostName>,
-    /// When the replica left DRBD. Only its own host notes that.
+    /// When the replica left DRBD. Only its own host records that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub left_at: Option<Moment>,
 }

@@ -42,7 +42,7 @@ struct RememberedHost {
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     starts: BTreeMap<DomuName, u64>,
     /// The domUs that it has run while a host without their disks had a guest of the same name. Only
-    /// the host itself notes them.
+    /// the host itself records them.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     beside_namesakes: BTreeMap<DomuName, NameClaim>,
     /// The domUs that it wanted running, and did not have.
@@ -53,7 +53,7 @@ struct RememberedHost {
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     dead: BTreeMap<HostName, BTreeMap<ResourceName, BitmapUuids>>,
     /// The hosts that `setup ALL` has joined to it, and to which no chain of `peers` leads. Only the
-    /// host itself notes them.
+    /// host itself records them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     distant_members: Vec<HostName>,
 }
@@ -114,8 +114,8 @@ impl RememberedFleet {
         }
     }
 
-    /// Notes what a host shows now.
-    pub(crate) fn note(
+    /// Records what a host shows now.
+    pub(crate) fn record(
         &mut self,
         host: &HostName,
         mut peers: Vec<HostName>,
@@ -129,7 +129,7 @@ impl RememberedFleet {
         });
     }
 
-    pub(crate) fn note_down(&mut self, host: &HostName, mut down: Vec<DomuName>) {
+    pub(crate) fn record_down(&mut self, host: &HostName, mut down: Vec<DomuName>) {
         down.sort();
         self.update(host, |record| {
             down.retain(|domu| !record.domus.contains(domu));
@@ -137,7 +137,7 @@ impl RememberedFleet {
         });
     }
 
-    pub(crate) fn note_dead(&mut self, host: &HostName, declarations: &[DeadHost]) {
+    pub(crate) fn record_dead(&mut self, host: &HostName, declarations: &[DeadHost]) {
         let disks_by_host = |it: &DeadHost| (it.host.clone(), it.disks.clone());
         let dead = declarations.iter().map(disks_by_host).collect();
         self.update(host, |record| record.dead = dead);
@@ -157,13 +157,13 @@ impl RememberedFleet {
         is_mutual.then_some(record.serial)
     }
 
-    pub(crate) fn note_maintenance(&mut self, host: &HostName, maintenance: Option<String>) {
+    pub(crate) fn record_maintenance(&mut self, host: &HostName, maintenance: Option<String>) {
         self.update(host, |record| record.maintenance = maintenance);
     }
 
-    /// Notes which domUs were started by a command, by the host's `marks`. A standby may be the only
+    /// Records which domUs were started by a command, by the host's `marks`. A standby may be the only
     /// one to know that, even after the domU has ended there.
-    pub(crate) fn note_starts(&mut self, host: &HostName, marks: &BTreeMap<DomuName, StopMark>) {
+    pub(crate) fn record_starts(&mut self, host: &HostName, marks: &BTreeMap<DomuName, StopMark>) {
         let started = marks.iter().filter(|(_, mark)| !mark.off);
         let starts = started
             .map(|(domu, mark)| (domu.clone(), mark.serial))
@@ -171,20 +171,20 @@ impl RememberedFleet {
         self.update(host, |record| record.starts = starts);
     }
 
-    /// Notes which of the `running` guests of `us` have a namesake. A note stays for as long as its
+    /// Records which of the `running` guests of `us` have a namesake. A note stays for as long as its
     /// guest `has_config`, because so may the namesake that was kept from starting.
-    pub(crate) fn note_namesakes(
+    pub(crate) fn record_namesakes(
         &mut self,
         us: &HostName,
         running: &[OwnGuest<'_>],
         has_config: impl Fn(&DomuName) -> bool,
     ) {
         let before = self.0.get(us).map(|own| own.beside_namesakes.clone());
-        let mut noted = before.unwrap_or_default();
-        noted.retain(|domu, _| has_config(domu));
+        let mut recorded = before.unwrap_or_default();
+        recorded.retain(|domu, _| has_config(domu));
         for guest in running {
             let namesakes = self.namesakes(us, guest);
-            if namesakes.is_empty() && !noted.contains_key(guest.name) {
+            if namesakes.is_empty() && !recorded.contains_key(guest.name) {
                 continue;
             }
             let claims = namesakes.iter().filter_map(|(_, claim)| *claim);
@@ -192,9 +192,9 @@ impl RememberedFleet {
                 resources: guest.resources.clone(),
                 beside: claims.flat_map(|it| it.resources.clone()).collect(),
             };
-            noted.insert(guest.name.clone(), claim);
+            recorded.insert(guest.name.clone(), claim);
         }
-        self.update(us, |record| record.beside_namesakes = noted);
+        self.update(us, |record| record.beside_namesakes = recorded);
     }
 
     /// The host that has started a guest of this name on other disks, unless this guest has run
@@ -268,8 +268,8 @@ impl RememberedFleet {
         }
     }
 
-    /// Notes the hosts that `setup ALL` has joined to `us`.
-    pub(crate) fn note_members(&mut self, us: &HostName, mut members: Vec<HostName>) {
+    /// Records the hosts that `setup ALL` has joined to `us`.
+    pub(crate) fn record_members(&mut self, us: &HostName, mut members: Vec<HostName>) {
         let near = self.with_peers(vec![us.clone()]);
         members.retain(|host| !near.contains(host));
         if members != self.distant_members(us) {
@@ -390,9 +390,9 @@ mod tests {
 
     fn chain() -> RememberedFleet {
         let mut fleet = RememberedFleet::default();
-        fleet.note(&host("a"), names("b"), names(""));
-        fleet.note(&host("b"), names("a c"), names("web"));
-        fleet.note(&host("c"), names("b d"), names("db"));
+        fleet.record(&host("a"), names("b"), names(""));
+        fleet.record(&host("b"), names("a c"), names("web"));
+        fleet.record(&host("c"), names("b d"), names("db"));
         fleet
     }
 
@@ -401,7 +401,7 @@ mod tests {
         let mut fleet = chain();
         assert_eq!(fleet.other_hosts(&host("a")), names::<HostName>("b c d"));
 
-        fleet.note(&host("b"), names("a"), names("web"));
+        fleet.record(&host("b"), names("a"), names("web"));
         fleet.forget_retired_hosts(&host("a"));
         assert_eq!(fleet.other_hosts(&host("a")), [host("b")]);
         assert!(fleet.domus_on(&host("c")).is_empty());
@@ -421,7 +421,7 @@ mod tests {
         let web: DomuName = "web".parse().unwrap();
         let mark = |off, at| StopMark::superseding(None, off, Moment(at), "admin", None);
         let mut fleet = chain();
-        fleet.note_starts(&host("b"), &[(web.clone(), mark(false, 20))].into());
+        fleet.record_starts(&host("b"), &[(web.clone(), mark(false, 20))].into());
         assert!(fleet.has_started_since(&host("b"), &web, &mark(true, 19)));
         assert!(!fleet.has_started_since(&host("b"), &web, &mark(true, 20)));
         assert!(!fleet.has_started_since(&host("c"), &web, &mark(true, 19)));
@@ -446,21 +446,21 @@ mod tests {
         };
         assert_eq!(taken_by(&fleet, "a", &old), None);
 
-        fleet.note(&host("c"), names("b d"), names("web"));
-        fleet.note_namesakes(&host("c"), &[guest("new", "d")], |_| true);
+        fleet.record(&host("c"), names("b d"), names("web"));
+        fleet.record_namesakes(&host("c"), &[guest("new", "d")], |_| true);
         // It stays taken while the restored guest is down, and its own standby may start that.
-        fleet.note(&host("c"), names("b d"), names(""));
-        fleet.note_namesakes(&host("c"), &[], |_| true);
+        fleet.record(&host("c"), names("b d"), names(""));
+        fleet.record_namesakes(&host("c"), &[], |_| true);
         assert_eq!(taken_by(&fleet, "a", &old), Some(host("c")));
         assert_eq!(taken_by(&fleet, "c", &restored), None);
         assert_eq!(taken_by(&fleet, "d", &restored), None);
 
         // The operator starts the old one instead.
-        fleet.note_namesakes(&host("b"), &[guest("old", "a")], |_| true);
+        fleet.record_namesakes(&host("b"), &[guest("old", "a")], |_| true);
         assert_eq!(taken_by(&fleet, "a", &old), None);
         assert_eq!(taken_by(&fleet, "c", &restored), Some(host("b")));
 
-        fleet.note_namesakes(&host("c"), &[guest("new", "d")], |_| true);
+        fleet.record_namesakes(&host("c"), &[guest("new", "d")], |_| true);
         assert_eq!(taken_by(&fleet, "a", &old), None);
         assert_eq!(taken_by(&fleet, "c", &restored), None);
     }
@@ -476,11 +476,11 @@ mod tests {
     #[test]
     fn a_host_that_has_lost_its_files_overtakes_its_old_record() {
         let mut elsewhere = chain();
-        elsewhere.note(&host("b"), names("a c"), names("mail web"));
+        elsewhere.record(&host("b"), names("a c"), names("mail web"));
 
         let mut replaced = RememberedFleet::default();
         replaced.merge(&elsewhere);
-        replaced.note(&host("b"), names("a c"), names("dns"));
+        replaced.record(&host("b"), names("a c"), names("dns"));
         elsewhere.merge(&replaced);
         assert_eq!(elsewhere.domus_on(&host("b")), names::<DomuName>("dns"));
     }

@@ -1,6 +1,6 @@
 //! The one record of which data generations have been left behind.
 //!
-//! Whoever goes on without a replica notes the generation that this replica was left with. A disk
+//! Whoever goes on without a replica records the generation that this replica was left with. A disk
 //! with such a generation has *old data*, on whichever host it is and whatever DRBD calls it. DRBD
 //! forgets that when the newer disk fails, and never tells a replica that it cannot reach.
 //!
@@ -21,7 +21,7 @@ use crate::msg;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// Of more, the oldest are dropped. The timer notes again what DRBD's metadata still shows.
+/// Of more, the oldest are dropped. The timer records again what DRBD's metadata still shows.
 const MAX_ENTRIES_OF_RESOURCE: usize = 16;
 
 /// Likewise for those that name a domU, because a shared resource has many.
@@ -161,8 +161,8 @@ impl StaleGenerations {
     }
 
     /// Adds what this host has just seen or done. Its serial is the time, unless that is too early.
-    pub(crate) fn note(&mut self, entry: Entry, now: Moment) {
-        // A second consent has to void what was noted since the first.
+    pub(crate) fn add(&mut self, entry: Entry, now: Moment) {
+        // A second consent has to void what was recorded since the first.
         if entry.cause != EntryCause::Accepted && self.contains(&entry) {
             return;
         }
@@ -316,7 +316,7 @@ impl StaleGenerations {
         });
         // A standby's view may be seconds old, so it tells nobody.
         if !naming_it.is_empty() && user == Some(&Role::Primary) {
-            self.note(Entry::new(EntryCause::Accepted, current), now);
+            self.add(Entry::new(EntryCause::Accepted, current), now);
         }
     }
 }
@@ -400,7 +400,7 @@ mod tests {
     fn record(entries: &[(EntryCause, &str, u64, u64)]) -> StaleGenerations {
         let mut record = StaleGenerations::default();
         for (cause, host, uuid, now) in entries {
-            record.note(Entry::new(*cause, data(host, *uuid)), Moment(*now));
+            record.add(Entry::new(*cause, data(host, *uuid)), Moment(*now));
         }
         record
     }
@@ -422,7 +422,7 @@ mod tests {
             merged.merge(&stale);
             assert_eq!(old(&merged), [6]);
             // The clock is wrong.
-            merged.note(Entry::new(EntryCause::Absent, data("b", 8)), Moment(1));
+            merged.add(Entry::new(EntryCause::Absent, data("b", 8)), Moment(1));
             merged.merge(&consent);
             assert_eq!(old(&merged), [6, 8]);
         }

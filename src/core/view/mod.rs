@@ -214,8 +214,9 @@ pub struct DomuView {
     pub wire_abilities: WireAbilities,
 
     // What has happened to the domU on this host.
-    /// The notes that the host keeps about the domU.
-    pub notes: DomuRecord,
+    /// What the host has recorded about the domU.
+    #[serde(rename = "notes")]
+    pub record: DomuRecord,
     /// The generations that were left behind, and that a disk here has.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub old_data: Vec<OldGeneration>,
@@ -226,9 +227,10 @@ pub struct DomuView {
     /// In the answer for a start: the config that the asker has last sent with its list.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kept_config: Option<KeptConfig>,
-    /// Why `notes` or `left_behind` may lack old data.
+    /// Why `record` or `left_behind` may lack old data.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub lost_notes: Option<StoredNote>,
+    #[serde(rename = "lost_notes")]
+    pub lost_record: Option<StoredNote>,
     /// For a domU that may be down: why `start` would be refused or fail here.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub start_refusal: Option<StoredNote>,
@@ -309,11 +311,11 @@ impl DomuView {
                 aes: false,
                 zstd: true,
             },
-            notes: DomuRecord::default(),
+            record: DomuRecord::default(),
             old_data: Vec::new(),
             left_behind: StaleGenerations::default(),
             kept_config: None,
-            lost_notes: None,
+            lost_record: None,
             start_refusal: None,
             was_shut_down: false,
             needs: Needs::default(),
@@ -403,11 +405,11 @@ impl DomuView {
     }
 
     pub fn mark(&self) -> Option<&StopMark> {
-        self.notes.mark.as_ref()
+        self.record.mark.as_ref()
     }
 
     pub(crate) fn takeover(&self) -> Option<&Takeover> {
-        self.notes.takeover.as_ref()
+        self.record.takeover.as_ref()
     }
 
     /// Whether this host was told to keep the domU off.

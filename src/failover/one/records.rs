@@ -14,7 +14,7 @@ use crate::failover::declare::save_declaration;
 use crate::failover::facts::CheckedFailover;
 use crate::host::context::Context;
 use crate::host::placement;
-use crate::host::stale_generations::own_notes;
+use crate::host::stale_generations::own_entries;
 use crate::msg;
 use crate::peer::RemoteHost;
 use crate::system::To;
@@ -51,13 +51,13 @@ fn accept_old_data(context: Context<'_>, checked: &CheckedFailover<'_>) {
             accepted.push(entry);
         }
     }
-    if accepted.is_empty() && checked.lost_notes().is_empty() {
+    if accepted.is_empty() && checked.lost_record().is_empty() {
         return;
     }
-    if let Err(why) = own_notes::note_all(context.system, accepted) {
+    if let Err(why) = own_entries::record_all(context.system, accepted) {
         context.warn(msg!("Warning: {}", why));
     }
-    // A list would bring them the consent, but 0.9.0 ends its signs of lost notes only on request.
+    // A list would bring them the consent, but 0.9.0 ends its signs of lost records only on request.
     let domu = checked.domu_in_fleet();
     for there in &domu.hosts[1..] {
         if !there.disks.is_empty() {

@@ -28,7 +28,7 @@ pub(crate) fn inventory_for_peer(
     }
     // The health needs the domUs' block devices, and `full_inventory` leaves those out.
     let host_state = inspect_host(context)?;
-    resyncs::note_progress(context.system, &host_state.drbd.replicas);
+    resyncs::record_progress(context.system, &host_state.drbd.replicas);
     take_inventory(context, &host_state, scope, Some(peer), |_| true)
 }
 
@@ -148,7 +148,7 @@ impl LocalStatus {
     }
 
     /// The views that are worth sending, because they tell more than the rest of the inventory:
-    /// disks that the domU's config lacks, a reboot, a lost uplink, lost notes, or a problem.
+    /// disks that the domU's config lacks, a reboot, a lost uplink, lost records, or a problem.
     fn views_worth_sending(&self) -> Vec<DomuView> {
         let here = &self.fleet.here;
         let configs: HashMap<_, _> = here.configs.iter().map(|it| (&it.domu, it)).collect();
@@ -165,7 +165,7 @@ impl LocalStatus {
                 || view.is_rebooting
                 || (view.has_no_key && view.has_three_or_more_replicas())
                 || view.lacks_an_uplink()
-                || view.lost_notes.is_some()
+                || view.lost_record.is_some()
                 || !domu.problems().is_empty()
             {
                 views.push(view.clone());

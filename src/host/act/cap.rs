@@ -62,7 +62,7 @@ impl<'a> Throttle<'a> {
         let slowdown = record.slowdown(percent, lowest_cap);
         let cap = slowdown.cap;
         // The record is saved before the cap is set, so that the cap can be lifted after a crash.
-        record.note_next_cap(cap);
+        record.record_next_cap(cap);
         caps::record(&self.domu).save(self.system, &record)?;
         let scheduler = record.scheduler;
         self.record = Some(record);

@@ -3,7 +3,7 @@
 pub(crate) mod actions;
 pub(crate) mod add_lines;
 pub(crate) mod cap;
-pub(crate) mod cluster_notes;
+pub(crate) mod cluster_attributes;
 pub(crate) mod connections;
 pub(crate) mod hotplug_tasks;
 pub(crate) mod login_scope;

@@ -44,7 +44,7 @@ pub(crate) fn go_on(system: &dyn System, here: &HostState) -> Result<(), Message
         let verify =
             |peer| PeerConnection { configured, peer }.verify(system, slice.volume, &slice.sectors);
         match slice.peers.iter().copied().try_for_each(verify) {
-            Ok(()) => schedule.note_begun(&slice),
+            Ok(()) => schedule.record_begun(&slice),
             Err(why) => {
                 system.log(&format!("{name}: cannot verify: {why}"));
                 schedule.put_off(name, now);
@@ -54,7 +54,7 @@ pub(crate) fn go_on(system: &dyn System, here: &HostState) -> Result<(), Message
     if schedule == before {
         return Ok(());
     }
-    record::note(system, |record| record.verifies.clone_from(&schedule))
+    record::remember(system, |record| record.verifies.clone_from(&schedule))
 }
 
 /// The schedule has a lock of its own, because DRBD is called between its reading and its saving.
@@ -65,7 +65,7 @@ fn lock(system: &dyn System) -> Result<Box<dyn LockGuard + '_>, Message> {
 
 /// Has the disk here compared from its beginning, as soon as that is possible.
 pub(crate) fn owe(system: &dyn System, resource: &ResourceName) {
-    let owe = |_lock| record::note(system, |record| record.verifies.owe(resource));
+    let owe = |_lock| record::remember(system, |record| record.verifies.owe(resource));
     system.log_error(lock(system).and_then(owe));
 }
 

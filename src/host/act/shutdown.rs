@@ -7,7 +7,7 @@ use crate::core::view::DomuView;
 use crate::host::act::{actions, cap};
 use crate::host::context::Context;
 use crate::host::demotion;
-use crate::host::stale_generations::own_notes;
+use crate::host::stale_generations::own_entries;
 use crate::{msg, xen};
 use std::time::Duration;
 
@@ -39,7 +39,11 @@ pub(crate) fn shut_down(
     let had_domain = shut_down_guest(context, here, timeout, on_signal)?;
     if had_domain {
         for resource in &here.replicas {
-            own_notes::note_failed_disks(context.system, &resource.replica, &resource.configured);
+            own_entries::record_failed_disks(
+                context.system,
+                &resource.replica,
+                &resource.configured,
+            );
         }
         release_disks(context, here)?;
     }

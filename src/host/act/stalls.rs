@@ -4,7 +4,7 @@
 //! the place of its answer. It begins a new data generation too, but does not mark the peer as
 //! Outdated. So later starts rest on the declaration that the peer is dead, which must follow.
 
-use super::cluster_notes;
+use super::cluster_attributes;
 use crate::core::cluster::status::ClusterStatus;
 use crate::core::cluster::unattended::is_stalled_by_fencing;
 use crate::core::drbd::links::DrbdLink;
@@ -89,7 +89,7 @@ impl Stall<'_> {
             .all(|link| link.host().is_some_and(is_dead))
     }
 
-    /// Notes in the cluster that the lost peers have old data, and lets the writes go on.
+    /// Records in the cluster that the lost peers have old data, and lets the writes go on.
     pub(crate) fn end(
         &self,
         system: &dyn System,
@@ -98,9 +98,10 @@ impl Stall<'_> {
     ) -> Result<(), Message> {
         let resource = self.resource;
         for link in self.lost_links.iter().filter(|link| !link.is_diskless) {
-            // The next `monitor` writes a note that is missing, long before its host has booted.
+            // The next `monitor` writes an attribute that is missing, long before its host has booted.
             if let Some(node) = link.host().and_then(|host| status.node(host))
-                && let Err(why) = cluster_notes::note_old_data(system, us, &node.name, resource)
+                && let Err(why) =
+                    cluster_attributes::record_old_data(system, us, &node.name, resource)
             {
                 system.log(&format!("{resource}: {}", why.english()));
             }

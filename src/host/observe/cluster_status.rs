@@ -160,14 +160,14 @@ pub(crate) fn unprotected_resources(system: &dyn System, drbd: &DrbdState) -> Ve
     unprotected_with(drbd, fencing_in_force(system, drbd, |_| false))
 }
 
-/// The same for this host's note in the cluster. What the kernel does not show stays as noted.
-pub(crate) fn unprotected_to_note(
+/// The same for this host's note in the cluster. What the kernel does not show stays as recorded.
+pub(crate) fn unprotected_to_record(
     system: &dyn System,
     us: &HostName,
     drbd: &DrbdState,
-    noted: &NodeAttributes,
+    recorded: &NodeAttributes,
 ) -> Vec<ResourceName> {
-    let was_protected = |resource: &ResourceName| noted.was_protected(us, resource);
+    let was_protected = |resource: &ResourceName| recorded.was_protected(us, resource);
     unprotected_with(drbd, fencing_in_force(system, drbd, was_protected))
 }
 

@@ -39,17 +39,17 @@ impl HostState {
         disks: &[DomainDisk],
         read_errors: &mut Vec<String>,
     ) -> Vec<DiskView> {
-        let mut note_error = |disk, why: String| read_errors.push(disk_fault(disk, &why));
+        let mut record_error = |disk, why: String| read_errors.push(disk_fault(disk, &why));
         let mut views = Vec::new();
         for disk in disks {
             let drbd_use = disk.drbd_use().unwrap_or_else(|why| {
-                note_error(disk, why);
+                record_error(disk, why);
                 DrbdUse::Plain(disk.target.clone())
             });
             let resource = self.resource(&drbd_use).unwrap_or_else(|why| {
                 // If drbd.conf could not be read, `read_errors` says that already.
                 if self.drbd.read_errors.is_empty() {
-                    note_error(disk, why);
+                    record_error(disk, why);
                 }
                 None
             });
@@ -57,7 +57,7 @@ impl HostState {
             if observed.kind() == DiskKind::NotOnDrbd
                 && let Some(why) = self.why_possibly_on_drbd(system, disk)
             {
-                note_error(disk, why);
+                record_error(disk, why);
             }
             views.push(observed);
         }
@@ -72,7 +72,7 @@ impl HostState {
         disks: &[DomainDisk],
     ) -> Vec<DiskView> {
         let mut disks = self.disks_without_guesses(system, disks);
-        self.note_resources_of_absent_disks(system, &mut disks);
+        self.record_resources_of_absent_disks(system, &mut disks);
         disks
     }
 
@@ -95,7 +95,7 @@ impl HostState {
     /// Fills in `may_be_on` for each absent disk: the shared resources on which it may appear. The
     /// domU may have to wait for them, and a volume that is not active does not show what it lies
     /// on.
-    pub(crate) fn note_resources_of_absent_disks(
+    pub(crate) fn record_resources_of_absent_disks(
         &self,
         system: &dyn System,
         disks: &mut [DiskView],
@@ -279,7 +279,7 @@ impl HostState {
     }
 
     /// The view of a disk. `resource` is the one that its name gives; only a disk without one
-    /// is looked up in the kernel. `may_be_on` is left to `note_resources_of_absent_disks`.
+    /// is looked up in the kernel. `may_be_on` is left to `record_resources_of_absent_disks`.
     fn disk_view(
         &self,
         system: &dyn System,

@@ -1,4 +1,4 @@
-//! Reads what drbd.conf and the kernel say of all DRBD resources of this host. A failure is noted
+//! Reads what drbd.conf and the kernel say of all DRBD resources of this host. A failure is recorded
 //! in [`DrbdState::read_errors`], so that the rest of the host can still be inspected.
 
 use crate::core::drbd::links::{DrbdLink, links, resource_connected_to};
@@ -159,7 +159,7 @@ impl DrbdState {
     }
 
     /// A resource with the options in force; `None` if drbd.conf does not have it. Its `options`
-    /// are `None` if it is down, or if they cannot be read. That is not noted in `read_errors`.
+    /// are `None` if it is down, or if they cannot be read. That is not recorded in `read_errors`.
     pub(crate) fn replica_with_options(
         &self,
         system: &dyn System,

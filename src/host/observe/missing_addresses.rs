@@ -47,13 +47,13 @@ impl DrbdState {
 
 fn mark_given_up(system: &dyn System, replicas: &mut [Replica]) {
     let logged = LazyCell::new(|| kernel_log::lacked_address(system));
-    let noted = LazyCell::new(|| boot_record::read(system).given_up.clone());
+    let recorded = LazyCell::new(|| boot_record::read(system).given_up.clone());
     for replica in replicas.iter_mut().filter(|it| it.is_standalone()) {
         replica.has_given_up = match logged.get(&replica.resource) {
             Some(lacked_address) => *lacked_address,
-            None => noted.contains_key(&replica.resource),
+            None => recorded.contains_key(&replica.resource),
         };
-        if replica.has_given_up && noted.get(&replica.resource) != Some(&GivenUp::NotResumed) {
+        if replica.has_given_up && recorded.get(&replica.resource) != Some(&GivenUp::NotResumed) {
             for peer in &mut replica.peers {
                 peer.connection = Connection::Connecting;
             }

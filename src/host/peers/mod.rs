@@ -112,7 +112,7 @@ impl Peers {
         self.views(host).iter().find(|view| view.domu == *domu)
     }
 
-    /// Notes what the caller knows of a host without asking it. Unlike `record_observed_state`,
+    /// Records what the caller knows of a host without asking it. Unlike `record_observed_state`,
     /// this changes no stored declaration.
     pub(crate) fn set_state(&mut self, host: &HostName, state: PeerState) {
         let peer = self.entry(host);

@@ -1,4 +1,4 @@
-//! Notes the roles that DRBD shows of the other hosts, for the time when it has lost them.
+//! Records the roles that DRBD shows of the other hosts, for the time when it has lost them.
 
 use crate::core::drbd::{DrbdVersion, Replica, ResourceConfig};
 use crate::core::replication::unreplicated_writes::consent_path;
@@ -16,8 +16,8 @@ use crate::system::System;
 use std::cell::LazyCell;
 use std::collections::BTreeMap;
 
-pub(crate) fn note(system: &dyn System, host_state: &HostState) {
-    note_with(system, &host_state.drbd, &|name| {
+pub(crate) fn remember(system: &dyn System, host_state: &HostState) {
+    record_with(system, &host_state.drbd, &|name| {
         let mut domains = host_state.domains_with_disks(system);
         domains.any(|(_, disks)| all_resources_of(disks).contains(&name))
     });
@@ -25,12 +25,12 @@ pub(crate) fn note(system: &dyn System, host_state: &HostState) {
 
 /// For a caller that should not wait for the domains' disks. The next sync finds what was taken
 /// over here.
-pub(crate) fn note_without_domains(system: &dyn System, drbd: &DrbdState) {
-    note_with(system, drbd, &|_| false);
+pub(crate) fn record_without_domains(system: &dyn System, drbd: &DrbdState) {
+    record_with(system, drbd, &|_| false);
 }
 
-/// Notes the roles of one domU's disks, as after its migration.
-pub(crate) fn note_of_domu(system: &dyn System, view: &DomuView) {
+/// Records the roles of one domU's disks, as after its migration.
+pub(crate) fn record_of_domu(system: &dyn System, view: &DomuView) {
     let disks = &view.replicas;
     let replicas = Vec::from_iter(disks.iter().map(|it| it.replica.clone()));
     let configured = Vec::from_iter(disks.iter().map(|it| it.configured.clone()));
@@ -55,7 +55,7 @@ fn save_roles(
         stops_on: &|name| stops.get(name).cloned().unwrap_or_default(),
     };
     let us = hostname::host(system);
-    let _ = record::note(system, |record| {
+    let _ = record::remember(system, |record| {
         if let Ok(us) = &us {
             last_primary::update_writers(&mut record.last_writers, us, &seen);
         }
@@ -66,8 +66,8 @@ fn save_roles(
 }
 
 /// Drops what was kept of hosts that are back, now that they have told of their guests themselves.
-pub(crate) fn note_news_from(system: &dyn System, hosts: &[&HostName]) {
-    let _ = record::note(system, |record| {
+pub(crate) fn record_news_from(system: &dyn System, hosts: &[&HostName]) {
+    let _ = record::remember(system, |record| {
         let records = &mut record.last_primaries;
         records.retain(|_, last| !last.has_let_go() || !hosts.contains(&&last.host));
     });
@@ -77,7 +77,11 @@ pub(crate) fn note_news_from(system: &dyn System, hosts: &[&HostName]) {
     });
 }
 
-fn note_with(system: &dyn System, drbd: &DrbdState, is_used_here: &dyn Fn(&ResourceName) -> bool) {
+fn record_with(
+    system: &dyn System,
+    drbd: &DrbdState,
+    is_used_here: &dyn Fn(&ResourceName) -> bool,
+) {
     if drbd.major_version == Some(DrbdVersion::V9) {
         owed_resyncs::forget_spent(system, &drbd.replicas);
     }
@@ -94,14 +98,14 @@ fn note_with(system: &dyn System, drbd: &DrbdState, is_used_here: &dyn Fn(&Resou
 }
 
 /// For a guest that starts here, which the timer may never see.
-pub(crate) fn note_own_writes(system: &dyn System, names: Vec<ResourceName>) {
+pub(crate) fn record_own_writes(system: &dyn System, names: Vec<ResourceName>) {
     // A consent to a discard that has not happened must not cover these writes.
     for name in &names {
         delete_or_log(system, &consent_path(name));
         owed_resyncs::forget(system, name);
     }
     if let Ok(us) = hostname::host(system) {
-        let _ = record::note(system, |record| {
+        let _ = record::remember(system, |record| {
             for name in &names {
                 record.last_writers.insert(name.clone(), us.clone());
             }
@@ -111,9 +115,9 @@ pub(crate) fn note_own_writes(system: &dyn System, names: Vec<ResourceName>) {
 
 /// For a domain that ends here. It replaces no writer, because the domain of a failed migration has
 /// its disks attached without ever running.
-pub(crate) fn note_own_writes_if_unknown(system: &dyn System, name: &ResourceName) {
+pub(crate) fn record_own_writes_if_unknown(system: &dyn System, name: &ResourceName) {
     if let Ok(us) = hostname::host(system) {
-        let _ = record::note(system, |record| {
+        let _ = record::remember(system, |record| {
             let writer = record.last_writers.entry(name.clone());
             writer.or_insert(us.clone());
         });
@@ -154,7 +158,7 @@ mod tests {
         std::fs::create_dir_all(&kernel).unwrap();
         std::fs::write(kernel.join("hostname"), "alpha").unwrap();
         let start = |number, own: &dyn System, _: &dyn Fn(_, &str)| {
-            note_own_writes(own, vec![format!("r{number}").parse().unwrap()]);
+            record_own_writes(own, vec![format!("r{number}").parse().unwrap()]);
         };
         system.run_tasks(8, 8, &start, &|_, _| {});
         assert_eq!(record::known(&system).last_writers.len(), 8);

@@ -21,7 +21,7 @@ pub(crate) fn record(system: &dyn System, host: &HostName, sign: &str) {
 }
 
 fn record_within(system: &dyn System, lock_wait: Duration, host: &HostName, sign: &str) {
-    last_probes::note_response(system, host);
+    last_probes::record_response(system, host);
     system.log_error(dead_hosts::remove_within(system, lock_wait, host, sign).map(drop));
 }
 

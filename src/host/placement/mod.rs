@@ -159,7 +159,7 @@ pub(crate) fn save_here(
         PlacementWrite::StartedAsStandby => {
             domu_records::update(system, domu, |notes| notes.is_started_as_standby = true)
         }
-        // This note belongs to the takeover, so without one it ends up unset.
+        // This record belongs to the takeover, so without one it ends up unset.
         PlacementWrite::AcceptLocalDisks => domu_records::update(system, domu, |notes| {
             notes.has_accepted_local_disks = notes.takeover.is_some()
         }),

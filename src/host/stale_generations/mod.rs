@@ -3,7 +3,7 @@
 //!
 //! [`own_notes`] writes what this host sees and does.
 
-pub(crate) mod own_notes;
+pub(crate) mod own_entries;
 
 use crate::core::drbd::generation::{DataGeneration, VolumeUuids};
 use crate::core::drbd::{Peer, Replica, ResourceConfig, Role};
@@ -27,7 +27,7 @@ fn change(
     edit: impl Fn(&mut StaleGenerations, Moment),
 ) -> Result<(), Message> {
     let now = Moment::from(system.now());
-    record::note(system, |record| edit(&mut record.left_behind, now))
+    record::remember(system, |record| edit(&mut record.left_behind, now))
 }
 
 /// The replicas of this host, and the way to their metadata.

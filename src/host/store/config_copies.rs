@@ -6,7 +6,7 @@
 //! `check --replace-config`. A copy that has become obsolete is *hidden*: its text is kept, but no
 //! domU starts from it.
 //!
-//! Who has sent the copy or the offer, and when, is recorded in the domU's notes.
+//! Who has sent the copy or the offer, and when, is recorded in the domU's records.
 
 use crate::core::domu_config::CONFIG_COPIES_FOLDER;
 use crate::core::report::message::Message;
@@ -79,7 +79,7 @@ pub(crate) fn remove_offer(system: &dyn System, domu: &DomuName) -> Result<(), M
     domu_records::update(system, domu, |notes| notes.config = None)
 }
 
-/// Writes the config, removes the file `outdated`, and notes who has sent the config and when.
+/// Writes the config, removes the file `outdated`, and records who has sent the config and when.
 fn save(
     system: &dyn System,
     peer: &HostName,
@@ -97,7 +97,7 @@ fn save(
     domu_records::update(system, domu, |notes| notes.config = Some(received.clone()))
 }
 
-/// Moves the copy's text to the hidden file, so that no domU starts from it, and clears the note of
+/// Moves the copy's text to the hidden file, so that no domU starts from it, and clears the record of
 /// the received config. This is for a copy that is obsolete, as when the domU's home no longer has
 /// a config. The text is kept, because the home may have lost its file by accident.
 pub(crate) fn hide(system: &dyn System, domu: &DomuName) -> Result<(), Message> {
@@ -116,7 +116,7 @@ pub(crate) fn received_path(system: &dyn System, domu: &DomuName) -> Option<Stri
     paths.find(|path| system.exists(path))
 }
 
-/// Removes the copy, the offer and the hidden file, and clears the note of the received config.
+/// Removes the copy, the offer and the hidden file, and clears the record of the received config.
 pub(crate) fn remove_all(system: &dyn System, domu: &DomuName) -> Result<(), Message> {
     for path in [copy_path(domu), offer_path(domu), hidden_path(domu)] {
         delete(system, &path)?;

@@ -37,7 +37,7 @@ pub(crate) fn add(system: &dyn System, new: DeadHost, is_in_cluster: bool) -> Re
     // The entries also tell which domUs have run since a death, and a cluster would start those
     // again.
     if is_in_cluster {
-        record::note(system, add)
+        record::remember(system, add)
     } else {
         record::update(system, add)
     }
@@ -58,7 +58,7 @@ pub(crate) fn remove_within(
     if !is_declared(system, host) {
         return Ok(false);
     }
-    record::note_within(system, lock_wait, |record| {
+    record::remember_within(system, lock_wait, |record| {
         record.dead_hosts.retain(|dead| dead.host != *host)
     })?;
     system.log(&format!("{host} no longer counts as dead: {why}"));

@@ -47,8 +47,8 @@ pub(crate) fn with_old_volumes(system: &dyn System, us: &HostName) -> Vec<Unfini
     jobs
 }
 
-pub(crate) fn note_cancelled(system: &dyn System, id: u32) -> Result<(), Message> {
-    record::note(system, |record| {
+pub(crate) fn record_cancelled(system: &dyn System, id: u32) -> Result<(), Message> {
+    record::remember(system, |record| {
         record.cancelled_disk_jobs.insert(0, id);
         record.cancelled_disk_jobs.truncate(MOST_CANCELLED);
     })

@@ -69,12 +69,12 @@ pub(crate) fn update_own(
 }
 
 /// Saves that the timer has just run.
-pub(crate) fn note_timer_run(system: &dyn System) -> Result<(), Message> {
+pub(crate) fn record_timer_run(system: &dyn System) -> Result<(), Message> {
     LAST_TIMER_RUN.save_if_changed(system, &Moment::from(system.now()))
 }
 
 /// Saves why the timer has failed; `None`: a sync has succeeded.
-pub(crate) fn note_sync_failure(system: &dyn System, why: Option<&str>) -> Result<(), Message> {
+pub(crate) fn record_sync_failure(system: &dyn System, why: Option<&str>) -> Result<(), Message> {
     match why {
         Some(why) => FAILURE.save_if_changed(system, &why.to_string()),
         None if system.exists(&FAILURE.path) => FAILURE.remove(system),

@@ -1,6 +1,6 @@
 //! Reads and changes the [`DomuRecord`] in this host's record.
 //!
-//! The notes hold the domU's stop mark, its takeover, and which peer has sent its config. Marks and
+//! The records hold the domU's stop mark, its takeover, and which peer has sent its config. Marks and
 //! takeovers decide where a domU belongs, so commands reach them through
 //! [`crate::host::placement`].
 
@@ -12,8 +12,8 @@ use crate::system::System;
 use std::collections::BTreeMap;
 
 pub(crate) fn read(system: &dyn System, domu: &DomuName) -> DomuRecord {
-    let notes = record::known(system).domus.get(domu).cloned();
-    notes.unwrap_or_default()
+    let recorded = record::known(system).domus.get(domu).cloned();
+    recorded.unwrap_or_default()
 }
 
 pub(crate) fn update(
@@ -22,21 +22,21 @@ pub(crate) fn update(
     change: impl Fn(&mut DomuRecord),
 ) -> Result<(), Message> {
     record::update(system, |record| {
-        let mut notes = record.domus.remove(domu).unwrap_or_default();
-        change(&mut notes);
-        if notes != DomuRecord::default() {
-            record.domus.insert(domu.clone(), notes);
+        let mut recorded = record.domus.remove(domu).unwrap_or_default();
+        change(&mut recorded);
+        if recorded != DomuRecord::default() {
+            record.domus.insert(domu.clone(), recorded);
         }
     })
 }
 
-/// Replaces all notes of a domU. `forget` uses this to keep no more than a stop mark.
+/// Replaces all records of a domU. `forget` uses this to keep no more than a stop mark.
 pub(crate) fn replace_all(
     system: &dyn System,
     domu: &DomuName,
     kept: DomuRecord,
 ) -> Result<(), Message> {
-    update(system, domu, |notes| notes.clone_from(&kept))
+    update(system, domu, |recorded| recorded.clone_from(&kept))
 }
 
 pub(crate) fn remove(system: &dyn System, domu: &DomuName) -> Result<(), Message> {
@@ -47,14 +47,14 @@ pub(crate) fn remove(system: &dyn System, domu: &DomuName) -> Result<(), Message
 pub(crate) fn marks(system: &dyn System) -> BTreeMap<DomuName, StopMark> {
     let record = record::known(system);
     let all = record.domus.iter();
-    all.filter_map(|(domu, notes)| Some((domu.clone(), notes.mark.clone()?)))
+    all.filter_map(|(domu, recorded)| Some((domu.clone(), recorded.mark.clone()?)))
         .collect()
 }
 
 pub(crate) fn takeovers(system: &dyn System) -> BTreeMap<DomuName, Takeover> {
     let record = record::known(system);
     let all = record.domus.iter();
-    all.filter_map(|(domu, notes)| Some((domu.clone(), notes.takeover.clone()?)))
+    all.filter_map(|(domu, recorded)| Some((domu.clone(), recorded.takeover.clone()?)))
         .collect()
 }
 

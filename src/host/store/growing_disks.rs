@@ -2,7 +2,7 @@
 //!
 //! If DRBD attaches a volume that was extended, drbd-utils move its metadata. That shifts the
 //! bitmap, so the next resync may miss blocks. Nobody tells us of an attach, so the file has what
-//! one would change: the id of the boot, and drbd-utils' note of the volume's size.
+//! one would change: the id of the boot, and drbd-utils' record of the volume's size.
 
 use crate::core::inventory::{HostProblem, ProblemKind, UnfinishedDisk};
 use crate::core::report::advice::Advice;
@@ -33,7 +33,8 @@ struct GrowingDisk {
 #[derive(PartialEq, Serialize, Deserialize)]
 struct SignsOfAttach {
     boot: String,
-    size_note: String,
+    #[serde(rename = "size_note")]
+    last_known_size: String,
 }
 
 impl SignsOfAttach {
@@ -41,7 +42,7 @@ impl SignsOfAttach {
         let text = |path: &str| system.read_text_or_empty(path);
         SignsOfAttach {
             boot: text(BOOT_ID),
-            size_note: text(&format!("/var/lib/drbd/drbd-minor-{minor}.lkbd")),
+            last_known_size: text(&format!("/var/lib/drbd/drbd-minor-{minor}.lkbd")),
         }
     }
 }

@@ -89,17 +89,17 @@ impl<'a> HistoryRecorder<'a> {
         self
     }
 
-    pub(crate) fn note_pause(&mut self, pause: Option<Duration>) {
+    pub(crate) fn record_pause(&mut self, pause: Option<Duration>) {
         self.record.pause_ms = pause.map(millis);
     }
 
-    pub(crate) fn note_memory_copy(&mut self, copy: MemoryCopy) {
+    pub(crate) fn record_memory_copy(&mut self, copy: MemoryCopy) {
         self.record.memory_copy = Some(copy);
     }
 
     /// Has a failure recorded as a cancellation, as when a limit has ended a migration. After
     /// SIGINT or SIGTERM, `end` does that by itself.
-    pub(crate) fn note_cancelled(&mut self) {
+    pub(crate) fn record_cancelled(&mut self) {
         self.is_cancelled = true;
     }
 

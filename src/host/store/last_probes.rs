@@ -33,7 +33,7 @@ pub(crate) fn find(system: &dyn System, host: &HostName) -> Option<LastProbe> {
 }
 
 /// Starts an empty record for each of these hosts, in place of any earlier one. Probes and signs of
-/// life are noted only for hosts that have a record. `already_primary` are the resources that were
+/// life are recorded only for hosts that have a record. `already_primary` are the resources that were
 /// Primary here before the `failover ALL`: if one of them becomes StandAlone, that is no sign of
 /// life.
 pub(crate) fn begin(system: &dyn System, hosts: &[HostName], already_primary: &[ResourceName]) {
@@ -57,17 +57,17 @@ pub(crate) fn forget(system: &dyn System, hosts: &[HostName]) {
     });
 }
 
-/// Notes that a probe, which `ended` at that time, has found these hosts silent.
-pub(crate) fn note_silence(system: &dyn System, hosts: &[HostName], ended: SystemTime) {
+/// Records that a probe, which `ended` at that time, has found these hosts silent.
+pub(crate) fn record_silence(system: &dyn System, hosts: &[HostName], ended: SystemTime) {
     update_probes_of(system, hosts, |probe| probe.last_silent_at = Some(ended));
 }
 
-/// Notes a sign of life, if a `failover ALL` relies on the silence of the host.
-pub(crate) fn note_response(system: &dyn System, host: &HostName) {
+/// Records a sign of life, if a `failover ALL` relies on the silence of the host.
+pub(crate) fn record_response(system: &dyn System, host: &HostName) {
     update_probes_of(system, slice::from_ref(host), |it| it.has_responded = true);
 }
 
-pub(crate) fn note_silence_to_handler(system: &dyn System, host: &HostName) {
+pub(crate) fn record_silence_to_handler(system: &dyn System, host: &HostName) {
     let hosts = slice::from_ref(host);
     update_probes_of(system, hosts, |probe| probe.was_silent_to_handler = true);
 }

@@ -1,4 +1,4 @@
-//! Notes that a disk here lacks writes, until DRBD has taken its `invalidate`. Before that, any
+//! Records that a disk here lacks writes, until DRBD has taken its `invalidate`. Before that, any
 //! disconnect or connect can make DRBD call it UpToDate.
 
 use crate::core::drbd::{Disk, Replica, Role};
@@ -8,7 +8,7 @@ use crate::core::report::names::ResourceName;
 use crate::host::act::services::{delete_or_log, write};
 use crate::system::System;
 
-pub(crate) fn note(system: &dyn System, name: &ResourceName) -> Result<(), Message> {
+pub(crate) fn remember(system: &dyn System, name: &ResourceName) -> Result<(), Message> {
     let [lasting, spare] = owed_resync_paths(name);
     write(system, &lasting, b"").or_else(|_| write(system, &spare, b""))
 }
@@ -19,16 +19,19 @@ pub(crate) fn forget(system: &dyn System, name: &ResourceName) {
     }
 }
 
-fn is_noted(system: &dyn System, replica: &Replica) -> bool {
+fn is_recorded(system: &dyn System, replica: &Replica) -> bool {
     let paths = owed_resync_paths(&replica.resource);
     replica.is_up() && paths.iter().any(|it| system.exists(it))
 }
 
-/// Shows the disks that have a note as Inconsistent, so that no host takes them for good. Whoever
+/// Shows the disks that have a record as Inconsistent, so that no host takes them for good. Whoever
 /// has promoted such a disk by hand has accepted its data.
 pub(crate) fn apply(system: &dyn System, replicas: &mut [Replica]) {
     for replica in replicas {
-        if replica.role == Role::Primary || is_inconsistent(replica) || !is_noted(system, replica) {
+        if replica.role == Role::Primary
+            || is_inconsistent(replica)
+            || !is_recorded(system, replica)
+        {
             continue;
         }
         for volume in &mut replica.volumes {
@@ -40,7 +43,7 @@ pub(crate) fn apply(system: &dyn System, replicas: &mut [Replica]) {
     }
 }
 
-/// Ends the notes that [`apply`] has passed over. A later resync would discard good data.
+/// Ends the records that [`apply`] has passed over. A later resync would discard good data.
 pub(crate) fn forget_spent<'a>(
     system: &dyn System,
     replicas: impl IntoIterator<Item = &'a Replica>,

@@ -6,7 +6,7 @@ use crate::host::store::boot_record;
 use crate::msg;
 use crate::system::System;
 
-pub(crate) fn note(system: &dyn System, resource: &str) {
+pub(crate) fn remember(system: &dyn System, resource: &str) {
     let _ = boot_record::update(system, |record| {
         record.refused_resyncs.insert(resource.to_string());
     });

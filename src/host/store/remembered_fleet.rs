@@ -25,9 +25,9 @@ pub(crate) fn update(
     change: impl Fn(&mut RememberedFleet),
 ) -> RememberedFleet {
     let mut after = RememberedFleet::default();
-    let _ = record::note(system, |record| {
+    let _ = record::remember(system, |record| {
         change(&mut record.fleet);
-        record.fleet.note_members(us, members(system));
+        record.fleet.record_members(us, members(system));
         record.fleet.forget_retired_hosts(us);
         after.clone_from(&record.fleet);
     });

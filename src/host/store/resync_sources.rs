@@ -5,7 +5,7 @@
 //! file, and a cancelled one keeps it, with the KiB that were left. Any further marks may be writes
 //! that the source has missed since.
 //!
-//! A note ends with its connection, because the next one may exchange marks without such a call, and
+//! A record ends with its connection, because the next one may exchange marks without such a call, and
 //! when a verify finds differences. Without one, the direction is only left to the operator.
 
 use crate::core::drbd::{Peer, Replica};
@@ -36,7 +36,7 @@ pub(crate) fn has_any(system: &dyn System, resource: &str) -> bool {
     files.iter().any(|it| it.starts_with(&prefix(resource)))
 }
 
-/// After a resync has ended: notes what the cancelled ones have left.
+/// After a resync has ended: records what the cancelled ones have left.
 pub(crate) fn settle(system: &dyn System, replica: &Replica) {
     for (peer, path) in paths(system, replica) {
         if peer.is_in_sync() && system.read(&path).is_ok_and(|it| it.is_empty()) {

@@ -22,7 +22,7 @@ pub(crate) fn stalled(
 }
 
 /// Saves how far each resync has come, for a later `stalled`.
-pub(crate) fn note_progress(system: &dyn System, replicas: &[Replica]) {
+pub(crate) fn record_progress(system: &dyn System, replicas: &[Replica]) {
     let now = Moment::from(system.now());
     system.log_error(boot_record::update(system, |record| {
         record.resyncs = resync_progress(replicas, &record.resyncs, now);

@@ -1,7 +1,7 @@
-//! Stores the notes about bitmap UUIDs that a resync has rewritten, one for each resource and peer.
+//! Stores the aliases about bitmap UUIDs that a resync has rewritten, one for each resource and peer.
 //!
 //! The bitmap UUID that DRBD keeps for a dead peer proves that the peer has stayed away. A resync
-//! between the surviving hosts can replace that UUID. The note says which earlier UUID the new one
+//! between the surviving hosts can replace that UUID. The alias says which earlier UUID the new one
 //! stands for, so that the proof still holds. See [`crate::core::stored::absence`].
 
 use crate::core::report::names::{HostName, ResourceName};
@@ -9,17 +9,17 @@ use crate::core::stored::absence::RewrittenUuids;
 use crate::host::store::record;
 use crate::system::System;
 
-/// The note for this resource and the absent peer `host`.
+/// The alias for this resource and the absent peer `host`.
 pub(crate) fn find(
     system: &dyn System,
     resource: &ResourceName,
     host: &HostName,
 ) -> Option<RewrittenUuids> {
     let mut all = record::known(system).rewritten_uuids.clone().into_iter();
-    all.find(|noted| noted.resource == *resource && noted.host == *host)
+    all.find(|recorded| recorded.resource == *resource && recorded.host == *host)
 }
 
-/// Replaces what was noted for that resource and peer. An error is only logged: without the note, a
+/// Replaces what was recorded for that resource and peer. An error is only logged: without the alias, a
 /// start is refused.
 pub(crate) fn save(system: &dyn System, new: RewrittenUuids) {
     let saved = record::update(system, |record| {

@@ -48,7 +48,7 @@ impl EvacuatedDomus {
         }
     }
 
-    /// Notes that a shutdown begins to migrate these domUs. The `entries` of the state file show
+    /// Records that a shutdown begins to migrate these domUs. The `entries` of the state file show
     /// what is still away since an earlier shutdown.
     pub(crate) fn begin(
         &mut self,
@@ -65,7 +65,7 @@ impl EvacuatedDomus {
         self.write(system)
     }
 
-    /// Notes that the same shutdown migrates these domUs as well.
+    /// Records that the same shutdown migrates these domUs as well.
     pub(crate) fn add(
         &mut self,
         system: &dyn System,

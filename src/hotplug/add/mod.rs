@@ -6,7 +6,7 @@
 //! resource as decided.
 //!
 //! A *backend* is the disk's entry in xenstore. Its `domid` is 0 if Dom0 itself attaches the disk,
-//! as it does for pygrub. A *reservation* is a note that a resource stays Primary for a disk that
+//! as it does for pygrub. A *reservation* is a record that a resource stays Primary for a disk that
 //! is about to be attached: after pygrub, during a reboot, or while this script claims it.
 
 mod new_disk;

@@ -75,7 +75,7 @@ impl NewDisk<'_> {
     /// [`crate::core::start::claim`]: set fencing, promote, check the peers again, attach, and restore
     /// the options. `proof` is what has shown that no other host runs the domU.
     ///
-    /// A reservation is saved first: a note in `/run` that the resource is Primary for this disk. If
+    /// A reservation is saved first: a record in `/run` that the resource is Primary for this disk. If
     /// this process is killed, the reservation lapses, and a background process then demotes the
     /// resource and restores its options.
     fn claim_and_attach(&mut self, proof: Proof) -> Result<(), Message> {

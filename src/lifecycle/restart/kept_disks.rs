@@ -1,7 +1,7 @@
 //! Keeps the resources of a domU Primary between its two domains.
 //!
-//! They are noted in the boot state like those of a claim. `block-drbd` then neither demotes them,
-//! nor takes the new domain for a plain `xl create`. If `restart` is killed, the note is that of an
+//! They are recorded in the boot state like those of a claim. `block-drbd` then neither demotes them,
+//! nor takes the new domain for a plain `xl create`. If `restart` is killed, the record is that of an
 //! interrupted claim, which the next start clears away.
 
 use crate::core::autostart::boot_state::BootState;
@@ -18,7 +18,7 @@ use crate::{drbd, msg};
 
 pub(super) struct KeptDisks<'a> {
     context: Context<'a>,
-    noted: Vec<ResourceName>,
+    recorded: Vec<ResourceName>,
 }
 
 impl<'a> KeptDisks<'a> {
@@ -37,21 +37,21 @@ impl<'a> KeptDisks<'a> {
                 drbd::promote(context.system, name).map_err(|why| failed(Message::from(why)))?;
             }
         }
-        let mut noted = Vec::from_iter(own_resources_of(here.disks.iter()).into_iter().cloned());
+        let mut recorded = Vec::from_iter(own_resources_of(here.disks.iter()).into_iter().cloned());
         update_boot_state(context, |boot_state| {
-            // An earlier note has to outlast this one.
-            noted.retain(|name| !boot_state.options_to_restore.contains_key(name));
-            for name in &noted {
+            // An earlier record has to outlast this one.
+            recorded.retain(|name| !boot_state.options_to_restore.contains_key(name));
+            for name in &recorded {
                 boot_state.record_options_changed(name, &here.domu);
             }
         })?;
-        Ok(KeptDisks { context, noted })
+        Ok(KeptDisks { context, recorded })
     }
 
-    /// Removes the notes, so that the disks are demoted as usual when the guest ends.
+    /// Removes the records, so that the disks are demoted as usual when the guest ends.
     pub(super) fn end(self) {
         let saved = update_boot_state(self.context, |boot_state| {
-            for name in &self.noted {
+            for name in &self.recorded {
                 boot_state.record_options_restored(name);
             }
         });

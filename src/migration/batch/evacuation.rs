@@ -108,7 +108,7 @@ impl BatchRun<'_> {
             if context.deadline.is_none() {
                 break;
             }
-            note_delays(context, &candidates, failed);
+            record_delays(context, &candidates, failed);
             let retries = plan_without(&candidates, &failed.given_up(), failed);
             if has_paused && !retries.moves.is_empty() {
                 return Ok(Some(retries));
@@ -171,7 +171,7 @@ fn plan_without(
 }
 
 /// Warns of each delayed migration, and no longer holds its earlier failures against it.
-fn note_delays(context: Context<'_>, candidates: &Candidates, failed: &mut FailedAttempts) {
+fn record_delays(context: Context<'_>, candidates: &Candidates, failed: &mut FailedAttempts) {
     for delay in &candidates.delays {
         failed.0.remove(&(delay.domu.clone(), delay.host.clone()));
         context.warn(msg!(

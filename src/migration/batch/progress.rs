@@ -121,7 +121,7 @@ impl<'a> BatchProgress<'a> {
         self.draw();
     }
 
-    /// Takes note that the process of a migration has ended, and reports how.
+    /// Records that the process of a migration has ended, and reports how.
     pub(super) fn on_migration_ended(
         &mut self,
         planned: &PlannedMigration,

@@ -201,7 +201,7 @@ impl Dispatcher<'_, '_, '_> {
         }
     }
 
-    /// Takes note that a worker has ended, and drops the migrations that should not follow it.
+    /// Records that a worker has ended, and drops the migrations that should not follow it.
     fn on_end(&mut self, worker: usize, code: Option<i32>) {
         let (request, plan) = (self.batch.request, self.plan);
         let planned = &plan.moves[self.begun[worker]];

@@ -57,7 +57,7 @@ pub(super) fn fetch_live(
         memory_stream::warn_that_option_has_no_effect(context, "timeout");
     }
     let reply = ask_to_send(session, &found.peer, words, timeout);
-    recording.note_pause(reply.pause);
+    recording.record_pause(reply.pause);
     if is_keyless && reply.is_peer_unchanged() && session.is_replicating() {
         let after = session.inspect_here()?;
         return handle_no_arrival(session, &found.peer, here, &after, reply, recording);
@@ -175,7 +175,7 @@ fn handle_no_arrival(
     let (context, source) = (session.context, &peer.host);
     let (us, domu) = (&before.host, &before.domu);
     let to = if reply.was_cancelled {
-        recording.note_cancelled();
+        recording.record_cancelled();
         To::Cancelled
     } else {
         To::Err

@@ -62,7 +62,7 @@ pub(super) fn ask_to_send(
                 sent_bytes,
                 memory_bytes,
             } => {
-                progress.note_sent(sent_bytes, memory_bytes);
+                progress.record_sent(sent_bytes, memory_bytes);
                 if progress.needs_lines() {
                     console.say(to, line);
                 }

@@ -77,8 +77,8 @@ fn lock_expected_domu(
     // The entry is read again, because an earlier transfer may have written it until it released
     // the lock.
     let mut entry = expected_entry(system, us, domu, peer)?;
-    // An earlier transfer under the same entry has failed, and has noted that the domU never ran
-    // here. This one may let it run, so that note is removed.
+    // An earlier transfer under the same entry has failed, and has recorded that the domU never ran
+    // here. This one may let it run, so that record is removed.
     if entry.never_ran_here {
         entry.never_ran_here = false;
         state_file::update(system, |file| file.set_entry(entry))?;

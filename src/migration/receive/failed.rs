@@ -25,7 +25,7 @@ pub struct FailedReceive {
 }
 
 impl FailedReceive {
-    /// Notes that the domU never ran here, if that is certain, and demotes the promoted disks.
+    /// Records that the domU never ran here, if that is certain, and demotes the promoted disks.
     pub fn clean_up(self, context: Context<'_>) {
         if self.promoted.is_empty() && !self.never_ran {
             return;
@@ -36,10 +36,10 @@ impl FailedReceive {
                 host_state.view(system, domu, &self.promoted, ViewPurpose::General)
             })
             .map_err(Message::from);
-        // The note is written only if it is certain that no domain of the domU is left here.
+        // The record is written only if it is certain that no domain of the domU is left here.
         let is_gone = |here: &DomuView| here.domains.is_empty() && here.read_errors.is_empty();
         if self.never_ran && here.as_ref().is_ok_and(is_gone) {
-            self.note_never_ran(system);
+            self.record_never_ran(system);
         }
         self.demote(context, &here);
     }
@@ -67,10 +67,10 @@ impl FailedReceive {
 
     /// Marks in the state file that the domU never ran here. After a lost connection the source
     /// cannot know that by itself. If its `xl` may have sent the permission to run, it resumes its
-    /// own domain only if it finds this note.
-    fn note_never_ran(&self, system: &dyn System) {
+    /// own domain only if it finds this record.
+    fn record_never_ran(&self, system: &dyn System) {
         let domu = &self.domu;
-        let noted = state_file::update(system, |state_file| {
+        let recorded = state_file::update(system, |state_file| {
             if let Some(mut entry) = state_file.state_entry(domu).cloned()
                 && entry.state.is_in_flight()
                 && entry.host == self.peer
@@ -79,7 +79,7 @@ impl FailedReceive {
                 state_file.set_entry(entry);
             }
         });
-        let text = match noted {
+        let text = match recorded {
             Ok(()) => format!("{domu} has ended here before it was allowed to run"),
             Err(why) => format!(
                 "{domu} never ran here, which could not be noted: {}",

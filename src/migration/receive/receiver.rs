@@ -200,7 +200,7 @@ impl<'a> Receiver<'a> {
         self.reread_replicas()?;
         for name in self.incoming.checks.to_promote.clone() {
             self.may_promote(&name)?;
-            // Noted first, so that the cleanup also covers a promotion that has reported an error.
+            // Recorded first, so that the cleanup also covers a promotion that has reported an error.
             self.promoted.push(name.clone());
             actions::promote(self.context.system, &name)?;
             self.log(&format!(

@@ -23,7 +23,7 @@ use crate::host::context::Context;
 use crate::host::observe::inspect::{self, ViewPurpose};
 use crate::host::peers::Peers;
 use crate::host::remember::inspect_host;
-use crate::host::stale_generations::own_notes;
+use crate::host::stale_generations::own_entries;
 use crate::migration::replicas::LONGEST_RESYNC;
 use crate::migration::{self, session, verbosity};
 use crate::peer::printable;
@@ -281,7 +281,7 @@ impl SplitRepair<'_> {
         if plan.loss.is_none() {
             let left = plan.left_by_failovers.iter().cloned();
             let accepted = left.map(|it| Entry::new(EntryCause::Accepted, it));
-            own_notes::note_all(self.context.system, accepted.collect()).map_err(failed)?;
+            own_entries::record_all(self.context.system, accepted.collect()).map_err(failed)?;
         }
         let is_idle = |ends: &[DomuView]| {
             let mut resources = ends.iter().flat_map(|end| &end.replicas);

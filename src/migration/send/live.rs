@@ -56,13 +56,13 @@ pub(super) fn send(
     let sent = transfer::run(session, here, there, migration, options, &mut progress);
     // The transport may slow the guest with a cap. It lifts that itself, unless it is killed.
     let is_cap_lifted = try_lift_cap(context, domu);
-    recording.note_pause(progress.pause);
+    recording.record_pause(progress.pause);
     match &sent {
         // The speed under a `--bwlimit` of this one command says nothing about later migrations.
         Ok(_) if context.migrate_flags.wire.bwlimit.is_none() => {
-            recording.note_memory_copy(progress.memory_copy_figures(here.memory()));
+            recording.record_memory_copy(progress.memory_copy_figures(here.memory()));
         }
-        Err(failure) if failure.end == TransferEnd::Cancelled => recording.note_cancelled(),
+        Err(failure) if failure.end == TransferEnd::Cancelled => recording.record_cancelled(),
         _ => {}
     }
 

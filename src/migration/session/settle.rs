@@ -187,7 +187,7 @@ impl SettleLoop<'_, '_> {
 
             let settlement = self.decide_and_save_placement(&here, &there, waited);
             if matches!(settlement.outcome, Outcome::Arrived(_)) {
-                roles::note_of_domu(system, &here);
+                roles::record_of_domu(system, &here);
             }
             let is_peer_temporarily_unreachable =
                 matches!(&there, Some(Err(error)) if error.is_transient());
@@ -309,7 +309,7 @@ impl SettleLoop<'_, '_> {
                 {
                     return ControlFlow::Break(());
                 }
-                note_steps_tried(&mut self.migration, &settlement.steps);
+                record_steps_tried(&mut self.migration, &settlement.steps);
                 session.wait_for_handshakes(&settlement.steps);
             }
             Err(why) => {
@@ -340,8 +340,8 @@ impl SettleLoop<'_, '_> {
     }
 }
 
-/// Notes the steps that are tried only once, so that the next decision does not repeat them.
-fn note_steps_tried(migration: &mut Migration, steps: &[Step]) {
+/// Records the steps that are tried only once, so that the next decision does not repeat them.
+fn record_steps_tried(migration: &mut Migration, steps: &[Step]) {
     for step in steps {
         match &step.action {
             Action::Connect(resource) => {

@@ -66,7 +66,7 @@ impl Session<'_> {
         let actions: Vec<Action> = steps.iter().map(|step| step.action.clone()).collect();
         peer.act(&self.domu, &actions)?;
         for action in &actions {
-            self.note_options_changed_by_peer(action);
+            self.record_options_changed_by_peer(action);
         }
         Ok(())
     }
@@ -74,7 +74,7 @@ impl Session<'_> {
     /// Updates `replicas` after an action on the peer. If the two hosts are connected, DRBD passes
     /// a change of `allow-two-primaries` on to this one. The next step here takes the options from
     /// `replicas` without reading them again, so they have to show that change.
-    fn note_options_changed_by_peer(&self, action: &Action) {
+    fn record_options_changed_by_peer(&self, action: &Action) {
         let (name, allowed) = match action {
             Action::AllowTwoPrimaries(name) => (name, true),
             Action::RestoreOptions(name) => (name, false),

@@ -106,7 +106,7 @@ impl<'a> Session<'a> {
         let peer = self.peer.as_ref()?;
         self.warn_if_drbd_lost_peer(&peer.host);
         let there = peer.inspect(&self.domu, &self.resources);
-        self.note_reachability(&there);
+        self.record_reachability(&there);
         Some(there)
     }
 
@@ -148,7 +148,7 @@ impl<'a> Session<'a> {
             self.warn_if_drbd_lost_peer(&peer.host);
         });
         self.peer = Some(peer);
-        self.note_reachability(&there);
+        self.record_reachability(&there);
         // `here` is only missing if `request` has not called its last argument.
         let here = here.unwrap_or_else(|| self.inspect_here())?;
         Ok((here, Some(there)))
@@ -176,7 +176,7 @@ impl<'a> Session<'a> {
 
     /// Remembers whether the peer could be reached. If it has answered, that also ends a
     /// declaration that it is dead.
-    fn note_reachability(&self, there: &Result<DomuView, PeerError>) {
+    fn record_reachability(&self, there: &Result<DomuView, PeerError>) {
         let is_unreachable = |error: &PeerError| matches!(error.fault, PeerFault::Unreachable(_));
         self.peer_unreachable
             .set(there.as_ref().is_err_and(is_unreachable));

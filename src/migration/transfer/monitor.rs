@@ -124,7 +124,7 @@ impl<'a, 'p> TransferMonitor<'a, 'p> {
 
     /// Takes one event of `xl migrate`, and returns whether the migration goes on.
     fn on_event(&mut self, event: ProgramEvent<'_>) -> Flow {
-        self.note_event(event);
+        self.record_event(event);
         if self.handed_over {
             self.demotion.on_event(self.context.system, event);
             return Flow::Continue;
@@ -145,8 +145,8 @@ impl<'a, 'p> TransferMonitor<'a, 'p> {
         }
     }
 
-    /// Notes what the event tells of the handover, the pause and the progress.
-    fn note_event(&mut self, event: ProgramEvent<'_>) {
+    /// Records what the event tells of the handover, the pause and the progress.
+    fn record_event(&mut self, event: ProgramEvent<'_>) {
         match event {
             ProgramEvent::Line(line) if xen::is_handover_line(line) => {
                 // Only the first such line is passed on as an event.
@@ -201,7 +201,7 @@ impl<'a, 'p> TransferMonitor<'a, 'p> {
         });
     }
 
-    /// Notes and reports the figures of a transfer that has succeeded: the bytes sent, and the
+    /// Records and reports the figures of a transfer that has succeeded: the bytes sent, and the
     /// guest's pause. The pause is left out if the options leave the guest paused.
     pub(super) fn report_figures(&mut self, options: &CheckedOptions) {
         let (context, here) = (self.context, self.here);

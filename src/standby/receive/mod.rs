@@ -10,7 +10,7 @@
 
 mod check;
 mod config_files;
-mod notes;
+mod records;
 
 use crate::core::domu_config::DomuConfig;
 use crate::core::placement::{Home, Keeper};
@@ -65,13 +65,13 @@ pub(crate) fn receive_list(
     };
     let disks = host_state.drbd.disks(system, &host_state.host);
     disks.learn([(peer, transfer.left_behind.clone())]);
-    let _ = record::note(system, |record| {
+    let _ = record::remember(system, |record| {
         record.filled_peers.retain(|(_, host)| host != peer);
     });
     let receipt = standby.take_list(&transfer)?;
     memory::remember_this_host(system, &host_state, &transfer.fleet);
-    roles::note(system, &host_state);
-    roles::note_news_from(system, &[peer]);
+    roles::remember(system, &host_state);
+    roles::record_news_from(system, &[peer]);
     Ok(Some(receipt))
 }
 
@@ -171,7 +171,7 @@ impl Standby<'_> {
         for (domu, _) in self.previous_list.current_records() {
             if let Some(removed) = list.domus.get_mut(domu).filter(|listed| listed.is_removed) {
                 // The peer no longer keeps the domU. If it runs here, it has moved to this host.
-                // That is noted in the removed record, which then still tells whether the domU
+                // That is recorded in the removed record, which then still tells whether the domU
                 // starts at boot.
                 removed.has_moved_to_standby = self.host_state.has_domain(domu);
                 self.hide_copy(domu)?;

@@ -37,9 +37,9 @@ impl RestorationPlanner<'_> {
         config
     }
 
-    /// For a domU that used to start at boot: notes if the operator's file is outside the boot
+    /// For a domU that used to start at boot: records if the operator's file is outside the boot
     /// folder. That file is not moved, so the operator has to be told.
-    pub(super) fn note_if_outside_boot_folder(&mut self, domu: &DomuName) {
+    pub(super) fn record_if_outside_boot_folder(&mut self, domu: &DomuName) {
         if let Some(config) = self.config_here(domu)
             && !config.is_copy()
             && !config.is_in_boot_folder()

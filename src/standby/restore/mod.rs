@@ -129,7 +129,7 @@ pub(crate) fn plan_restoration(
         let host = fleet.contact_name_of(&standby.host);
         let peer = RemoteHost::new(system, &host_state.host, host);
         // A standby that does not send the list counts as having an empty one. If it has an entry
-        // that is needed, `add_entries_without_list` notes that.
+        // that is needed, `add_entries_without_list` records that.
         let transfer = peer.stored_list().unwrap_or_default();
         planner.add_from_standby(host, &transfer);
     }
@@ -225,7 +225,7 @@ impl RestorationPlanner<'_> {
         let Some(own_record) = own_list.domus.get(domu) else {
             // The own list does not know the domU, so whatever is missing here was lost.
             if standby_record.starts_from_boot_folder() {
-                self.note_if_outside_boot_folder(domu);
+                self.record_if_outside_boot_folder(domu);
             }
             self.add_config(domu, standby_record, transfer);
             self.add_entry(domu, standby_record);
@@ -261,7 +261,7 @@ impl RestorationPlanner<'_> {
         };
         let records = &mut self.plan.records_for_own_list;
         records.insert(domu.clone(), repaired);
-        self.note_if_outside_boot_folder(domu);
+        self.record_if_outside_boot_folder(domu);
     }
 }
 

@@ -61,7 +61,8 @@ pub(super) fn create_in_turn<'a>(
         let created = creation.and_then(|creation| {
             let answer = answers.next().ok_or_else(|| msg!("nobody created it"))?;
             let result = creation.result(system, answer);
-            let (domain, warning) = result.map_err(|failure| claim.note_create_failure(failure))?;
+            let (domain, warning) =
+                result.map_err(|failure| claim.record_create_failure(failure))?;
             claim.created_domain = domain;
             Ok(warning)
         });
@@ -90,7 +91,7 @@ impl<'a> Claim<'a> {
         }
         self.check_config()?;
         prepare(system, toolstack, self.planned)
-            .map_err(|failure| self.note_create_failure(failure))
+            .map_err(|failure| self.record_create_failure(failure))
     }
 
     /// Checks that the config file is still the one that the decision was about.
@@ -103,8 +104,8 @@ impl<'a> Claim<'a> {
         }
     }
 
-    /// Notes what a failed creation has left behind, for the rollback, and returns its reason.
-    fn note_create_failure(&mut self, failure: CreateFailure) -> Message {
+    /// Records what a failed creation has left behind, for the rollback, and returns its reason.
+    fn record_create_failure(&mut self, failure: CreateFailure) -> Message {
         (self.created_domain, self.name_taken) = (failure.unfinished_domain, failure.name_taken);
         failure.why
     }

@@ -145,7 +145,7 @@ impl Claim<'_> {
         Ok(replicas.into_iter().find(is_blocked))
     }
 
-    /// Demotes every resource, and notes those that stay Primary.
+    /// Demotes every resource, and records those that stay Primary.
     fn demote_all(&mut self) -> Result<(), Message> {
         let mut errors = Vec::new();
         for (name, _) in self.permit.proofs() {

@@ -66,7 +66,7 @@ impl<'a> PeerQuery<'a> {
         }
     }
 
-    /// Notes the hosts that have answered the same command before, about this domU.
+    /// Records the hosts that have answered the same command before, about this domU.
     pub(crate) fn with_answered_hosts(mut self, domu: &Domu<'_>) -> Self {
         for on_host in domu.on_other_answering_hosts() {
             self.peers.set_state(on_host.host, PeerState::Answered);

@@ -46,7 +46,7 @@ pub(crate) fn decode(frames: File) -> io::Result<(File, Receiver<BadFrame>)> {
 }
 
 /// Unpacks frames into the queue, until they end or the writing thread has ended. The queue can
-/// carry a note with each piece of the stream. None is needed here, hence the `()`.
+/// carry a header with each piece of the stream. None is needed here, hence the `()`.
 fn unpack(frames: File, queue: &mut QueueInlet<()>) -> Result<(), BadFrame> {
     let mut decoder = FrameDecoder::new(BufReader::with_capacity(READ_BUFFER_BYTES, frames));
     while let Some(piece) = decoder.decode(queue.spare_piece())? {

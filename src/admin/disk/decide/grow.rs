@@ -6,7 +6,7 @@
 //! before, and a second resize declares the added space equal.
 //!
 //! Until the first resize, the metadata is not at the end of its volume. After a crash, drbd-utils
-//! find it only by their note of the volume's earlier size. So that note is refreshed before a
+//! find it only by their record of the volume's earlier size. So that record is refreshed before a
 //! volume is extended and in the end, and never in between.
 
 use super::new_replica::{await_resync, check_adjust, demotions};
@@ -315,7 +315,7 @@ pub(super) fn extend_tasks(
         if volume.size <= group.size_for(device.unwrap_or(Size(0)), slots)
             || growing.host.unused_space(job).is_some()
         {
-            tasks.push((site.host.clone(), DiskStep::NoteMetadata));
+            tasks.push((site.host.clone(), DiskStep::RecordMetadata));
         }
         tasks.push((
             site.host.clone(),

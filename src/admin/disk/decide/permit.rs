@@ -181,7 +181,7 @@ fn is_ahead(copy: &DiskCopy<'_>, keeper: &HostDisks, replica: &Replica, is_dead:
     let Some(data) = &keeper.data_of_disks else {
         return is_current && link.is_some_and(DrbdLink::is_outdated);
     };
-    if data.noted_as_old.contains(copy.resource) {
+    if data.recorded_as_old.contains(copy.resource) {
         return false;
     }
     let mut declared = data.declared_dead.iter();

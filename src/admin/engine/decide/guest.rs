@@ -17,7 +17,7 @@ use crate::msg;
 /// A domU, as the hosts that have answered know it.
 pub(crate) struct SurveyedGuest<'a> {
     pub name: &'a DomuName,
-    /// Those that have a domain, a file or a note of it.
+    /// Those that have a domain, a file or a record of it.
     pub hosts: Vec<DomuHost<'a>>,
     pub survey: &'a Survey,
 }

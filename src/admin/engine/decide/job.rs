@@ -26,7 +26,7 @@ pub(crate) struct DiskJob {
     /// From the moves before this job.
     pub former_replicas: Vec<FormerReplica>,
     pub work: DiskWork,
-    /// The hosts note by themselves whether a growing needs a verify. A job that 0.6.0 has
+    /// The hosts record by themselves whether a growing needs a verify. A job that 0.6.0 has
     /// saved lacks this key.
     #[serde(default)]
     pub is_watched: bool,
@@ -192,8 +192,9 @@ pub(crate) enum DiskStep {
     DeclareEqual,
     /// All disks are new, and this one has the image.
     DeclareSource,
-    /// Note where the metadata is, so that it is found after a crash on a larger volume.
-    NoteMetadata,
+    /// Record where the metadata is, so that it is found after a crash on a larger volume.
+    #[serde(rename = "note-metadata")]
+    RecordMetadata,
     /// Create a placeholder for the extents that the volume needs to have this size. It has the
     /// volume's temporary name, so [`DiskStep::Fill`] zeroes it.
     CreatePlaceholder(VolumeName, Size),
@@ -209,7 +210,8 @@ pub(crate) enum DiskStep {
     ResizeZeroed,
     Verify,
     /// The replicas have been compared, so that is no longer owed.
-    NoteVerified,
+    #[serde(rename = "note-verified")]
+    RecordVerified,
     /// Keep the resync from crawling, until the job ends.
     RaiseResyncRate,
     /// End a promotion that an interrupted step has left.

@@ -11,8 +11,8 @@ use crate::system::System;
 use serde::Deserialize;
 use std::collections::BTreeMap;
 
-/// Without this note, the volume is filled from its beginning.
-pub(super) fn note_done(
+/// Without this record, the volume is filled from its beginning.
+pub(super) fn record_done(
     system: &dyn System,
     job: &DiskJob,
     step: &DiskStep,

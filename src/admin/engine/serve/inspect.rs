@@ -58,7 +58,7 @@ pub(super) fn inspect(
     let jobs: Vec<DiskJob> = disk_jobs::read_all(system);
     // After a boot in a growing, only the host that wrote last may start the guest.
     if jobs.iter().any(|job| matches!(job.work, DiskWork::Grow(_))) {
-        roles::note_without_domains(system, &drbd);
+        roles::record_without_domains(system, &drbd);
     }
     let is_in_cluster = cluster_status::our_config(system).is_some();
     let wants_handlers = is_in_cluster || !drbd.conf.with_our_handler.is_empty();
@@ -392,7 +392,7 @@ fn data_of_disks(system: &dyn System, drbd: &DrbdState, host: &HostDisks) -> Dat
         for name in host.configured.iter().map(|it| &it.resource) {
             let is_old = |notes: &NodeAttributes| notes.why_old(&host.host, name).is_some();
             if notes.as_ref().is_none_or(is_old) {
-                data.noted_as_old.push(name.clone());
+                data.recorded_as_old.push(name.clone());
             }
         }
     }

@@ -97,14 +97,14 @@ pub(super) fn perform(context: Context<'_>, order: &AdminOrder) -> Result<AdminA
             for job in jobs.iter().filter(|job| is_saved(system, job)) {
                 // Its host may be away, and has no other record that would tell it of this.
                 if job.follows.is_some() {
-                    disk_jobs::note_cancelled(system, job.id)?;
+                    disk_jobs::record_cancelled(system, job.id)?;
                 }
                 end_job(system, job)?;
             }
         }
         AdminOrder::Cancel(job) => {
             if is_saved(system, job) {
-                disk_jobs::note_cancelled(system, job.id)?;
+                disk_jobs::record_cancelled(system, job.id)?;
                 end_job(system, job)?;
             }
         }
@@ -201,7 +201,7 @@ fn finish(context: Context<'_>, job: &DiskJob, has_old_host_left: bool) -> Resul
     let own_site = job.site(&hostname::host(system)?);
     match (&job.work, own_site) {
         (DiskWork::Grow(_), Some(site)) if site.has_disks() => {
-            steps::perform(system, job, &DiskStep::NoteMetadata)?;
+            steps::perform(system, job, &DiskStep::RecordMetadata)?;
             if !owed_verify::is_owed(system, job) {
                 growing_disks::remove(system, &job.resource)?;
             }
@@ -236,7 +236,7 @@ pub(crate) fn end_removals_that_await(system: &dyn System, host: &HostName) -> R
             && job.site(host).is_some()
             && !job.hosts().iter().any(is_awaited)
         {
-            disk_jobs::note_cancelled(system, job.id)?;
+            disk_jobs::record_cancelled(system, job.id)?;
             end_job(system, &job)?;
         }
     }
@@ -259,7 +259,7 @@ fn end_job(system: &dyn System, job: &DiskJob) -> Result<(), Message> {
         // `disk` lists a placeholder that stays.
         system.log(&format!("disk {}: {}", job.resource, why.english()));
     }
-    record::note(system, |record| {
+    record::remember(system, |record| {
         record.disk_fills.remove(&job.resource);
         record.disk_jobs.remove(&job.name());
     })

@@ -31,7 +31,7 @@ pub(super) fn remember(
         return Ok(());
     };
     if job.leaving_site().is_some() {
-        old_copies::note_presence(system, &job.resource);
+        old_copies::record_presence(system, &job.resource);
     }
     record::update(system, |saved| {
         let all = &mut saved.former_replicas;

@@ -50,9 +50,9 @@ pub(crate) fn perform(context: Context<'_>, order: &SnapshotOrder) -> Result<Adm
         } => write_hold::begin(system, *id, replicas, *seconds)?,
         SnapshotOrder::Create(id, volumes) => create(system, *id, volumes)?,
         SnapshotOrder::Release(id) => write_hold::end(system, *id)?,
-        SnapshotOrder::NoteDeleted(ids) => {
+        SnapshotOrder::RecordDeleted(ids) => {
             for id in ids {
-                disk_jobs::note_cancelled(system, *id)?;
+                disk_jobs::record_cancelled(system, *id)?;
             }
         }
         SnapshotOrder::Delete(ids) => delete(system, ids)?,

@@ -63,11 +63,11 @@ pub(super) fn perform(system: &dyn System, job: &DiskJob, step: &DiskStep) -> Re
         }
         DiskStep::ZeroUnused(fill) => {
             here.zero_unused_space(fill)?;
-            fill::note_done(system, job, step)
+            fill::record_done(system, job, step)
         }
         DiskStep::Fill(fill) => {
             here.fill(fill)?;
-            fill::note_done(system, job, step)
+            fill::record_done(system, job, step)
         }
         DiskStep::CompleteVolume { volume, minor } => here.complete_volume(volume, *minor),
         DiskStep::LeaveBehind(volume) => here.leave_behind(volume),
@@ -122,8 +122,8 @@ pub(super) fn perform(system: &dyn System, job: &DiskJob, step: &DiskStep) -> Re
             here.check_all_disks_are_new()?;
             here.as_primary(&["primary", "--force"], || Ok(()))
         }
-        DiskStep::NoteMetadata => {
-            // The new note is no sign of an attach, and must not hide one.
+        DiskStep::RecordMetadata => {
+            // The new record is no sign of an attach, and must not hide one.
             let is_owed = owed_verify::is_owed(system, job);
             if is_owed {
                 owed_verify::watch(system, job, true)?;
@@ -143,7 +143,7 @@ pub(super) fn perform(system: &dyn System, job: &DiskJob, step: &DiskStep) -> Re
         DiskStep::ResizeZeroed => here.resize(&["--assume-clean"], true),
         // Otherwise DRBD goes on where an earlier verify was cut short.
         DiskStep::Verify => here.drbdadm(&["verify", "--setup-option=--start=0"]),
-        DiskStep::NoteVerified => owed_verify::watch_again(system, job, false),
+        DiskStep::RecordVerified => owed_verify::watch_again(system, job, false),
         DiskStep::RaiseResyncRate => resync_rate::raise(system, job),
         DiskStep::Demote => here.demote(),
     }

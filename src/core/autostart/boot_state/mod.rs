@@ -158,13 +158,13 @@ impl BootState {
         known.entries.drain(..surplus);
     }
 
-    /// Notes that the options of a resource are about to be changed for a domU.
+    /// Records that the options of a resource are about to be changed for a domU.
     pub fn record_options_changed(&mut self, resource: &ResourceName, domu: &DomuName) {
         self.options_to_restore
             .insert(resource.clone(), domu.clone());
     }
 
-    /// Notes that the options of a resource are restored.
+    /// Records that the options of a resource are restored.
     pub fn record_options_restored(&mut self, resource: &ResourceName) {
         self.options_to_restore.remove(resource);
     }

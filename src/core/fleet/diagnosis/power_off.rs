@@ -141,7 +141,7 @@ impl Fleet {
     pub(crate) fn resources_only_good_on(
         &self,
         host: &HostName,
-        notes: &NodeAttributes,
+        attributes: &NodeAttributes,
     ) -> Vec<&ResourceName> {
         let (mut resources, mut good) = (BTreeSet::new(), BTreeSet::new());
         for inventory in self.inventories() {
@@ -152,7 +152,7 @@ impl Fleet {
             {
                 resources.insert(name);
                 if inventory.replica(name).is_some_and(Replica::is_up_to_date)
-                    && notes.why_old(&inventory.host, name).is_none()
+                    && attributes.why_old(&inventory.host, name).is_none()
                 {
                     good.insert(name);
                 }

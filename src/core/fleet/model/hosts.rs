@@ -320,7 +320,7 @@ impl Fleet {
         }
     }
 
-    /// Notes that the witnesses have found these hosts silent, for another process of this command.
+    /// Records that the witnesses have found these hosts silent, for another process of this command.
     pub(crate) fn take_for_probed(&mut self, hosts: &[HostName]) {
         let witnesses: Vec<HostName> = self.witnesses().into_iter().cloned().collect();
         for witness in witnesses {

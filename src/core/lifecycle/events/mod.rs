@@ -72,12 +72,12 @@ pub(crate) struct OperatorCommand {
 pub(crate) enum PlacementWrite {
     /// Save this mark, unless a later one is known.
     Mark(StopMark),
-    /// Note that the host keeps the domU in place of its home.
+    /// Record that the host keeps the domU in place of its home.
     TakeOver(Takeover),
     EndTakeover,
-    /// Note that the domU was started on the host, which is only its standby.
+    /// Record that the domU was started on the host, which is only its standby.
     StartedAsStandby,
-    /// Note that the domU has run on the disks that the host has outside DRBD. They hold its data
+    /// Record that the domU has run on the disks that the host has outside DRBD. They hold its data
     /// now, so later starts may use them although this is not its home.
     AcceptLocalDisks,
     /// Take this entry out of the state file. The domU is at home then.

@@ -7,7 +7,7 @@
 //! counts as arrived there.
 //!
 //! Given the [`Outcome`], [`clean_up`] adds steps to a [`Settlement`]. The caller does them,
-//! inspects both hosts, and asks again. It notes in the [`Migration`] which connects it has tried,
+//! inspects both hosts, and asks again. It records in the [`Migration`] which connects it has tried,
 //! so that none is repeated. For a domU that has arrived or stayed, the steps are:
 //!
 //! 1. Write the **interim** state entry: where the domU is, and what is still to be restored.

@@ -287,7 +287,7 @@ impl BothHosts<'_> {
             return true;
         }
         // The domU may have run on the target. It has not if the receiver there has ended before it
-        // got the permission, which migrate2 notes in the target's state entry.
+        // got the permission, which migrate2 records in the target's state entry.
         let target_entry = there.state_entry.as_ref();
         target_entry.is_some_and(|entry| entry.never_ran_here)
     }

@@ -294,7 +294,7 @@ pub(crate) fn plan(
         let loss = describe_loss(&keeper.host, name);
         let mut discards = plan.discards.iter();
         let are_all_equal = discards.all(|it| without_own_data.contains(&&it.resource));
-        // Equal disks do not show who has overwritten whom. A failover has noted whom it has left.
+        // Equal disks do not show who has overwritten whom. A failover has recorded whom it has left.
         if !plan.left_by_failovers.is_empty() {
             if are_all_equal {
                 let is_apart = !plan.discards.is_empty();

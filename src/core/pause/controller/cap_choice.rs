@@ -77,8 +77,8 @@ impl CapChooser {
         self.percent = None;
     }
 
-    /// Notes how long it has taken to set or lift a cap.
-    pub(super) fn note_change_time(&mut self, took: Duration) {
+    /// Records how long it has taken to set or lift a cap.
+    pub(super) fn record_change_time(&mut self, took: Duration) {
         if self.change_time.is_zero() || took < self.change_time {
             self.change_time = took;
         }

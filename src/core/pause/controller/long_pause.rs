@@ -1,6 +1,6 @@
 //! Foresees a long pause in a migration without a limit, so that the operator can be warned.
 
-use crate::core::pause::TransportNote;
+use crate::core::pause::TransportReport;
 use crate::core::pause::outlook::PauseForecast;
 use crate::core::pause::rounds::Rounds;
 
@@ -13,10 +13,10 @@ pub(super) fn warning(
     rounds: &Rounds,
     forecast: Option<PauseForecast<'_>>,
     is_new_round: bool,
-) -> Option<TransportNote> {
+) -> Option<TransportReport> {
     let seconds = foreseen_last_copy(rounds, forecast, is_new_round)?;
     let milliseconds = (seconds * 1000.0) as u32;
-    (seconds >= NOTICEABLE_PAUSE).then_some(TransportNote::NotShrinking(milliseconds))
+    (seconds >= NOTICEABLE_PAUSE).then_some(TransportReport::NotShrinking(milliseconds))
 }
 
 /// The seconds that the last copy will take. `None`: the rounds do not show it yet.

@@ -28,7 +28,7 @@ mod long_pause;
 mod suspend_check;
 
 use super::rounds::{LIVE_ROUNDS, Rounds};
-use super::{MemoryCopyEvent, StreamControl, TransportNote, millis};
+use super::{MemoryCopyEvent, StreamControl, TransportReport, millis};
 use cap_choice::CapChooser;
 use std::time::Duration;
 use suspend_check::SuspendChecks;
@@ -85,7 +85,7 @@ pub(crate) struct PauseController {
     /// The warning of a long pause has been given.
     has_warned: bool,
     /// What the caller has yet to write to the log.
-    notes: Vec<TransportNote>,
+    reports: Vec<TransportReport>,
 }
 
 impl PauseController {
@@ -99,7 +99,7 @@ impl PauseController {
             newest_event_at: Duration::ZERO,
             silent_since: Duration::ZERO,
             has_warned: false,
-            notes: Vec::new(),
+            reports: Vec::new(),
         }
     }
 
@@ -142,12 +142,12 @@ impl PauseController {
         self.cap.percent()
     }
 
-    /// Notes that the caller has finished changing the cap. `speed_share` is the speed that the
+    /// Records that the caller has finished changing the cap. `speed_share` is the speed that the
     /// scheduler really leaves the guest, from 0 to 1. `None`: the cap was lifted.
-    pub(crate) fn note_cap_change(&mut self, finished_at: Duration, speed_share: Option<f64>) {
+    pub(crate) fn record_cap_change(&mut self, finished_at: Duration, speed_share: Option<f64>) {
         // The caller has begun the change right after the newest event.
         let took = finished_at.saturating_sub(self.newest_event_at);
-        self.cap.note_change_time(took);
+        self.cap.record_change_time(took);
         self.silent_since = finished_at;
         self.rounds.count_time_until(finished_at);
         self.rounds.speed_share = speed_share;
@@ -158,7 +158,7 @@ impl PauseController {
         self.cap.least_percent = percent;
     }
 
-    /// Notes that setting a cap has failed. No cap is asked for again, but the copy is still
+    /// Records that setting a cap has failed. No cap is asked for again, but the copy is still
     /// cancelled if it misses the limit.
     pub(crate) fn do_without_caps(&mut self) {
         self.cap.can_be_capped = false;
@@ -185,20 +185,20 @@ impl PauseController {
     /// Answers [`PauseController::take_suspend_check`]: the guest is suspended, so the copy is
     /// cancelled. But not if the round has ended meanwhile, because the suspend may have come only
     /// after it.
-    pub(crate) fn note_guest_suspended(&mut self) {
+    pub(crate) fn record_guest_suspended(&mut self) {
         if self.seems_live() && self.suspend_checks.is_about(self.current_round()) {
-            self.cancel(TransportNote::TooLong);
+            self.cancel(TransportReport::TooLong);
         }
     }
 
     /// Answers [`PauseController::take_suspend_check`]: the guest still runs.
-    pub(crate) fn note_guest_running(&mut self) {
-        self.suspend_checks.note_guest_running();
+    pub(crate) fn record_guest_running(&mut self) {
+        self.suspend_checks.record_guest_running();
     }
 
     /// Hands over what the caller has yet to write to the log.
-    pub(crate) fn take_notes(&mut self) -> Vec<TransportNote> {
-        std::mem::take(&mut self.notes)
+    pub(crate) fn take_reports(&mut self) -> Vec<TransportReport> {
+        std::mem::take(&mut self.reports)
     }
 
     /// Whether the guest still runs, as far as the stream shows.
@@ -256,7 +256,7 @@ impl PauseController {
     fn on_complete(&mut self, sent: u64) {
         if let [_first, .., last_copy] = &self.rounds.all[..] {
             let time = Duration::from_secs_f64(last_copy.elapsed);
-            self.notes.push(TransportNote::LastCopy(millis(time)));
+            self.reports.push(TransportReport::LastCopy(millis(time)));
         }
         self.phase = match self.phase {
             // The limit holds until the target has received it too, which `on_tick` watches.
@@ -282,7 +282,7 @@ impl PauseController {
             CopyPhase::LastCopy { began, .. }
                 if self.must_cancel_after(self.newest_event_at.saturating_sub(began)) =>
             {
-                self.cancel(TransportNote::TooLong);
+                self.cancel(TransportReport::TooLong);
             }
             // Nothing is due yet.
             CopyPhase::Live | CopyPhase::Held { .. } | CopyPhase::LastCopy { .. } => {}
@@ -335,7 +335,7 @@ impl PauseController {
     fn end_round(&mut self) {
         let round = self.current_round();
         self.silent_since = self.newest_event_at;
-        self.suspend_checks.note_round_end(round);
+        self.suspend_checks.record_round_end(round);
         if self.rounds.is_last_live(round) {
             self.before_suspend();
         } else {
@@ -356,7 +356,7 @@ impl PauseController {
         let shortest =
             Duration::try_from_secs_f64(forecast.shortest_last_copy()).unwrap_or_default();
         if self.must_cancel_after(shortest) {
-            self.cancel(TransportNote::WouldTake(millis(shortest)));
+            self.cancel(TransportReport::WouldTake(millis(shortest)));
         }
     }
 
@@ -366,9 +366,9 @@ impl PauseController {
             return;
         }
         let forecast = self.cap.forecast(&self.rounds);
-        if let Some(note) = long_pause::warning(&self.rounds, forecast, is_new_round) {
+        if let Some(report) = long_pause::warning(&self.rounds, forecast, is_new_round) {
             self.has_warned = true;
-            self.notes.push(note);
+            self.reports.push(report);
         }
     }
 
@@ -378,8 +378,8 @@ impl PauseController {
             .is_some_and(|limit| limit.may_cancel && last_copy > limit.time)
     }
 
-    fn cancel(&mut self, note: TransportNote) {
-        self.notes.push(note);
+    fn cancel(&mut self, report: TransportReport) {
+        self.reports.push(report);
         self.phase = CopyPhase::Cancelled;
         self.cap.lift();
     }
@@ -387,7 +387,7 @@ impl PauseController {
     /// Gives up on a stream whose rounds are not understood. The migration goes on without a cap.
     fn stop_following(&mut self) {
         if self.limit.is_some() {
-            self.notes.push(TransportNote::NotFollowed);
+            self.reports.push(TransportReport::NotFollowed);
         }
         self.phase = CopyPhase::Over;
         self.cap.lift();

@@ -43,7 +43,7 @@ impl SuspendChecks {
             && now.saturating_sub(self.last_check_at) > limit
     }
 
-    /// Notes that a check of this round begins, so that the answer can be matched to it.
+    /// Records that a check of this round begins, so that the answer can be matched to it.
     pub(super) fn begin(&mut self, now: Duration, round: usize) {
         self.last_check_at = now;
         self.checked_round = Some(round);
@@ -54,16 +54,16 @@ impl SuspendChecks {
         self.checked_round == Some(round)
     }
 
-    /// Notes the answer that the guest still runs, so the checked round is a live one.
-    pub(super) fn note_guest_running(&mut self) {
+    /// Records the answer that the guest still runs, so the checked round is a live one.
+    pub(super) fn record_guest_running(&mut self) {
         if let Some(round) = self.checked_round {
             self.cleared_round = round;
         }
     }
 
-    /// Notes that a round has ended. It needs no check any more: even if it was the last copy,
+    /// Records that a round has ended. It needs no check any more: even if it was the last copy,
     /// nothing is gained by cancelling it now.
-    pub(super) fn note_round_end(&mut self, round: usize) {
+    pub(super) fn record_round_end(&mut self, round: usize) {
         self.cleared_round = round;
         self.checked_round = None;
     }

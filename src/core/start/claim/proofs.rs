@@ -16,7 +16,7 @@ pub enum Proof {
     AllPeersSecondary,
     /// This host has a quorum. The absent peers cannot write.
     Quorum,
-    /// The absent peers have outdated data, which DRBD does not promote. DRBD noted that here when
+    /// The absent peers have outdated data, which DRBD does not promote. DRBD recorded that here when
     /// it lost the connection. It does not know whether an admin has forced a promotion there
     /// since.
     OutdatedPeers,

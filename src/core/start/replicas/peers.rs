@@ -20,7 +20,7 @@ impl ResourceFacts<'_> {
         let Some(proof) = claim::proof_from_drbd(self.replica, self.configured) else {
             return Err(self.objection_without_proof());
         };
-        // DRBD noted that the absent peers were Outdated when it lost them, but an admin may have
+        // DRBD recorded that the absent peers were Outdated when it lost them, but an admin may have
         // forced a promotion there since. So they must confirm it over ssh, as they do for Pacemaker.
         if proof == Proof::OutdatedPeers && self.facts.cause != StartCause::ClusterWithOutdatedPeers
         {

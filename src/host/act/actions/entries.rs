@@ -16,7 +16,7 @@ use crate::host::store::{caps, migrate_tab, state_file};
 use crate::system::System;
 
 impl ActionContext<'_> {
-    /// Notes that the options of this resource no longer have to be restored.
+    /// Records that the options of this resource no longer have to be restored.
     pub(super) fn record_restored_options(
         &self,
         resource: &ResourceName,
@@ -29,7 +29,7 @@ impl ActionContext<'_> {
         })
     }
 
-    /// Notes that the domU is coming from the peer. `home` is its home, as the peer has told it.
+    /// Records that the domU is coming from the peer. `home` is its home, as the peer has told it.
     pub(super) fn expect_incoming(
         &self,
         resources_to_restore: &[ResourceName],
@@ -56,7 +56,7 @@ impl ActionContext<'_> {
         })
     }
 
-    /// Notes that the domU runs here now. At its home the entry ends, and elsewhere it is
+    /// Records that the domU runs here now. At its home the entry ends, and elsewhere it is
     /// `Visiting`.
     pub(super) fn record_arrival(&self) -> Result<(), InspectError> {
         let system = self.system;
@@ -94,7 +94,7 @@ impl ActionContext<'_> {
         })
     }
 
-    /// Notes that the domU is not on this host, and is not coming. A migration to this host is
+    /// Records that the domU is not on this host, and is not coming. A migration to this host is
     /// taken back, so that the entry has its former state again. The entry of a visit ends.
     pub(super) fn end_arrival_or_visit(&self) -> Result<(), InspectError> {
         let system = self.system;

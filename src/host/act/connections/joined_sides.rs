@@ -30,7 +30,7 @@ pub(crate) fn leave(system: &dyn System, replica: &Replica, configured: &Resourc
         let left = PeerConnection { configured, peer }.disconnect(system);
         system.log_error(left.map_err(Message::from));
     }
-    refused_resyncs::note(system, replica.resource.as_str());
+    refused_resyncs::remember(system, replica.resource.as_str());
     true
 }
 

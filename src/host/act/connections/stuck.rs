@@ -156,7 +156,7 @@ fn watch(
             return result;
         }
         // Then `status` knows at once how long it has lasted.
-        resyncs::note_progress(system, &drbd.replicas);
+        resyncs::record_progress(system, &drbd.replicas);
         let watched = system.clock() - *since;
         if let Some((domu, stuck)) = found.iter().find(|(_, it)| it.is_stuck_after(watched)) {
             if let Err(note) = end_one(context, us, domu, &drbd, stuck, &mut result) {
@@ -216,10 +216,10 @@ fn end_one(
     }
 
     // DRBD keeps the marks for an Inconsistent disk, and trusts it only after a resync. Until it is
-    // invalidated, the note stands in for that. So whatever interrupts this does no harm.
+    // invalidated, the record stands in for that. So whatever interrupts this does no harm.
     let mut is_owed = link.remedy != Remedy::Reconnect;
     if is_owed {
-        owed_resyncs::note(system, name)?;
+        owed_resyncs::remember(system, name)?;
     }
     if link.remedy != Remedy::FullResync {
         let while_apart = || {

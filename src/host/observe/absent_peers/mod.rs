@@ -1,7 +1,7 @@
 //! Reads what DRBD's metadata shows about *absent* hosts: those that have a disk of a resource and
 //! are not connected.
 //!
-//! A disk that goes on without a peer is *ahead* of it, and DRBD notes their last common data
+//! A disk that goes on without a peer is *ahead* of it, and DRBD records their last common data
 //! generation as the *bitmap UUID* for that peer. `drbdadm get-gi` prints it. `declarations` uses
 //! these UUIDs to tell whether the declaration that a host is dead still counts.
 
@@ -80,7 +80,7 @@ impl DrbdState {
                     host: host.clone(),
                     volumes,
                     // A resync between the survivors can replace the bitmap UUIDs although the host
-                    // has stayed away. This host then keeps a note of the original ones.
+                    // has stayed away. This host then keeps an alias of the original ones.
                     rewritten_uuids: rewritten_uuids::find(system, &config.resource, host),
                 }),
                 Err(why) => system.log(&why.to_string()),

@@ -97,7 +97,7 @@ impl HostState {
             }
             let path = file.path().to_string();
             if let Some(first) = found.iter_mut().find(|first| first.domu == domu) {
-                // An earlier file defines this domU, so this one is only noted as a duplicate.
+                // An earlier file defines this domU, so this one is only recorded as a duplicate.
                 // A copy from a peer is not one of the operator's files, so it is no duplicate.
                 let is_copy = path.starts_with(domu_config::CONFIG_COPIES_FOLDER);
                 if !is_copy {

@@ -28,7 +28,7 @@ pub(crate) struct ConflictingServices {
 }
 
 impl ConflictingServices {
-    /// Finds the other services on this host that start or stop domUs. It also notes what keeps all
+    /// Finds the other services on this host that start or stop domUs. It also records what keeps all
     /// domUs from starting at boot: DRBD is not enabled, or still waits for a peer.
     pub(crate) fn inspect(system: &dyn System) -> ConflictingServices {
         let mut services = ConflictingServices {

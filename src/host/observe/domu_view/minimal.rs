@@ -1,5 +1,5 @@
 //! The *minimal* view of a domU, with which every other view begins. It is made of what the
-//! [`HostState`] has read already, and of small files such as the locks and the domU's notes.
+//! [`HostState`] has read already, and of small files such as the locks and the domU's records.
 
 use crate::core::config::migrate_options;
 use crate::core::memory_stream::WireAbilities;
@@ -58,7 +58,7 @@ impl HostState {
             max_pause: max_pause.map(str::to_string),
             domu_lock_holder: system.lock_holder(&lock_name(domu)),
             receive_lock_holder: system.lock_holder(&receive_lock_name(domu)),
-            notes: domu_records::read(system, domu),
+            record: domu_records::read(system, domu),
             ..of_host
         }
     }
@@ -82,7 +82,7 @@ impl HostState {
             may_go_down: shutdown_mark::may_go_down(system),
             was_just_emptied: shutdown_mark::was_just_emptied(system),
             lost_replicas: self.drbd.lost_replicas(system),
-            lost_notes: record::read(system).err().as_ref().map(StoredNote::of),
+            lost_record: record::read(system).err().as_ref().map(StoredNote::of),
             read_errors: self.drbd.read_errors.clone(),
             maintenance: maintenance::description(system),
             has_no_key,

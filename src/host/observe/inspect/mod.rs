@@ -2,7 +2,7 @@
 //! program. Other files of `observe` add methods to the [`HostState`], such as
 //! [`HostState::view`], which inspects one domU, and [`HostState::find_config`].
 //!
-//! DRBD can be missing or broken: that is noted in [`DrbdState::read_errors`]. Without the list of
+//! DRBD can be missing or broken: that is recorded in [`DrbdState::read_errors`]. Without the list of
 //! domains, the table or the state file there is no [`HostState`].
 //!
 //! A later inspection goes through [`HostState::inspect_again`], which reuses the parts that hardly

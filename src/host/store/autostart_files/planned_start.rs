@@ -134,7 +134,7 @@ fn check_config(
         return Err(ConfigError::Refused(faults));
     }
     // A disk that is not there may yet appear on a shared resource, so the start may have to wait.
-    host_state.note_resources_of_absent_disks(system, &mut disks);
+    host_state.record_resources_of_absent_disks(system, &mut disks);
     Ok(PlannedStart {
         path,
         domu,

@@ -80,7 +80,7 @@ pub(super) fn read(system: &dyn System, migrated: &BTreeSet<String>) -> OldRecor
         let is_whole = |notes: &DomuRecord| notes.mark.is_some();
         let notes = files.content(&format!("domus/{domu}.json"), is_whole);
         let notes = files.unless_damaged(notes);
-        add_notes(&mut record, domu, notes);
+        add_domu_file(&mut record, domu, notes);
     }
     for name in files.owners::<String>("disk-jobs/", ".json") {
         let job: Option<_> = files.safeguard(&format!("disk-jobs/{name}.json"));
@@ -105,8 +105,8 @@ pub(super) fn read(system: &dyn System, migrated: &BTreeSet<String>) -> OldRecor
     }
 }
 
-/// The notes also have old generations. Their serial is 0, so no earlier consent voids them.
-fn add_notes(record: &mut HostRecord, domu: DomuName, mut notes: DomuRecord) {
+/// The records also have old generations. Their serial is 0, so no earlier consent voids them.
+fn add_domu_file(record: &mut HostRecord, domu: DomuName, mut notes: DomuRecord) {
     for data in mem::take(&mut notes.abandoned) {
         let entry = Entry::of_domu(EntryCause::Failover, data, &domu);
         record.left_behind.insert(entry);
@@ -192,7 +192,7 @@ impl<'a> OldFiles<'a> {
         }
     }
 
-    /// Notes a file of format 1, if it exists. Returns the path unless it is migrated already.
+    /// Records a file of format 1, if it exists. Returns the path unless it is migrated already.
     fn claim(&mut self, path: String) -> Option<String> {
         if !self.present.contains(&path) {
             return None;

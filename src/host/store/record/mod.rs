@@ -25,7 +25,7 @@ use std::path::Path;
 use std::rc::Rc;
 use std::time::Duration;
 
-/// Tells that the record may lack a safeguard. For a lost note it is empty, so a full disk takes it.
+/// Tells that the record may lack a safeguard. For a lost record it is empty, so a full disk takes it.
 const LOSS_MARK: &str = "/etc/xen/.unsaved-host.json.lost";
 
 /// Exists while that safeguard is still in memory, so that nothing is lost yet.
@@ -163,7 +163,7 @@ fn mark_loss(system: &dyn System) {
     }
 }
 
-/// For a caller that sees all disks in use and in order, which ends whatever a [`note`] was about.
+/// For a caller that sees all disks in use and in order, which ends whatever a [`remember`] was about.
 /// That says nothing of the stop marks of a record that was lost as a whole.
 pub(crate) fn forget_lost_change(system: &dyn System) {
     if has_lost_a_change(system) && !is_begun_anew(system) {
@@ -217,15 +217,15 @@ pub(crate) fn update(
 
 /// Like [`update`], for a fact that is true whether or not a disk takes it. It is then kept in
 /// memory. That counts as a success if a reboot would leave a mark of the loss.
-pub(crate) fn note(
+pub(crate) fn remember(
     system: &dyn System,
     change: impl FnMut(&mut HostRecord),
 ) -> Result<(), Message> {
-    note_within(system, LOCK_WAIT, change)
+    remember_within(system, LOCK_WAIT, change)
 }
 
-/// Like [`note`], with another wait for the lock. Without the lock, the change is marked as lost.
-pub(crate) fn note_within(
+/// Like [`remember`], with another wait for the lock. Without the lock, the change is marked as lost.
+pub(crate) fn remember_within(
     system: &dyn System,
     lock_wait: Duration,
     change: impl FnMut(&mut HostRecord),
@@ -254,7 +254,7 @@ struct PreparedChange<'a> {
 enum ChangeKind {
     /// Of [`update`].
     Optional,
-    /// Of [`note`]. It also saves what earlier ones have left unsaved.
+    /// Of [`remember`]. It also saves what earlier ones have left unsaved.
     Fact,
     /// The record is saved even without a change.
     Rewrite,
@@ -318,7 +318,7 @@ pub(crate) fn take_in_older_files(system: &dyn System) {
         if old.damage.is_some() {
             mark_loss(system);
         }
-        system.log_error(note(system, |record| old.add_safeguards_to(record)));
+        system.log_error(remember(system, |record| old.add_safeguards_to(record)));
     }
 }
 

@@ -131,15 +131,15 @@ fn a_record_without_a_sound_copy_is_neither_trusted_nor_replaced() {
 }
 
 #[test]
-fn a_note_that_cannot_wait_for_the_lock_permits_no_start() {
+fn a_fact_that_cannot_wait_for_the_lock_permits_no_start() {
     let host = TestHost::with_id(1);
     let _lock = lock(&host.system, LOCK_WAIT).unwrap();
     let began = host.system.clock();
-    let noted = note_within(&host.system, LOCK_WAIT_IN_HANDLER, |record| {
+    let recorded = remember_within(&host.system, LOCK_WAIT_IN_HANDLER, |record| {
         record.cancelled_disk_jobs.push(2);
     });
     assert!(host.system.clock() - began < LOCK_WAIT / 2);
-    assert!(noted.is_err() && read(&host.system).is_err());
+    assert!(recorded.is_err() && read(&host.system).is_err());
 }
 
 #[test]
@@ -182,7 +182,7 @@ fn a_change_that_was_only_in_memory_is_missed_after_a_reboot() {
             host.make_read_only(path);
         }
         assert!(host.add(2).is_err());
-        note(system, |it| it.cancelled_disk_jobs.push(3)).unwrap();
+        remember(system, |it| it.cancelled_disk_jobs.push(3)).unwrap();
         assert_eq!(read(system).unwrap().cancelled_disk_jobs, [1, 3]);
         assert!(problem(system).is_some());
         if has_rebooted {
@@ -211,7 +211,7 @@ fn simultaneous_changes_are_all_kept_and_readers_see_no_damage() {
 }
 
 const OLD_JOBS: &str = "/var/lib/xen-migrate/cancelled-disk-jobs.json";
-const OLD_NOTES: &str = "/var/lib/xen-migrate/domus/web.json";
+const OLD_DOMU_FILE: &str = "/var/lib/xen-migrate/domus/web.json";
 const OLD_OUTDATED: &str = "/var/lib/xen-migrate/outdated.json";
 
 fn host_of_format_1() -> TestHost {
@@ -219,7 +219,7 @@ fn host_of_format_1() -> TestHost {
     host.put(OLD_JOBS, "[7]");
     let abandoned = r#"[{"resource":"web","host":"alpha","uuids":[8]}]"#;
     let notes = format!(r#"{{"takeover":{{}},"abandoned":{abandoned}}}"#);
-    host.put(OLD_NOTES, notes);
+    host.put(OLD_DOMU_FILE, notes);
     host.put(&format!("{OLD_OUTDATED}.copy"), "[]");
     host.put("/etc/xen/.unsaved-bid-web", "");
     host.put("/var/lib/xen-migrate/filled-peer-web@beta", "");
@@ -240,7 +240,7 @@ fn older_files_are_migrated_kept_and_barred() {
     ];
     assert_eq!(lengths, [1, 1, 1]);
 
-    note(&host.system, |_| {}).unwrap();
+    remember(&host.system, |_| {}).unwrap();
     assert_eq!(read(&host.system).unwrap(), before);
     let kept = "/var/lib/xen-migrate/format-1/cancelled-disk-jobs.json";
     assert_eq!(host.get(kept), b"[7]");
@@ -252,7 +252,7 @@ fn older_files_are_migrated_kept_and_barred() {
 #[test]
 fn a_migration_that_fails_at_any_write_goes_on_later() {
     let aside = "/var/lib/xen-migrate/format-1/domus-web.json";
-    for stuck in [SLOTS[0], SLOTS[1], aside, OLD_OUTDATED, OLD_NOTES] {
+    for stuck in [SLOTS[0], SLOTS[1], aside, OLD_OUTDATED, OLD_DOMU_FILE] {
         let host = host_of_format_1();
         host.put(OLD_OUTDATED, "[]");
         let whole = read(&host.system).unwrap();

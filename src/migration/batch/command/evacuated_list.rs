@@ -23,7 +23,7 @@ pub(super) fn read(context: Context<'_>, request: &BatchRequest) -> CommandResul
 }
 
 impl BatchRun<'_> {
-    /// Notes which domUs `migrate --shutdown` sends away.
+    /// Records which domUs `migrate --shutdown` sends away.
     pub(super) fn begin_evacuated_list(&mut self, plan: &BatchPlan) {
         // Errors are ignored here, because the domUs can migrate without the list.
         // `finish_evacuated_list` writes it again, and warns if that fails.

@@ -4,7 +4,7 @@
 //! plans, migrates, and then checks what is still here (`finish`). Two kinds of run have steps of
 //! their own, and share a list (`evacuated_list`):
 //!
-//! * `migrate --shutdown` is the evacuation of a host that shuts down. It notes the domUs that it
+//! * `migrate --shutdown` is the evacuation of a host that shuts down. It records the domUs that it
 //!   sends away, the **evacuated** domUs.
 //! * `reverse --evacuated` brings those domUs back after the boot.
 

@@ -126,8 +126,9 @@ pub(crate) struct HostDisks {
 pub(crate) struct DataOfDisks {
     /// The disks that have gone on without a host since it was declared dead.
     pub declared_dead: Vec<(ResourceName, HostName)>,
-    /// The disks whose data there is old by the cluster's notes, or all if those cannot be read.
-    pub noted_as_old: Vec<ResourceName>,
+    /// The disks whose data there is old by the cluster's attributes, or all if those cannot be read.
+    #[serde(rename = "noted_as_old")]
+    pub recorded_as_old: Vec<ResourceName>,
     /// What its failovers have left behind on hosts that it has not met since.
     pub abandoned: Vec<OldGeneration>,
     pub last_primaries: LastPrimaries,

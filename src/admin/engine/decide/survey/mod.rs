@@ -375,7 +375,7 @@ impl Survey {
         sites.first().copied()
     }
 
-    /// Whether an earlier growing of the disk may have been through a boot that no host has noted.
+    /// Whether an earlier growing of the disk may have been through a boot that no host has recorded.
     pub(crate) fn has_unwatched_growing(&self, job: &DiskJob) -> bool {
         let hosts = self.answering(&job.sites);
         let mut saved = hosts.flat_map(|host| &host.jobs);

@@ -52,8 +52,8 @@ impl<'a> Domu<'a> {
             for disk in other.disks.iter().filter(|it| it.has_failed()) {
                 let link = on.disk(disk.name()).and_then(|it| it.link_to(other.host));
                 let record = self.fleet.map(|it| &it.here.left_behind);
-                let mut noted = record.iter().flat_map(|it| it.entries_of(disk.name()));
-                let is_behind = noted.any(|it| it.data.host == *other.host);
+                let mut recorded = record.iter().flat_map(|it| it.entries_of(disk.name()));
+                let is_behind = recorded.any(|it| it.data.host == *other.host);
                 if link.is_some_and(|it| !it.is_connected()) && !is_behind {
                     let why = objection_to_lost_disk(&self.name, disk.name(), other.host);
                     let what = msg!("stopped, and cannot start: {}", why.what);

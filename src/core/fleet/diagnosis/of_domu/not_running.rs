@@ -190,7 +190,7 @@ impl<'a> Domu<'a> {
     }
 
     /// Replaces each problem that advises a start which would be refused. The gate of one host
-    /// lacks the notes that another has of old data.
+    /// lacks the records that another has of old data.
     pub(super) fn replace_refused_starts(&self, found: &mut [DomuProblem]) {
         for each in found {
             if matches!(each.problem, Problem::Stopped | Problem::StoppedAway(_))
@@ -225,7 +225,7 @@ impl<'a> Domu<'a> {
         let own = self.on(host)?.start_refusal().or_else(if_unlisted);
         let mut refusal = own
             .or_else(|| self.objection_by_unsupported_host())
-            .or_else(|| self.objection_by_notes_of_others(host))?;
+            .or_else(|| self.objection_by_records_of_others(host))?;
         // The host that refuses does not know whether the one that it advises is in maintenance.
         for there in self.hosts.iter().filter(|it| it.is_in_maintenance) {
             for advice in &mut refusal.advice {

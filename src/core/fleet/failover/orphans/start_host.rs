@@ -164,7 +164,7 @@ impl Domu<'_> {
         let inventory = self.inventory_for_failover(host)?;
         let own = inventory.failover_refusals.get(&self.name);
         own.map(StoredNote::to_note)
-            .or_else(|| self.objection_by_notes_of_others(host))
+            .or_else(|| self.objection_by_records_of_others(host))
             .or_else(|| self.objection_by_cut_off_hosts(host))
             .or_else(|| self.objection_by_missed_writes(host))
     }
@@ -274,12 +274,12 @@ impl DiskOnHost<'_> {
 
 impl<'a> Domu<'a> {
     /// What the gate of a host will object once it has asked the others.
-    pub(in crate::core::fleet) fn objection_by_notes_of_others(
+    pub(in crate::core::fleet) fn objection_by_records_of_others(
         &self,
         host: &HostName,
     ) -> Option<Note> {
         let others = self.hosts.iter().filter(|on| on.host != host);
         let mut views = others.filter_map(|on| on.view);
-        views.find_map(|there| there.objection_by_lost_notes())
+        views.find_map(|there| there.objection_by_lost_record())
     }
 }

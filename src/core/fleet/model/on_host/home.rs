@@ -18,7 +18,7 @@ impl<'a> DomuOnHost<'a> {
             config_path: self.config_path,
             takeover: self.takeover,
             stop_mark: self.stop_mark,
-            notes_read_error: self.stop_mark_error,
+            record_read_error: self.stop_mark_error,
             listed_homes: self.listed_homes.clone(),
             ..HostRecords::empty(self.host)
         }

@@ -22,8 +22,8 @@ impl DomuView {
     }
 
     /// Why another host must not start the domU: only this one may have known that its data is old.
-    pub(crate) fn objection_by_lost_notes(&self) -> Option<Note> {
-        let why = self.lost_notes.as_ref()?.to_note().on(&self.host);
+    pub(crate) fn objection_by_lost_record(&self) -> Option<Note> {
+        let why = self.lost_record.as_ref()?.to_note().on(&self.host);
         let what = msg!(
             "cannot tell whether its data is from before a failover: {}",
             msg!("{}: {}", self.host, why.what)

@@ -27,8 +27,8 @@ fn remove_attribute(system: &dyn System, node: &HostName, name: &str) -> Result<
     run_tool(system, "crm_attribute", &words).map(drop)
 }
 
-/// Writes the note that `node` has old data, because this host continues without it.
-pub(crate) fn note_old_data(
+/// Writes the attribute that `node` has old data, because this host continues without it.
+pub(crate) fn record_old_data(
     system: &dyn System,
     us: &HostName,
     node: &HostName,
@@ -38,8 +38,8 @@ pub(crate) fn note_old_data(
     set_attribute(system, node, &name, &author_and_time(system, us))
 }
 
-/// Like [`note_old_data`], in one change. The ids are those that `crm_attribute` would choose.
-pub(crate) fn note_old_data_of_all(
+/// Like [`record_old_data`], in one change. The ids are those that `crm_attribute` would choose.
+pub(crate) fn record_old_data_of_all(
     system: &dyn System,
     us: &HostName,
     host: &HostName,
@@ -60,7 +60,7 @@ pub(crate) fn note_old_data_of_all(
 }
 
 /// After this, no host starts a domU because of the fence of `node`.
-pub(crate) fn note_failed_over(
+pub(crate) fn record_failed_over(
     system: &dyn System,
     us: &HostName,
     node: &HostName,

@@ -1,4 +1,4 @@
-//! Notes the generations from which this host goes on, and the consents that are given here.
+//! Records the generations from which this host goes on, and the consents that are given here.
 
 use super::{Disks, change, read};
 use crate::core::drbd::links::{DrbdLink, links};
@@ -13,13 +13,13 @@ use crate::host::observe::inspect::HostState;
 use crate::host::store::record;
 use crate::system::System;
 
-pub(crate) fn note_all(system: &dyn System, entries: Vec<Entry>) -> Result<(), Message> {
+pub(crate) fn record_all(system: &dyn System, entries: Vec<Entry>) -> Result<(), Message> {
     if entries.is_empty() {
         return Ok(());
     }
     change(system, |record, now| {
         for entry in &entries {
-            record.note(entry.clone(), now);
+            record.add(entry.clone(), now);
         }
     })
 }
@@ -40,8 +40,8 @@ pub(crate) fn left_with(
     })
 }
 
-/// For the end of a guest: notes the failed disks of peers that it has outlived.
-pub(crate) fn note_failed_disks(system: &dyn System, replica: &Replica, file: &ResourceConfig) {
+/// For the end of a guest: records the failed disks of peers that it has outlived.
+pub(crate) fn record_failed_disks(system: &dyn System, replica: &Replica, file: &ResourceConfig) {
     let mut found = Vec::new();
     for link in links(replica, Some(file)) {
         if replica.role == Role::Primary && link.has_lost_its_disk() {
@@ -49,7 +49,7 @@ pub(crate) fn note_failed_disks(system: &dyn System, replica: &Replica, file: &R
             found.extend(left.map(|it| Entry::new(EntryCause::FailedDisk, it)));
         }
     }
-    system.log_error(note_all(system, found));
+    system.log_error(record_all(system, found));
 }
 
 impl Disks<'_> {
@@ -77,8 +77,8 @@ impl Disks<'_> {
         found
     }
 
-    /// Notes the hosts that miss the writes to these replicas, and returns each with its resource.
-    pub(crate) fn note_hosts_left_behind(
+    /// Records the hosts that miss the writes to these replicas, and returns each with its resource.
+    pub(crate) fn record_hosts_left_behind(
         self,
         replicas: &[&Replica],
     ) -> Vec<(ResourceName, HostName)> {
@@ -86,11 +86,11 @@ impl Disks<'_> {
         let found = Vec::from_iter(replicas.iter().flat_map(of_replica));
         let left = found.iter().map(|it| it.data.clone());
         let links = left.map(|it| (it.resource, it.host)).collect();
-        self.system.log_error(note_all(self.system, found));
+        self.system.log_error(record_all(self.system, found));
         links
     }
 
-    /// For the timer: notes the hosts that miss writes, and ends the entries that are of no more use.
+    /// For the timer: records the hosts that miss writes, and ends the entries that are of no more use.
     /// `is_all_read`: drbd.conf and the kernel have shown all resources.
     pub(crate) fn bring_record_up_to_date(self, is_all_read: bool) {
         let of_replica = |it: &Replica| self.hosts_left_behind(&it.resource);
@@ -102,7 +102,7 @@ impl Disks<'_> {
             record.retain(|entry| !is_all_read || is_configured(&entry.data.resource));
             self.end_outgrown(record, &newer, true);
             for entry in &found {
-                record.note(entry.clone(), now);
+                record.add(entry.clone(), now);
             }
         });
         // An entry that was lost would have ended by now, whatever it was about.
@@ -117,9 +117,9 @@ impl Disks<'_> {
         }
     }
 
-    /// Notes the generations here from which the asker has gone on. The replicas have their
-    /// `data_generation`. It fails unless a reboot would leave the notes, or a sign of them.
-    pub(crate) fn note_outdated(self, request: &OutdateRequest) -> Result<(), Message> {
+    /// Records the generations here from which the asker has gone on. The replicas have their
+    /// `data_generation`. It fails unless a reboot would leave the records, or a sign of them.
+    pub(crate) fn record_outdated(self, request: &OutdateRequest) -> Result<(), Message> {
         let mut found = Vec::new();
         for replica in self.replicas {
             let name = &replica.resource;
@@ -139,11 +139,11 @@ impl Disks<'_> {
                 found.push(Entry::new(EntryCause::Absent, data));
             }
         }
-        note_all(self.system, found)
+        record_all(self.system, found)
     }
 }
 
-/// Takes back what [`Disks::note_outdated`] has noted of this generation.
+/// Takes back what [`Disks::record_outdated`] has recorded of this generation.
 pub(crate) fn take_back_outdated(system: &dyn System, own: &OldGeneration) -> Result<(), Message> {
     change(system, |record, _| {
         record.retain(|it| it.cause != EntryCause::Absent || it.data != *own);
@@ -165,8 +165,8 @@ pub(crate) fn forget(
     })
 }
 
-/// Notes what a failover of the domU leaves behind on a dead host.
-pub(crate) fn note_failover(
+/// Records what a failover of the domU leaves behind on a dead host.
+pub(crate) fn record_failover(
     system: &dyn System,
     domu: &DomuName,
     left: OldGeneration,
@@ -182,12 +182,12 @@ pub(crate) fn note_failover(
             entries.push(Entry::new(EntryCause::Accepted, chosen));
         }
     }
-    note_all(system, entries)
+    record_all(system, entries)
 }
 
-/// Notes the forks of these resources. DRBD shows one only until it connects, which at a boot may be
-/// before anything else runs. So they are noted while the guest still runs, too.
-pub(crate) fn note_forks(disks: Disks<'_>, names: &[ResourceName]) {
+/// Records the forks of these resources. DRBD shows one only until it connects, which at a boot may be
+/// before anything else runs. So they are recorded while the guest still runs, too.
+pub(crate) fn record_forks(disks: Disks<'_>, names: &[ResourceName]) {
     let system = disks.system;
     let mut forks = Vec::new();
     let known = read(system);
@@ -210,10 +210,10 @@ pub(crate) fn note_forks(disks: Disks<'_>, names: &[ResourceName]) {
             }
         }
     }
-    system.log_error(note_all(system, forks));
+    system.log_error(record_all(system, forks));
 }
 
-pub(crate) fn note_forks_of_running_domus(system: &dyn System, here: &HostState) {
+pub(crate) fn record_forks_of_running_domus(system: &dyn System, here: &HostState) {
     let mut replicas = here.drbd.replicas.iter();
     if replicas.any(|it| it.role == Role::Primary && !it.is_connected()) {
         let configs = here.all_configs(system).iter();
@@ -221,6 +221,6 @@ pub(crate) fn note_forks_of_running_domus(system: &dyn System, here: &HostState)
         let names = Vec::from_iter(running.flat_map(|it| it.resources.clone()));
         let metadata = &here.drbd.metadata_of(&names);
         let disks = here.drbd.disks(system, &here.host);
-        note_forks(Disks { metadata, ..disks }, &names);
+        record_forks(Disks { metadata, ..disks }, &names);
     }
 }
