@@ -26,15 +26,21 @@ pub(super) struct PlannedRecoveries {
     has_planned: bool,
 }
 
+/// When the turn that recovers them should follow.
+pub(super) enum RecoveryTiming {
+    AtOnce,
+    AfterUsualPause,
+}
+
 impl PlannedRecoveries {
     /// Replaces the plan by the migrations that are in flight now. There are none if this host
-    /// could not be read. Returns whether the next turn should follow at once.
+    /// could not be read.
     pub(super) fn plan(
         &mut self,
         system: &dyn System,
         host_state: Option<&HostState>,
         boot_state: &BootState,
-    ) -> bool {
+    ) -> RecoveryTiming {
         let mut in_flight: Vec<&StateEntry> = Vec::new();
         if let Some(state) = host_state {
             let entries = state.state_file.state_entries.iter();
@@ -44,18 +50,23 @@ impl PlannedRecoveries {
         let is_source = |entry: &&StateEntry| entry.state == MigrationState::Leaving;
         // Only the first plan hurries. Otherwise a recovery that keeps failing would be repeated
         // without a pause.
-        let begins_as_source = !self.has_planned && in_flight.iter().any(is_source);
-        if begins_as_source {
+        let timing = if !self.has_planned && in_flight.iter().any(is_source) {
             // The migrations to this host are left to a later turn.
             in_flight.retain(is_source);
-        }
+            RecoveryTiming::AtOnce
+        } else {
+            RecoveryTiming::AfterUsualPause
+        };
         self.has_planned = true;
         self.domus = in_flight.iter().map(|entry| entry.domu.clone()).collect();
 
         let marked = host_state.map_or_else(Vec::new, |it| marked_domus(system, it, boot_state));
         let is_any_new = marked.iter().any(|it| !self.marked.contains(it));
         self.marked = marked;
-        begins_as_source || (is_any_new && self.domus.is_empty())
+        if is_any_new && self.domus.is_empty() {
+            return RecoveryTiming::AtOnce;
+        }
+        timing
     }
 
     /// Recovers the planned migrations, and logs only the exit code of each. If one cannot be

@@ -5,7 +5,7 @@
 
 use super::events::watched_replicas;
 use super::interval::{TurnPauses, random_pause};
-use super::recovery::PlannedRecoveries;
+use super::recovery::{PlannedRecoveries, RecoveryTiming};
 use crate::autostart::round::{self, Round, RoundTrigger};
 use crate::core::autostart::boot_state::MIN_CHECK_INTERVAL_SECONDS;
 use crate::core::drbd::Replica;
@@ -134,11 +134,11 @@ impl Daemon {
             .map(|replicas| watched_replicas(replicas, &round.watched_resources));
 
         let replicas = self.replicas_of_turn.as_deref();
-        let mut pause = self.pauses.choose(system, &round, replicas);
-        let is_urgent = self.recoveries.plan(system, host_state, &round.boot_state);
-        if is_urgent {
-            pause = Duration::ZERO;
-        }
+        let usual_pause = self.pauses.choose(system, &round, replicas);
+        let pause = match self.recoveries.plan(system, host_state, &round.boot_state) {
+            RecoveryTiming::AtOnce => Duration::ZERO,
+            RecoveryTiming::AfterUsualPause => usual_pause,
+        };
         round.boot_state.next_check = Some(Moment::from(system.now() + pause));
         system.log_error(autostart_files::save_boot_state(system, &round.boot_state));
         AfterTurn::Wait {
