@@ -57,6 +57,16 @@ struct RemoteUse<'a> {
     third_links: Vec<&'a DrbdLink<'a>>,
 }
 
+/// Whether the host at the other end of a link uses the resource.
+enum UseByHost<'a> {
+    ShownByLink,
+    /// The host is not connected, and has shown this replica in its answer.
+    ShownByAnswer(&'a Replica),
+    NotInUse,
+    /// DRBD is not connected to the host, and no complete answer of it shows its role.
+    Unknown,
+}
+
 impl DependencyFacts<'_> {
     /// The domUs that depend on this host, each once.
     pub(crate) fn dependents(&self) -> Vec<Dependent> {
@@ -103,21 +113,11 @@ impl DependencyFacts<'_> {
         link: &DrbdLink<'_>,
         all_links: &[DrbdLink<'_>],
     ) -> Option<Dependent> {
-        let name = &replica.resource;
-        let unconnected_replica = if link.is_primary() || self.is_use_planned(name, link) {
-            None
-        } else if link.is_connected() || !may_serve_others(replica, self.configured_of(replica)) {
-            // DRBD here would show a connected host as Primary.
-            return None;
-        } else if let Some(inventory) = self.complete_inventory_of(link) {
-            // DRBD here does not show the host's role, but its answer does.
-            let there = inventory.replica(name);
-            Some(there.filter(|it| it.role == Role::Primary)?)
-        } else if replica.peer_is_primary() {
-            // Nothing shows the host's role, but the domU is known to run on another one.
-            return None;
-        } else {
-            return self.dependent_on_unseen_host(name, link);
+        let unconnected_replica = match self.use_by_host(replica, link) {
+            UseByHost::ShownByLink => None,
+            UseByHost::ShownByAnswer(there) => Some(there),
+            UseByHost::NotInUse => return None,
+            UseByHost::Unknown => return self.dependent_on_unseen_host(&replica.resource, link),
         };
         self.dependent_on_user(&RemoteUse {
             replica,
@@ -128,7 +128,29 @@ impl DependencyFacts<'_> {
         })
     }
 
-    /// Whether the link's host will use the resource after the planned migrations.
+    /// Whether the link's host uses the resource, or will after the planned migrations.
+    fn use_by_host(&self, replica: &Replica, link: &DrbdLink<'_>) -> UseByHost<'_> {
+        if link.is_primary() || self.is_use_planned(&replica.resource, link) {
+            return UseByHost::ShownByLink;
+        }
+        // DRBD here would show a connected host as Primary.
+        if link.is_connected() || !may_serve_others(replica, self.configured_of(replica)) {
+            return UseByHost::NotInUse;
+        }
+        // DRBD here does not show the host's role, but its answer does.
+        if let Some(inventory) = self.complete_inventory_of(link) {
+            return match inventory.replica(&replica.resource) {
+                Some(there) if there.role == Role::Primary => UseByHost::ShownByAnswer(there),
+                _ => UseByHost::NotInUse,
+            };
+        }
+        // Nothing shows the host's role, but the domU is known to run on another one.
+        if replica.peer_is_primary() {
+            return UseByHost::NotInUse;
+        }
+        UseByHost::Unknown
+    }
+
     fn is_use_planned(&self, resource: &ResourceName, link: &DrbdLink<'_>) -> bool {
         let mut planned = self.planned_uses.iter();
         planned.any(|(name, to)| name == resource && link.leads_to(to))
