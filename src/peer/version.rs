@@ -1,7 +1,9 @@
 //! Decides which hosts have a version of xen-drbd that this one can work with.
 //!
-//! Releases before 0.9.0 speak protocol 1 too, but the keys that they lack would read as "nothing is
-//! wrong". So a host of an unsupported version counts as alive, and its records as unknown. Its answers
+//! Each release works with the one before it. Older ones speak protocol 1 too, but the keys that they
+//! lack would read as "nothing is wrong".
+//!
+//! So a host of an unsupported version counts as alive, and its records as unknown. Its answers
 //! to `ping` and `hear` still count: every protocol keeps those two, so that any host can be a witness.
 
 use crate::core::report::message::Message;
@@ -11,7 +13,7 @@ use crate::msg;
 use serde_json::Value;
 
 /// The major and the minor number.
-const OLDEST_SUPPORTED: (u32, u32) = (0, 9);
+const OLDEST_SUPPORTED: (u32, u32) = (0, 10);
 
 /// How it shows that a peer's version is unsupported.
 #[derive(Debug, PartialEq, Eq)]
@@ -41,7 +43,7 @@ impl Unsupported {
     }
 }
 
-/// Whether a version such as `0.9.0` is supported. One that cannot be read is not.
+/// Whether a version such as `0.10.0` is supported. One that cannot be read is not.
 pub(crate) fn is_supported(version: &str) -> bool {
     let mut numbers = version.split('.').map(str::parse);
     match (numbers.next(), numbers.next()) {
@@ -66,10 +68,6 @@ pub(super) fn check_answer(protocol: u32, answer: &mut Value) -> Result<(), Unsu
     if protocol != PROTOCOL {
         return Err(Unsupported::Protocol(protocol));
     }
-    // Up to 0.9.0, an inventory has the true version in `release`.
-    if let Some(release) = answer.pointer("/survey/release").cloned() {
-        answer["survey"]["version"] = release;
-    }
     for place in ["/look/version", "/looks/0/version", "/survey/version"] {
         if let Some(version) = answer.pointer(place).and_then(Value::as_str) {
             check_release(version)?;
@@ -85,24 +83,23 @@ mod tests {
 
     #[test]
     fn versions_are_compared_as_numbers() {
-        for version in ["0.9.0", "0.10.0", "1.0.0", env!("CARGO_PKG_VERSION")] {
+        for version in ["0.10.0", "0.10.1", "1.0.0", env!("CARGO_PKG_VERSION")] {
             assert!(is_supported(version), "{version}");
         }
-        for version in ["0.1.0", "0.8.99", "", "9", "new"] {
+        for version in ["0.1.0", "0.9.99", "", "9", "new"] {
             assert!(!is_supported(version), "{version}");
         }
     }
 
     #[test]
     fn no_record_of_an_old_release_is_taken() {
-        let old = json!({"version": "0.8.0"});
-        let posing = json!({"version": "0.1.0", "release": "0.8.0"});
+        let old = json!({"version": "0.9.0"});
         for mut answer in [
             json!({"look": old}),
             json!({"looks": [old]}),
-            json!({"survey": posing}),
+            json!({"survey": old}),
         ] {
-            let expected = Err(Unsupported::Release("0.8.0".to_string()));
+            let expected = Err(Unsupported::Release("0.9.0".to_string()));
             assert_eq!(check_answer(PROTOCOL, &mut answer), expected);
         }
     }
