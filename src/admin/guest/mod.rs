@@ -35,7 +35,6 @@ fn try_config(
     domu: &DomuName,
     text: &FileText,
 ) -> CommandResult<TriedConfig> {
-    check_takes_part(hosts, host)?;
     let order = AdminOrder::Guest(GuestOrder::TryConfig(domu.clone(), text.clone()));
     match hosts.order(host, &order).map_err(refused)? {
         AdminAnswer::Config(tried) => Ok(*tried),
@@ -58,18 +57,6 @@ fn harden(
         .needs
         .exposures;
     Ok(hardened(config, &exposures))
-}
-
-/// A host with 0.9.0 knows none of the orders, and would drop a guest's part of a job.
-pub(super) fn check_takes_part(hosts: &AdminHosts<'_>, host: &HostName) -> CommandResult<()> {
-    if hosts
-        .survey
-        .find(host)
-        .is_some_and(|it| !it.takes_guest_orders)
-    {
-        return Err(refused(msg!("{} needs a newer xen-drbd for this.", host)));
-    }
-    Ok(())
 }
 
 fn with_resources(mut config: FileText, resources: GuestResources) -> FileText {

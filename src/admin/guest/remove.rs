@@ -1,6 +1,6 @@
 //! `xen-migrate remove`.
 
-use super::{check_takes_part, do_tasks, print_tasks};
+use super::{do_tasks, print_tasks};
 use crate::admin::disk::{dry_run, take_out};
 use crate::admin::engine::command::{HostSearch, is_agreed};
 use crate::admin::engine::decide::guest::SurveyedGuest;
@@ -58,9 +58,6 @@ fn checked_plan(hosts: &AdminHosts<'_>, args: &RemoveArgs) -> CommandResult<Gues
         || !snapshots_of(domu, &[], survey).is_empty();
     if !guest.hosts.is_empty() || !has_traces {
         guest = SurveyedGuest::to_change(domu, survey)?;
-    }
-    for host in &guest.hosts {
-        check_takes_part(hosts, host.name)?;
     }
     let run = hosts.random_id();
     let plan = removal::plan(&guest, args.delete_volumes, run)?;
@@ -138,7 +135,7 @@ fn carry_out(
 fn forget(hosts: &AdminHosts<'_>, domu: &DomuName, plan: &GuestRemoval) -> Result<(), Message> {
     let jobs = [plan.jobs.clone(), removal::saved_jobs(domu, &hosts.survey)].concat();
     let (mut records, mut lists, mut ends) = (Vec::new(), Vec::new(), Vec::new());
-    for host in hosts.survey.hosts.iter().filter(|it| it.takes_guest_orders) {
+    for host in &hosts.survey.hosts {
         let Some(domus) = &host.domus else {
             continue;
         };

@@ -36,10 +36,6 @@ pub(crate) fn rollback(context: Context<'_>, args: &RollbackArgs) -> CommandResu
             .and_then(|found| rollback::plan(&found, &hosts.survey))
             .map_err(|why| unchanged(refusal(why)))?;
         let domu = &plan.snapshot.domu;
-        // A host with 0.9.0 would start the guest on a half-written disk.
-        for host in SurveyedGuest::of(domu, &hosts.survey).replica_hosts() {
-            guest::check_takes_part(hosts, &host).map_err(unchanged)?;
-        }
         print_plan(context, &plan);
         if !is_agreed(context, args.how.consent, true)? {
             return Ok(Exit::Done);

@@ -36,12 +36,13 @@ pub struct FenceRecord {
     /// What has come of this host's last failover.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub result: Option<FailoverResult>,
-    /// The obstacles in that result, as protocol 1 has them.
-    #[serde(rename = "complaints")]
+    /// The obstacles in that result. 0.10.0 cannot parse a record without this key, and tells of the
+    /// result only if the list has an entry.
+    #[serde(default, rename = "complaints")]
     pub obstacles_as_text: Vec<ObstacleText>,
 }
 
-/// An obstacle in English, which only a peer with 0.9.0 prints.
+/// An obstacle in the form that 0.10.0 expects.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ObstacleText {
     text: String,

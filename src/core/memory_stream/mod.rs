@@ -13,15 +13,16 @@ pub mod stream;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// What a host can do with a memory stream. `frames` and `zstd` are always true, and only
-/// 0.9.0 reads them.
+/// What a host can do with a memory stream.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WireAbilities {
-    /// The host receives frames, and takes [`options::WireOptions`] with a request to send.
+    /// Always true, and not read. 0.10.0 cannot parse an answer without it.
+    #[serde(default)]
     pub frames: bool,
     /// The host's processor has instructions for AES.
     pub aes: bool,
-    /// The host unpacks [`frames::Packing::Zstd`].
+    /// Like `frames`.
+    #[serde(default)]
     pub zstd: bool,
 }
 

@@ -40,8 +40,8 @@ pub struct ResourceView {
     pub sector_size: Option<u32>,
 }
 
-/// Why a replica has to be compared with the others. Between hosts it is a command, which a peer
-/// with 0.9.0 prints as its advice.
+/// Why a replica has to be compared with the others. Between hosts it is a command, since 0.10.0
+/// tells the two reasons apart by that.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum OwedVerify {
     /// LVM has merged a snapshot into its volume. The timer compares the replicas.

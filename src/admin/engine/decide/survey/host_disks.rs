@@ -78,12 +78,13 @@ pub(crate) struct HostDisks {
     /// The TCP connections of each growing disk, by the id of its job.
     #[serde(default)]
     pub connections: BTreeMap<u32, BTreeSet<String>>,
-    /// Always true. Protocol 1 has it, and only 0.9.0 reads it.
+    /// Always true, and not read. 0.10.0 cannot parse an answer without it.
+    #[serde(default)]
     pub can_rehearse: bool,
     /// It has `xl`, so it takes lists and configs as steps.
     #[serde(default)]
     pub takes_lists: bool,
-    /// It knows the orders of `create`, `edit` and `remove`.
+    /// Always true, and not read. Without it, 0.10.0 gives this host no order about a guest.
     #[serde(default)]
     pub takes_guest_orders: bool,
     /// The paths of the loaders of grub-xen-host that it has.
