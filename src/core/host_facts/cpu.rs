@@ -66,10 +66,6 @@ const HIGHEST_LEAF_QUERIES: [u32; 3] = [0, 7, EXTENDED];
 /// stored as that leaf: the low half in eax, the high half in edx.
 pub(crate) const ARCH_CAPS: u32 = 0x10a;
 
-/// The leaves, as (leaf, subleaf), that are sent even if they are all zeros. 0.9.0 skips the
-/// checks of a missing one.
-const OPTIONAL_LEAVES: [(u32, u32); 3] = [(7, 2), (EXTENDED + 0x21, 0), (ARCH_CAPS, 0)];
-
 /// Some bits of one register, with their names.
 struct Features {
     leaf: u32,
@@ -150,21 +146,11 @@ const MITIGATIONS: &[Features] = &[
 ];
 
 impl Cpuid {
-    /// Keeps the leaves that are compared, and adds each missing one of `OPTIONAL_LEAVES` as zeros.
-    /// `None` if leaf 0 is missing, which every CPU has.
+    /// Keeps the leaves that are compared. `None` if leaf 0 is missing, which every CPU has.
     pub fn new(mut leaves: Vec<Leaf>) -> Option<Cpuid> {
         leaves.retain(is_compared);
-        let mut cpuid = Cpuid(leaves);
+        let cpuid = Cpuid(leaves);
         cpuid.leaf(0, 0)?;
-        for (leaf, subleaf) in OPTIONAL_LEAVES {
-            if cpuid.leaf(leaf, subleaf).is_none() {
-                cpuid.0.push(Leaf {
-                    leaf,
-                    subleaf,
-                    registers: [0; 4],
-                });
-            }
-        }
         Some(cpuid)
     }
 
