@@ -16,9 +16,6 @@ pub(crate) const UNPROTECTED: &str = "xen-drbd-unprotected";
 /// The value of [`UNPROTECTED`] without any. No resource can have this name.
 const NO_RESOURCES: &str = "(none)";
 
-/// The value of [`UNPROTECTED`] from a host with 0.6.0 that cannot read its DRBD.
-const UNKNOWN_RESOURCES: &str = "(unknown)";
-
 /// The domUs of this fenced host have been started elsewhere.
 pub(crate) const FAILED_OVER: &str = "xen-drbd-failed-over";
 
@@ -122,10 +119,6 @@ impl NodeAttributes {
     /// Whether the host has said that it stops writing to this resource when it is cut off.
     pub(crate) fn was_protected(&self, host: &HostName, resource: &ResourceName) -> bool {
         let unprotected = self.find(host, UNPROTECTED);
-        unprotected.is_some_and(|list| {
-            list.value
-                .split(' ')
-                .all(|name| resource != name && name != UNKNOWN_RESOURCES)
-        })
+        unprotected.is_some_and(|list| list.value.split(' ').all(|name| resource != name))
     }
 }

@@ -5,16 +5,12 @@
 //! shutdown lists its domUs before the first migration, because it may be killed. A domU stays
 //! listed until it is back, or until any other migration takes it away.
 //!
-//! ```text
-//! begun TIME         no listed domU has left before
-//! domu NAME
-//! ```
-//!
-//! Earlier releases also write `ended TIME`, and `before NAME TIME` for a domU that is away.
+//! Each line is `domu NAME`. In the file of a release up to 0.9.0, `before NAME TIME` means the same.
+//! Other lines are passed over.
 
 use crate::core::report::exit::{Failure, failed};
 use crate::core::report::names::{DomuName, add_missing};
-use crate::core::stored::state_file::{MigrationState, Moment, StateEntry, StateFile};
+use crate::core::stored::state_file::{MigrationState, StateEntry, StateFile};
 use crate::host::context::Context;
 use crate::host::store::audit::FileAudit;
 use crate::host::store::brief_lock::brief_lock;
@@ -34,8 +30,6 @@ const PATH: &str = "/var/lib/xen-migrate/sent-at-shutdown";
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct EvacuatedDomus {
     domus: Vec<DomuName>,
-    /// Only earlier releases go by this.
-    begun: Option<Moment>,
 }
 
 impl EvacuatedDomus {
@@ -58,8 +52,6 @@ impl EvacuatedDomus {
     ) -> Result<(), Failure> {
         let mut still_away = entries.to_vec();
         still_away.retain(|entry| self.is_away_by_shutdown(entry));
-        let times = still_away.iter().map(|entry| entry.since);
-        self.begun = times.chain([Moment::from(system.now())]).min();
         self.domus = still_away.into_iter().map(|entry| entry.domu).collect();
         add_missing(&mut self.domus, domus);
         self.write(system)
@@ -103,9 +95,6 @@ impl EvacuatedDomus {
         for line in text.lines() {
             let words: Vec<&str> = line.split(' ').collect();
             match words[..] {
-                ["begun", time] => {
-                    list.begun = humantime::parse_rfc3339(time).ok().map(Moment::from);
-                }
                 ["domu", name] | ["before", name, _] => {
                     add_missing(&mut list.domus, name.parse().ok());
                 }
@@ -118,9 +107,6 @@ impl EvacuatedDomus {
     fn text(&self) -> String {
         let mut text =
             "# What `xen-migrate migrate --shutdown` sent away; `xen-migrate reverse ALL --evacuated` brings it back.\n".to_string();
-        if let Some(begun) = self.begun {
-            text += &format!("begun {begun}\n");
-        }
         for domu in &self.domus {
             text += &format!("domu {domu}\n");
         }
