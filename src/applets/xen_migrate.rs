@@ -1,7 +1,6 @@
 //! The entry point of `xen-migrate`: passes each verb to the module that carries it out.
 
 use crate::admin::{self, guest, snapshot};
-use crate::autostart;
 use crate::check;
 use crate::cli::status::{CheckFormat, StatusFormat};
 use crate::cli::xen_migrate::XenMigrateVerb;
@@ -44,7 +43,7 @@ pub(crate) fn run(context: Context<'_>, verb: &XenMigrateVerb) -> CommandResult<
             write_hold::end_if_overdue(context.system);
             let synced = standby::send::sync_by_timer(context);
             replicas::resync_missed_writes(context);
-            autostart::service::replace_older_daemon(context).and(synced)
+            synced
         }
         XenMigrateVerb::Check(args) if args.fleet => every_host::check(context, args, run),
         XenMigrateVerb::Check(args) => check::run(context, args),

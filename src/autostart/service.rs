@@ -107,18 +107,6 @@ fn start_daemon(context: Context<'_>, waiting: &Message) -> Result<(), Failure> 
         .with_advice(OwnCommand::Autostart("start").as_fix()))
 }
 
-/// For the timer: replaces a daemon of a release before the record, which can start no domU any
-/// more. The new one goes on with the domUs that were waiting, and looks at no other.
-pub(crate) fn replace_older_daemon(context: Context<'_>) -> Result<(), Failure> {
-    let holder = context.system.lock_holder(autostart_files::DAEMON);
-    if holder.is_some_and(|it| it.purpose == "xen-drbd-auto waiting") && stop_daemon(context)? {
-        let boot_state = autostart_files::boot_state(context.system, context.console);
-        login_scope::leave_callers_unit(context.system);
-        start_daemon(context, &boot_state.describe_pending_work())?;
-    }
-    Ok(())
-}
-
 /// Stops the daemon. Running domUs are not affected.
 pub(crate) fn stop(context: Context<'_>) -> CommandResult<i32> {
     // At a shutdown of the host, this is the last command of ours before the guests end.

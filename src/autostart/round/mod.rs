@@ -146,7 +146,6 @@ fn begin_boot_state(context: Context<'_>, trigger: RoundTrigger, checks_all: boo
         }
         RoundTrigger::Recheck => {}
     }
-    record::take_in_older_files(system);
     boot_state.begin_starts();
     boot_state.daemon_stopped_at = None;
     if checks_all {

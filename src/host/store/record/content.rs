@@ -68,9 +68,6 @@ pub(crate) struct HostRecord {
     /// An entry is there before the volumes of its snapshot, and until they are deleted.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub snapshots: Vec<GuestSnapshot>,
-
-    /// The digests of the files of an earlier release that are part of this record, while they exist.
-    pub migrated_files: BTreeSet<String>,
 }
 
 /// What `status --fleet --notify` has done, for the other hosts to read.
@@ -84,11 +81,11 @@ pub(crate) struct LastNotify {
 impl HostRecord {
     /// Takes a stop or a start, unless a later one is known.
     pub(crate) fn add_mark(&mut self, domu: &DomuName, mark: &StopMark) {
-        let notes = self.domus.entry(domu.clone()).or_default();
-        if mark.replaces(notes.mark.as_ref()) {
-            notes.mark = Some(mark.clone());
+        let stored = self.domus.entry(domu.clone()).or_default();
+        if mark.replaces(stored.mark.as_ref()) {
+            stored.mark = Some(mark.clone());
             if mark.off {
-                notes.is_started_as_standby = false;
+                stored.is_started_as_standby = false;
             }
         }
     }
@@ -104,7 +101,6 @@ impl HostRecord {
             fleet: Default::default(),
             notifier: None,
             snapshots: Vec::new(),
-            migrated_files: Default::default(),
             ..self.clone()
         }
     }

@@ -2,11 +2,9 @@
 //! Nothing else knows these files.
 //!
 //! They are read until the record has been saved once, and are put aside only after that. So an
-//! interruption loses nothing. A process of such a release may still write one later, so the record
-//! knows by their digests which of them it has.
+//! interruption loses nothing. Once there is a record, a file that is still in place is not read again.
 
 use super::{HostRecord, advice_to_accept_loss};
-use crate::core::protocol::hex;
 use crate::core::report::advice::Note;
 use crate::core::report::message::Message;
 use crate::core::report::names::DomuName;
@@ -16,8 +14,7 @@ use crate::host::act::services::{self, delete, discard, file_error, keep_copy, w
 use crate::msg;
 use crate::system::System;
 use serde::de::DeserializeOwned;
-use sha2::{Digest, Sha256};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::io::ErrorKind;
 use std::mem;
 use std::path::Path;
@@ -39,16 +36,14 @@ pub(super) struct OldRecord {
     pub record: HostRecord,
     /// About the first file that may have had a reason to refuse a start, or that tells of a lost one.
     pub damage: Option<Note>,
-    /// All files of format 1, each with its digest.
-    files: BTreeMap<String, String>,
+    /// The paths of all files of format 1.
+    files: BTreeSet<String>,
 }
 
 struct OldFiles<'a> {
     system: &'a dyn System,
     /// The paths of all files in the folders that matter.
     present: BTreeSet<String>,
-    /// The digests of the files to pass over.
-    migrated: &'a BTreeSet<String>,
     found: OldRecord,
 }
 
@@ -57,9 +52,9 @@ pub(super) fn is_put_aside(system: &dyn System) -> bool {
     text.is_ok_and(|it| it == BARRIER_TEXT)
 }
 
-/// What the files have that are not `migrated` yet.
-pub(super) fn read(system: &dyn System, migrated: &BTreeSet<String>) -> OldRecord {
-    let mut files = OldFiles::list(system, migrated);
+/// What the files have.
+pub(super) fn read(system: &dyn System) -> OldRecord {
+    let mut files = OldFiles::list(system);
     let mut record = HostRecord {
         left_behind: files.safeguard("outdated.json"),
         last_primaries: files.safeguard("last-primaries.json"),
@@ -77,10 +72,10 @@ pub(super) fn read(system: &dyn System, migrated: &BTreeSet<String>) -> OldRecor
     };
     for domu in files.owners::<DomuName>("domus/", ".json") {
         // Beside a damaged file, 0.9.0 rewrites the duplicate without the stop mark.
-        let is_whole = |notes: &DomuRecord| notes.mark.is_some();
-        let notes = files.content(&format!("domus/{domu}.json"), is_whole);
-        let notes = files.unless_damaged(notes);
-        add_domu_file(&mut record, domu, notes);
+        let is_whole = |stored: &DomuRecord| stored.mark.is_some();
+        let stored = files.content(&format!("domus/{domu}.json"), is_whole);
+        let stored = files.unless_damaged(stored);
+        add_domu_file(&mut record, domu, stored);
     }
     for name in files.owners::<String>("disk-jobs/", ".json") {
         let job: Option<_> = files.safeguard(&format!("disk-jobs/{name}.json"));
@@ -98,7 +93,6 @@ pub(super) fn read(system: &dyn System, migrated: &BTreeSet<String>) -> OldRecor
             record.filled_peers.insert((resource, host));
         }
     }
-    record.migrated_files = files.found.files.values().cloned().collect();
     OldRecord {
         record,
         ..files.found
@@ -106,47 +100,25 @@ pub(super) fn read(system: &dyn System, migrated: &BTreeSet<String>) -> OldRecor
 }
 
 /// The records also have old generations. Their serial is 0, so no earlier consent voids them.
-fn add_domu_file(record: &mut HostRecord, domu: DomuName, mut notes: DomuRecord) {
-    for data in mem::take(&mut notes.abandoned) {
+fn add_domu_file(record: &mut HostRecord, domu: DomuName, mut stored: DomuRecord) {
+    for data in mem::take(&mut stored.abandoned) {
         let entry = Entry::of_domu(EntryCause::Failover, data, &domu);
         record.left_behind.insert(entry);
     }
-    for fork in mem::take(&mut notes.forks) {
+    for fork in mem::take(&mut stored.forks) {
         let entry = Entry::fork(fork.common, fork.current);
         record.left_behind.insert(entry);
     }
-    if notes != DomuRecord::default() {
-        record.domus.insert(domu, notes);
+    if stored != DomuRecord::default() {
+        record.domus.insert(domu, stored);
     }
 }
 
-impl OldRecord {
-    /// Adds what forbids a start. A permission that an older process has stored is dropped.
-    pub(super) fn add_safeguards_to(&self, record: &mut HostRecord) {
-        let old = &self.record;
-        for (domu, notes) in &old.domus {
-            if let Some(mark) = &notes.mark {
-                record.add_mark(domu, mark);
-            }
-        }
-        record.left_behind.merge(&old.left_behind);
-        for former in &old.former_replicas {
-            former.clone().put_into(&mut record.former_replicas);
-        }
-        record.bids.extend(old.bids.iter().cloned());
-        record.filled_peers.extend(old.filled_peers.iter().cloned());
-        record.cancelled_disk_jobs.extend(&old.cancelled_disk_jobs);
-        record.migrated_files.clone_from(&old.migrated_files);
-    }
-}
-
-/// Moves the files that a `saved` record has into a folder of their own, and bars older executables.
-pub(super) fn put_aside(system: &dyn System, saved: &HostRecord) -> Result<(), Message> {
-    let mut files = read(system, &saved.migrated_files).files;
-    if files.values().any(|it| !saved.migrated_files.contains(it)) {
-        return Ok(());
-    }
-    for path in files.keys() {
+/// Moves the files into a folder of their own, and bars older executables. The caller has saved the
+/// record.
+pub(super) fn put_aside(system: &dyn System) -> Result<(), Message> {
+    let mut files = read(system).files;
+    for path in &files {
         let name = path.trim_start_matches(FOLDER).trim_start_matches('/');
         let copy = format!("{ASIDE}/{}", name.replace('/', "-"));
         if let Some(text) = services::read(system, path)? {
@@ -155,13 +127,13 @@ pub(super) fn put_aside(system: &dyn System, saved: &HostRecord) -> Result<(), M
     }
     // An older executable would read these in place of the barrier.
     files.remove(BARRIER);
-    for path in files.keys().filter(|it| it.contains("outdated.json")) {
+    for path in files.iter().filter(|it| it.contains("outdated.json")) {
         delete(system, path)?;
     }
     if !is_put_aside(system) {
         write(system, BARRIER, BARRIER_TEXT)?;
     }
-    for path in files.keys() {
+    for path in &files {
         discard(system, path);
     }
     Ok(())
@@ -173,7 +145,7 @@ fn damaged(path: &str, why: Message) -> Note {
 }
 
 impl<'a> OldFiles<'a> {
-    fn list(system: &'a dyn System, migrated: &'a BTreeSet<String>) -> OldFiles<'a> {
+    fn list(system: &'a dyn System) -> OldFiles<'a> {
         let (mut present, mut found) = (BTreeSet::new(), OldRecord::default());
         let own = ["", "/domus", "/disk-jobs", "/filled"].map(|it| format!("{FOLDER}{it}"));
         let others = ["/run/xen-migrate", "/etc/xen"].map(String::from);
@@ -187,12 +159,11 @@ impl<'a> OldFiles<'a> {
         OldFiles {
             system,
             present,
-            migrated,
             found,
         }
     }
 
-    /// Records a file of format 1, if it exists. Returns the path unless it is migrated already.
+    /// The path of a file of format 1, if it exists. It is then one of those to put aside.
     fn claim(&mut self, path: String) -> Option<String> {
         if !self.present.contains(&path) {
             return None;
@@ -203,10 +174,8 @@ impl<'a> OldFiles<'a> {
         if text == BARRIER_TEXT {
             return None;
         }
-        let digest = hex(&Sha256::new_with_prefix(&path).chain_update(text).finalize());
-        let is_new = !self.migrated.contains(&digest);
-        self.found.files.insert(path.clone(), digest);
-        is_new.then_some(path)
+        self.found.files.insert(path.clone());
+        Some(path)
     }
 
     /// The domUs, jobs or resources that have a file of this kind, a spare one, or a mark of its loss.

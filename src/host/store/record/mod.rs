@@ -20,7 +20,6 @@ use crate::msg;
 use crate::system::{LockError, LockGuard, System};
 pub(crate) use content::{HostRecord, LastNotify};
 use copies::{Copies, IN_MEMORY, SLOTS};
-use std::collections::BTreeSet;
 use std::path::Path;
 use std::rc::Rc;
 use std::time::Duration;
@@ -59,7 +58,7 @@ impl Loaded {
         if format_1::is_put_aside(system) {
             loaded.damage = Some(lost(msg!("{} is missing", SLOTS[0])));
         } else {
-            let old = format_1::read(system, &BTreeSet::new());
+            let old = format_1::read(system);
             (loaded.record, loaded.damage) = (Rc::new(old.record), old.damage);
         }
         // Another process may have saved the first copy, and put the old files aside, meanwhile.
@@ -91,15 +90,15 @@ impl Loaded {
             discard(system, LOSS_MARK);
             discard(system, LOSS_IS_PENDING);
         }
-        if !record.migrated_files.is_empty() || !format_1::is_put_aside(system) {
-            let _ = format_1::put_aside(system, record);
+        if !format_1::is_put_aside(system) {
+            let _ = format_1::put_aside(system);
         }
         Ok(())
     }
 
     /// The caller holds the lock.
     fn keep_in_memory(&self, system: &dyn System, record: &HostRecord) -> Result<(), Message> {
-        let of_format_1 = || Rc::new(format_1::read(system, &BTreeSet::new()).record);
+        let of_format_1 = || Rc::new(format_1::read(system).record);
         let after_reboot = self.copies.newest_on_disk.clone();
         if !record.has_safeguards_of(&after_reboot.unwrap_or_else(of_format_1))
             && !system.exists(LOSS_MARK)
@@ -308,23 +307,8 @@ pub(crate) fn is_writable(system: &dyn System) -> bool {
     matches!(prepared, Ok(Some(it)) if it.before.replace_by(system, &it.after).is_ok())
 }
 
-/// Takes in what a process of an earlier release has stored since the migration.
-pub(crate) fn take_in_older_files(system: &dyn System) {
-    let Some(record) = Copies::current(system).newest.clone() else {
-        return;
-    };
-    let old = format_1::read(system, &record.migrated_files);
-    if old.record.migrated_files != record.migrated_files {
-        if old.damage.is_some() {
-            mark_loss(system);
-        }
-        system.log_error(remember(system, |record| old.add_safeguards_to(record)));
-    }
-}
-
 /// For the timer: gives both slots the record, and finishes the migration of older files.
 pub(crate) fn mend(system: &dyn System) {
-    take_in_older_files(system);
     if !Copies::read(system).are_in_order() || !format_1::is_put_aside(system) {
         is_writable(system);
     }

@@ -276,10 +276,6 @@ fn a_migrated_file_that_stays_brings_no_entry_back() {
     update(&host.system, |it| it.cancelled_disk_jobs.clear()).unwrap();
     mend(&host.system);
     assert!(host.ids().unwrap().is_empty());
-
-    host.put(OLD_JOBS, "[8]");
-    mend(&host.system);
-    assert_eq!(host.ids().unwrap(), [8]);
 }
 
 #[test]
