@@ -37,7 +37,8 @@ pub enum LifecycleRequest {
     TakeOver(Takeover),
     /// The domU that was kept here runs on another host.
     EndTakeover,
-    /// An operator has started the domU on data that a failover had left behind.
+    /// An operator has started the domU on data that a failover had left behind. Only 0.10.0 sends
+    /// this.
     AcceptOldData,
 }
 

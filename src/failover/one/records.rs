@@ -40,7 +40,8 @@ pub(super) fn record_start(context: Context<'_>, us: &HostName, checked: &Checke
     }
 }
 
-/// The domU goes on from its data here, so what calls that old no longer holds.
+/// The domU goes on from its data here, so what calls that old no longer holds. The other hosts
+/// get the consent with the next list.
 fn accept_old_data(context: Context<'_>, checked: &CheckedFailover<'_>) {
     let (mut accepted, here) = (Vec::new(), &checked.view);
     for doubt in checked.plan.permit.doubts() {
@@ -51,22 +52,11 @@ fn accept_old_data(context: Context<'_>, checked: &CheckedFailover<'_>) {
             accepted.push(entry);
         }
     }
-    if accepted.is_empty() && checked.lost_record().is_empty() {
+    if accepted.is_empty() {
         return;
     }
     if let Err(why) = own_entries::record_all(context.system, accepted) {
         context.warn(msg!("Warning: {}", why));
-    }
-    // A list would bring them the consent, but 0.9.0 ends its signs of lost records only on request.
-    let domu = checked.domu_in_fleet();
-    for there in &domu.hosts[1..] {
-        if !there.disks.is_empty() {
-            let peer = RemoteHost::new(context.system, domu.here().host, there.host);
-            if let Err(error) = peer.request_lifecycle(&domu.name, &LifecycleRequest::AcceptOldData)
-            {
-                context.warn(msg!("Warning: {}", error.message()));
-            }
-        }
     }
 }
 
