@@ -91,7 +91,9 @@ fn is_marked(replica: &Replica) -> bool {
 }
 
 /// For the timer: copies the writes that a disk here has and a connected one lacks. At the next
-/// connect DRBD would forget them, and could overwrite this disk with the other.
+/// connect DRBD would forget them, and could overwrite this disk with the other. The blocks that a
+/// cancelled resync has left are copied too. In these two cases the direction is known, so no
+/// operator has to choose it.
 pub(crate) fn resync_missed_writes(context: Context<'_>) {
     let system = context.system;
     if loaded_version(system) != Some(DrbdVersion::V9) {

@@ -5,6 +5,7 @@
 //! target only after a usual pause.
 //!
 //! The blocks that are marked on the disks of a waiting domU are resynced at the same occasion.
+//! They may be missed writes, which keep the domU from starting, and DRBD does not copy them itself.
 
 use crate::core::autostart::boot_state::BootState;
 use crate::core::report::names::{DomuName, HostName};

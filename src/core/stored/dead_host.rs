@@ -8,7 +8,8 @@
 //! 2. That UUID survives reboots and power failures. The resync at the next connection replaces it,
 //!    whether or not any program is watching.
 //! 3. So the declaration is saved with the bitmap UUIDs ([`DeadHost`]), and counts for a disk only
-//!    while that disk still has the same ones ([`DiskDeclaration`]).
+//!    while that disk still has the same ones ([`DiskDeclaration`]). A disk that was added later
+//!    has no saved UUIDs, so it needs a failover of its own.
 //!
 //! With three or more disks, a resync between two survivors can change these UUIDs too, although
 //! the dead host has stayed away. [`crate::core::stored::absence`] deals with that.

@@ -1,9 +1,12 @@
 //! Recognises a resync that DRBD has left stuck, and decides which host may end it, and how.
 //!
-//! By a race, one end of a link can wait for a message that the other will never send. One look
-//! shows only a [`Standstill`], which every resync passes through at its beginning and its end. The
-//! resync is *stuck* if the same standstill lasts. One that both ends are copying or have paused is
-//! never stuck, however slow it is. A disk that lags behind without any resync counts too.
+//! By a race, one end of a link can wait for a message that the other will never send. That happens
+//! most often when the standbys lose the Primary in turn.
+//!
+//! One look shows only a [`Standstill`], which every resync passes through at its beginning and its
+//! end. The resync is *stuck* if the same standstill lasts. One that both ends are copying or have
+//! paused is never stuck, however slow it is. A disk that stays Consistent beside an UpToDate one
+//! counts too, because it lags behind although no resync has begun.
 //!
 //! A link is left alone if a running domU needs it for its only good disk or its quorum, if two
 //! hosts are Primary, or if both disks are old and their order is unclear.

@@ -168,7 +168,8 @@ fn is_paused(volume: &PeerVolume) -> bool {
     )
 }
 
-/// How long the two ends may disagree about a resync.
+/// How long the two ends may disagree about a resync. Those of a healthy one do so for a moment,
+/// at its beginning and its end.
 pub(crate) const LONGEST_DISPUTE: Duration = Duration::from_secs(15);
 
 #[cfg(test)]

@@ -101,6 +101,7 @@ impl ResourceFacts<'_> {
     }
 
     /// Refuses if a connected host has writes in its bitmap that did not reach the disk here.
+    /// DRBD 9 can call such a disk UpToDate, so every start has to check this, even `xl create`.
     fn check_no_writes_missed(self) -> Result<(), Note> {
         // After a failed cold move there is no need: the guest has just run on this disk.
         if self.facts.cause == StartCause::ColdRollback {

@@ -1,7 +1,10 @@
-//! Ends the resyncs that DRBD has left stuck. `core/fleet/stuck_resync.rs` decides.
+//! Ends the resyncs that DRBD has left stuck. `core/fleet/diagnosis/stuck_resync.rs` decides.
 //!
 //! Every command that waits for a resync calls this. It goes only by what it has watched itself,
 //! because two looks that are far apart may have met the beginnings of two healthy resyncs.
+//!
+//! A command calls this before its checks, which would refuse it because of the stuck resync. So a
+//! link may be reconnected even if the command is then refused for another reason.
 
 use super::{ATTEMPTS, reconnect, wait_until};
 use crate::core::drbd::{Peer, Replica};
