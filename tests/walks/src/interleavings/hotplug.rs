@@ -1,5 +1,5 @@
 //! Reboots and a plain `xl create`, with the `block-drbd` of xen-drbd or of drbd-utils. Ours decides
-//! by `core::autostart::hotplug::decide_attach`, and its claim has the steps of `program.rs`.
+//! by `core::start::hotplug::decide_attach`, and its claim has the steps of `program.rs`.
 
 use super::drbd::Command;
 use super::program::{Phase, Program, RESOURCE, WEB, Why};

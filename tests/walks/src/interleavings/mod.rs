@@ -2,7 +2,7 @@
 //!
 //! The hosts boot, look, claim the domU, step back and restore options. They lose power, their
 //! program is killed, the link is cut and restored, and a guest writes. Each of these can happen
-//! between any two steps of the others. All decisions are made by the code of `src/core/autostart`,
+//! between any two steps of the others. All decisions are made by the code of `src/core/start`,
 //! which `program.rs` calls. DRBD follows the measured rules in `drbd.rs`: what it shows may be
 //! outdated, connected replicas decide together which one is promoted, and a Primary without its
 //! peer begins a new data generation, DRBD 8.4 at once and DRBD 9 with the first write. There is no

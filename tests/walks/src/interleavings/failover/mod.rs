@@ -2,7 +2,7 @@
 //! model checker tries every order of their steps, of power failures, and of cuts of ssh, of the
 //! replication, or of both.
 //!
-//! All decisions are those of `core::failover`, `core::fleet` and `core::autostart`. Each host
+//! All decisions are those of `core::failover`, `core::fleet::model` and `core::start`. Each host
 //! answers at a moment of its own, and DRBD may show a lost peer as connected for any time.
 //!
 //! Not modelled: migrations, starts at boot, the age of the data, and changes of the state files,

@@ -2,7 +2,7 @@
 //! tries every order of their steps, and of lost answers, kills, power failures, and the guest's
 //! shutdown and reboot.
 //!
-//! `core::start` decides. The answer of a host is no snapshot of one moment: it lists its domains, and
+//! `core::start` decides. The answer of a host is not from one moment: it lists its domains, and
 //! reads the lock later.
 //!
 //! Not modelled: a cut link of DRBD (`dead_host` has the operator's word), an `xl create` that
