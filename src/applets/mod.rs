@@ -21,6 +21,7 @@ use crate::forward::typed;
 use crate::helper;
 use crate::host::context::{Context, Environment};
 use crate::host::observe::hostname;
+use crate::host::resolver;
 use crate::hotplug;
 use crate::messages::Language;
 use crate::msg;
@@ -72,14 +73,14 @@ pub fn main(argv: Vec<OsString>) -> ExitCode {
         return ExitCode::FAILURE;
     }
     let language = Language::from_environment(&|name| std::env::var(name).ok());
-    let applet = Applet::read(&argv, &language);
-    let system = match &applet {
-        Ok(applet) => real_system(applet, language),
+    // This reading is only for the options of the system. Without one, no host's name can be resolved.
+    let system = match &Applet::read(&argv, &language) {
+        Ok(applet) => real_system(applet, language.clone()),
         Err(_) => RealSystem::new(None),
     };
     let console: &dyn Console = &system;
     let environment = Environment::of_this_process();
-    let mut code = run_applet(&system, console, &argv, applet, &environment);
+    let mut code = run_in(&system, console, &argv, &language, &environment);
     // If a part of the output could not be written (a full disk), exit 0 would make it look
     // complete.
     if let Some(why) = system.output_error()
@@ -147,19 +148,20 @@ pub fn run(
     argv: &[String],
     environment: &Environment,
 ) -> i32 {
-    let applet = Applet::read(argv, console.language());
-    run_applet(system, console, argv, applet, environment)
+    run_in(system, console, argv, console.language(), environment)
 }
 
-/// Runs an applet, or prints the help or the error of its command line. Returns the exit code.
-fn run_applet(
+/// Runs an applet, or prints the help or the error of its command line in `language`. Returns the
+/// exit code.
+fn run_in(
     system: &dyn System,
     console: &dyn Console,
     argv: &[String],
-    applet: Result<Applet, HelpOrError>,
+    language: &Language,
     environment: &Environment,
 ) -> i32 {
-    let applet = match applet {
+    let _names = resolver::read(system).put_in_force();
+    let applet = match Applet::read(argv, language) {
         Ok(applet) => applet,
         Err((to, text, exit_code)) => {
             console.say(to, &text);

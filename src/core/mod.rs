@@ -6,7 +6,8 @@
 //!
 //! * **here**, **there**: this host and the other one, or their views. **us**: this host's
 //!   name.
-//! * **same host**: `==` of `HostName` ignores case, and lets `alpha` match `alpha.example.org`.
+//! * **same host**: two names that resolve alike, such as `alpha` and `Alpha.example.org`
+//!   (`HostResolver`).
 //! * A host **answers** if it sends the reply that was asked for. It **responds** if anything comes
 //!   back, even a refused login or an error (`PeerState`, `NoAnswerKind`).
 //! * **unanswered**: asked, and without an answer for whatever reason (`Fleet::unanswered_hosts`);

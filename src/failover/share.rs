@@ -9,6 +9,7 @@ use super::{cluster_checks, one, silence};
 use crate::autostart::pause::StartPause;
 use crate::cli::common::Verbosity;
 use crate::core::report::exit::{CommandResult, Exit, Failure, failed};
+use crate::core::report::names::HostResolver;
 use crate::core::report::names::{DomuName, HostName};
 use crate::core::stored::failover_result::FailoverResult;
 use crate::host::act::stalls;
@@ -96,7 +97,9 @@ fn start_side_by_side(
     let (language, requester) = (context.console.language(), history::requester(context));
     let (toolstack, root, path) = (context.toolstack, context.root, context.path);
     let (environment, deadline) = (context.environment, context.deadline);
+    let resolver = HostResolver::in_force();
     let task = |position: usize, system: &dyn System, say: &dyn Fn(To, &str)| {
+        let _names = resolver.put_in_force();
         let console = ThreadConsole { say, language };
         let context = Context {
             toolstack,

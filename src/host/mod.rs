@@ -21,6 +21,7 @@ pub(crate) mod old_copies;
 pub(crate) mod peers;
 pub(crate) mod placement;
 pub(crate) mod remember;
+pub(crate) mod resolver;
 pub(crate) mod snapshots;
 pub(crate) mod stale_generations;
 pub(crate) mod start_facts;

@@ -324,13 +324,19 @@ fn duplicates(entries: &[TableEntry]) -> Vec<Fault> {
 
 /// A fault for each short name that fits two full names of the table.
 fn ambiguous_hosts(entries: &[TableEntry]) -> Vec<Fault> {
-    let is_full = |host: &&HostName| host.label_and_domain().1.is_some();
-    let hosts = entries.iter().flat_map(|entry| &entry.hosts);
-    let full_names: BTreeSet<&HostName> = hosts.filter(is_full).collect();
+    // This goes by the spelling, because such a short name is equal to neither host.
+    let mut full_names: BTreeMap<String, BTreeMap<String, &HostName>> = BTreeMap::new();
+    for host in entries.iter().flat_map(|entry| &entry.hosts) {
+        if let (label, Some(domain)) = host.label_and_domain() {
+            let by_domain = full_names.entry(label.to_ascii_lowercase()).or_default();
+            by_domain.insert(domain.to_ascii_lowercase(), host);
+        }
+    }
     let mut faults = Vec::new();
     for entry in entries {
         for (host, column) in entry.hosts.iter().zip(&entry.host_columns) {
-            let mut meanings = full_names.iter().filter(|full| **full == host);
+            let by_domain = full_names.get(&host.as_str().to_ascii_lowercase());
+            let mut meanings = by_domain.into_iter().flat_map(BTreeMap::values);
             if let Some((one, other)) = meanings.next().zip(meanings.next()) {
                 let what = msg!("{} can mean {} or {}", host, one, other);
                 let expected = msg!("the host's full name");

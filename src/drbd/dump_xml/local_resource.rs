@@ -72,6 +72,7 @@ impl<'a, 'i> LocalResource<'a, 'i> {
         if volumes.iter().any(|volume| is_drbd_device(&volume.disk)) {
             return Err("it is stacked upon another DRBD resource".to_string());
         }
+        self.check_hosts_differ()?;
         let resource_option = |name| self.option(&[self.section], "options", name);
         let options = self.options(&volume_nodes);
         Ok(ResourceConfig {
@@ -84,6 +85,23 @@ impl<'a, 'i> LocalResource<'a, 'i> {
             quorum: resource_option("quorum").is_some_and(|word| self.is_majority(word)),
             missing_address: None,
         })
+    }
+
+    /// Refuses two hosts that would be taken for one, so that the answer of either could stand for
+    /// the other. That takes a short host name beside full ones that differ only in their domains.
+    fn check_hosts_differ(&self) -> Result<(), String> {
+        let sections = children_named(self.resource, "host");
+        let names = sections.filter_map(|it| it.attribute("name"));
+        let mut seen: Vec<HostName> = Vec::new();
+        for host in names.filter_map(|it| it.parse::<HostName>().ok()) {
+            if let Some(other) = seen.iter().find(|it| **it == host) {
+                return Err(format!(
+                    "its hosts {other} and {host} cannot be told apart; give all hosts full names"
+                ));
+            }
+            seen.push(host);
+        }
+        Ok(())
     }
 
     /// Whether this host's section is `floating`, and so has no name.

@@ -163,6 +163,7 @@ pub(super) fn audit(audit: &mut FileAudit<'_>) {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::core::stored::state_file::Moment;
 
     fn state_entry(domu: &str, state: MigrationState) -> StateEntry {
         let (domu, host) = (domu.parse().unwrap(), "beta".parse().unwrap());

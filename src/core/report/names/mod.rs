@@ -6,12 +6,16 @@
 //!
 //! The helpers for lists of names, such as [`join`] and [`unique`], are here too.
 
+pub(crate) mod host;
+mod host_resolver;
+
+pub use host::HostName;
+pub(crate) use host_resolver::HostResolver;
+
 use crate::core::report::message::Message;
 use crate::msg;
 use serde::{Deserialize, Serialize};
-use std::cmp::Ordering;
 use std::fmt;
-use std::hash::{Hash, Hasher};
 use std::str::FromStr;
 use thiserror::Error;
 
@@ -28,6 +32,11 @@ pub struct BadName {
 }
 
 impl BadName {
+    fn new(what: Message, word: &str, why: Message) -> BadName {
+        let word = word.chars().take(80).collect();
+        BadName { what, word, why }
+    }
+
     pub(crate) fn message(&self) -> Message {
         let word = format!("{:?}", self.word);
         msg!("{} is not a {}: {}", word, self.what, self.why)
@@ -37,7 +46,7 @@ impl BadName {
 macro_rules! name_type {
     ($(#[$attribute:meta])* $name:ident, $what:expr, $check:path) => {
         $(#[$attribute])*
-        #[derive(Debug, Clone, Serialize, Deserialize)]
+        #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
         #[serde(try_from = "String", into = "String")]
         pub struct $name(String);
 
@@ -52,7 +61,7 @@ macro_rules! name_type {
             fn from_str(word: &str) -> Result<Self, BadName> {
                 match $check(word) {
                     Ok(()) => Ok(Self(word.to_string())),
-                    Err(why) => Err(BadName { what: $what, word: word.chars().take(80).collect(), why }),
+                    Err(why) => Err(BadName::new($what, word, why)),
                 }
             }
         }
@@ -87,25 +96,12 @@ macro_rules! name_type {
 name_type!(
     /// A domU's name: what both `xm` (`XendDomainInfo.py`, `_checkName`) and a shell accept as a
     /// name, and what `xl` does not take for a domain id.
-    #[derive(PartialEq, Eq, PartialOrd, Ord, Hash)]
     DomuName,
     msg!("domU name"),
     check_domu
 );
 name_type!(
-    /// A host's name or address, as `ssh` and `xl migrate` accept it. It keeps its spelling,
-    /// but compares as the host that it means: case does not count, and `alpha` equals
-    /// `alpha.example.org`. An address equals only itself.
-    ///
-    /// That is an equivalence as long as a short name can mean only one host, so the table refuses
-    /// `alpha` beside `alpha.one.org` and `alpha.two.org`.
-    HostName,
-    msg!("host name"),
-    check_host
-);
-name_type!(
     /// The name of a DRBD resource, without a volume.
-    #[derive(PartialEq, Eq, PartialOrd, Ord, Hash)]
     ResourceName,
     msg!("DRBD resource name"),
     check_resource
@@ -127,59 +123,6 @@ impl DomuName {
     pub fn xm_migrating_name(&self) -> String {
         format!("migrating-{self}")
     }
-}
-
-impl HostName {
-    pub(crate) fn is_address(&self) -> bool {
-        self.0.parse::<std::net::IpAddr>().is_ok()
-    }
-
-    /// The first label and the domain of a full name. A short name or an address has no domain.
-    pub(crate) fn label_and_domain(&self) -> (&str, Option<&str>) {
-        match self.0.split_once('.') {
-            Some((label, domain)) if !self.is_address() => (label, Some(domain)),
-            _ => (&self.0, None),
-        }
-    }
-}
-
-impl Ord for HostName {
-    fn cmp(&self, other: &HostName) -> Ordering {
-        let (label, domain) = self.label_and_domain();
-        let (other_label, other_domain) = other.label_and_domain();
-        let by_label = compare_without_case(label, other_label);
-        match domain.zip(other_domain) {
-            Some((domain, other)) => by_label.then_with(|| compare_without_case(domain, other)),
-            None => by_label,
-        }
-    }
-}
-
-impl PartialOrd for HostName {
-    fn partial_cmp(&self, other: &HostName) -> Option<Ordering> {
-        Some(self.cmp(other))
-    }
-}
-
-impl PartialEq for HostName {
-    fn eq(&self, other: &HostName) -> bool {
-        // Most hosts differ in a letter before any dot, which is quicker to see than their domains.
-        let mut pairs = self.0.bytes().zip(other.0.bytes());
-        pairs.all(|(one, other)| one.eq_ignore_ascii_case(&other)) && self.cmp(other).is_eq()
-    }
-}
-
-impl Eq for HostName {}
-
-impl Hash for HostName {
-    fn hash<H: Hasher>(&self, state: &mut H) {
-        self.label_and_domain().0.to_ascii_lowercase().hash(state);
-    }
-}
-
-fn compare_without_case(one: &str, other: &str) -> Ordering {
-    let one = one.bytes().map(|byte| byte.to_ascii_lowercase());
-    one.cmp(other.bytes().map(|byte| byte.to_ascii_lowercase()))
 }
 
 /// Joins names with a separator: `r0, r1`.
@@ -238,26 +181,6 @@ fn check_domu(word: &str) -> Result<(), Message> {
             "the toolstack gives such a name to the domains of a migration"
         )),
         _ => Ok(()),
-    }
-}
-
-fn check_host(word: &str) -> Result<(), Message> {
-    // A label is a part between dots. It may also have `_`, which the message does not advertise.
-    let is_label = |label: &str| {
-        !label.is_empty()
-            && !label.starts_with('-')
-            && !label.ends_with('-')
-            && is_made_of(label, "-_")
-    };
-    match word {
-        "" => Err(msg!("it is empty")),
-        _ if word.len() > 253 => Err(msg!("it is longer than 253 characters")),
-        _ if word.parse::<std::net::Ipv6Addr>().is_ok() => Ok(()),
-        _ if word.eq_ignore_ascii_case("all") => Err(msg!("ALL is a reserved word")),
-        _ if word.split('.').all(is_label) => Ok(()),
-        _ => Err(msg!(
-            "only letters, digits, - and dots between them are allowed, or an address"
-        )),
     }
 }
 
@@ -340,28 +263,6 @@ mod tests {
         ] {
             assert!(bad.parse::<HostName>().is_err(), "{bad:?}");
         }
-    }
-
-    #[test]
-    fn a_short_name_and_its_full_name_are_one_host() {
-        let h = |s: &str| s.parse::<HostName>().unwrap();
-        assert_eq!(h("alpha"), h("alpha.example.org"));
-        assert_eq!(h("Alpha"), h("alpha"));
-        assert_ne!(h("alpha.one.org"), h("alpha.two.org"));
-        assert_ne!(h("10.0.0.1"), h("10.0.0.2"));
-        assert_ne!(h("10"), h("10.0.0.2"));
-    }
-
-    #[test]
-    fn a_set_finds_a_host_under_each_of_its_names() {
-        let h = |s: &str| s.parse::<HostName>().unwrap();
-        let names = ["alpha-2", "alpha.example.org", "Beta", "a.one", "a.two"];
-        let hosts = std::collections::BTreeSet::from(names.map(h));
-        assert_eq!(hosts.len(), names.len());
-        for name in ["ALPHA", "alpha-2.example.org", "beta.lan", "a.Two"] {
-            assert!(hosts.contains(&h(name)), "{name}");
-        }
-        assert!(!hosts.contains(&h("alpha.elsewhere.org")));
     }
 
     #[test]
