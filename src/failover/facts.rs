@@ -80,7 +80,9 @@ impl CheckedFailover<'_> {
         let is_used_elsewhere = domu.here().disks.iter().any(DiskOnHost::was_lost_in_use);
         if cause == StartCause::Failover && !is_used_elsewhere {
             let resources = all_resources_of(&planned.disks);
-            doubts.extend(disk_doubts::filled_peers(system, &resources, &[]));
+            doubts.extend(disk_doubts::by_record(system, |record| {
+                disk_doubts::filled_peers(record, &resources, &[])
+            }));
             doubts.retain(
                 |it| !matches!(it, DiskDoubt::FilledPeer(_, peer) if self.fleet.has_answered(peer)),
             );

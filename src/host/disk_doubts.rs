@@ -5,6 +5,7 @@
 //! * *Old data*: the disk has a generation in [`StaleGenerations`], whatever DRBD calls it.
 //! * An *old copy*: `disk move` has replaced the replica while this host was dead.
 
+use super::store::record::WholeRecord;
 use crate::core::drbd::links::{DrbdLink, links};
 use crate::core::report::message::Message;
 use crate::core::report::names::{HostName, ResourceName};
@@ -51,20 +52,34 @@ pub(super) fn stale_mappings(
     found
 }
 
-/// The doubt about one resource, if it has old data by this `record`, or that cannot be ruled out.
+/// The doubts that `find` has with this host's record. Without the whole record, that is the doubt: a
+/// host that cannot read it starts nothing.
+pub(crate) fn by_record(
+    system: &dyn System,
+    find: impl FnOnce(&WholeRecord) -> Vec<DiskDoubt>,
+) -> Vec<DiskDoubt> {
+    match record::read(system) {
+        Ok(record) => find(&record),
+        Err(why) => vec![DiskDoubt::MaybeOldCopy(why)],
+    }
+}
+
+/// The doubt about one resource, if it has old data or that cannot be ruled out. `left_behind` has
+/// the generations of the `record`, and any that other hosts have told.
 pub(crate) fn old_data_doubt(
     disks: Disks<'_>,
-    record: &StaleGenerations,
+    record: &WholeRecord,
+    left_behind: &StaleGenerations,
     name: &ResourceName,
 ) -> Option<DiskDoubt> {
     let (system, (replica, file)) = (disks.system, disks.find(name)?);
-    if let Some(doubt) = old_copies::doubt(system, replica, file) {
+    if let Some(doubt) = old_copies::doubt(system, record, replica, file) {
         return Some(doubt);
     }
     if snapshots::mark_below(system, replica, file).is_some() {
         return Some(DiskDoubt::HalfWritten(name.clone()));
     }
-    match disks.old_data(record, name) {
+    match disks.old_data(left_behind, name) {
         Ok(old) => old.map(DiskDoubt::OldData),
         Err(why) => Some(DiskDoubt::UnreadGeneration {
             why: Message::plain(why.to_string()),
@@ -74,12 +89,12 @@ pub(crate) fn old_data_doubt(
 
 /// The doubts about the peers that DRBD has filled from here, and that are not among the `answers`.
 pub(crate) fn filled_peers(
-    system: &dyn System,
+    record: &WholeRecord,
     names: &[&ResourceName],
     answers: &[DomuView],
 ) -> Vec<DiskDoubt> {
     let mut doubts = Vec::new();
-    for (name, host) in &record::known(system).filled_peers {
+    for (name, host) in &record.filled_peers {
         if names.contains(&name) && !answers.iter().any(|it| it.host == *host) {
             doubts.push(DiskDoubt::FilledPeer(name.clone(), host.clone()));
         }
@@ -167,6 +182,7 @@ pub(super) fn left_open_by_silent_hosts(
 /// Finds the disks of `us` that may differ from the replica to which the guest has last written.
 pub(crate) fn unverified_disks(
     system: &dyn System,
+    record: &WholeRecord,
     us: &HostName,
     drbd: &DrbdState,
     names: &[&ResourceName],
@@ -181,7 +197,7 @@ pub(crate) fn unverified_disks(
         let mut theirs = others.iter().filter_map(|there| there.replica(name));
         let is_owed =
             drbd.owed_verify(system, name).is_some() || theirs.any(|it| it.owed_verify.is_some());
-        let last_writer = || record::known(system).last_writers.get(name).cloned();
+        let last_writer = || record.last_writers.get(name).cloned();
         doubts.extend(DiskDoubt::unverified(&here, is_owed, last_writer));
         // This comes last, because the others name the host that has the better replica.
         if drbd.is_old_by_merge(system, us, name) {

@@ -1,6 +1,7 @@
 //! The replicas of this host that `disk move` has replaced while it was dead. See
 //! [`crate::core::stored::former_replica`].
 
+use super::store::record::WholeRecord;
 use crate::core::drbd::{Replica, ResourceConfig};
 use crate::core::inventory::{Inventory, UnfinishedDisk, unfinished_move};
 use crate::core::report::advice::{Advice, Note};
@@ -17,17 +18,14 @@ use crate::host::store::{disk_jobs, record};
 use crate::msg;
 use crate::system::System;
 
-/// The doubt that this replica is an old copy. Every start asks for it, so it also enforces that a
-/// host without its record starts nothing.
+/// The doubt that this replica is an old copy.
 pub(crate) fn doubt(
     system: &dyn System,
+    record: &WholeRecord,
     replica: &Replica,
     configured: &ResourceConfig,
 ) -> Option<DiskDoubt> {
-    let mut records = match record::read(system) {
-        Ok(record) => record.former_replicas.clone(),
-        Err(why) => return Some(DiskDoubt::MaybeOldCopy(why)),
-    };
+    let mut records = record.former_replicas.clone();
     records.retain(|it| it.resource == configured.resource);
     if !records.is_empty()
         && let Ok(us) = hostname::host(system)

@@ -4,6 +4,7 @@
 //! A forecast only reads. A start also ends the declaration about a dead host that DRBD has met again,
 //! saves what the answers tell of old data, records forks, and ends this host's own fence.
 
+use super::store::record::WholeRecord;
 use crate::core::autostart::boot_state::BootState;
 use crate::core::fleet::model::is_useless_migration_domain;
 use crate::core::placement::Placement;
@@ -15,7 +16,9 @@ use crate::core::start::forecast;
 use crate::core::start::{self, Decision, DiskDoubt, PeerAnswers, Permit, StartCause, StartFacts};
 use crate::core::storage::{all_resources_of, own_resources_of, shared_resources_of, volumes};
 use crate::core::stored::dead_host::DeadHost;
+use crate::core::stored::dead_host::DiskDeclaration;
 use crate::core::stored::domu_list::volume_missing_from_config;
+use crate::core::stored::stale_generations::StaleGenerations;
 use crate::core::view::{DomuView, domain_name_kind};
 use crate::host::disk_doubts;
 use crate::host::observe::inspect::HostState;
@@ -114,8 +117,7 @@ impl<'a> WantedStart<'a> {
         answers: &PeerAnswers,
         ask_gate: impl FnOnce(&StartFacts<'_>) -> T,
     ) -> T {
-        let (planned, domu) = (self.planned, &self.planned.domu);
-        let (others, shared) = (&answers.views, shared_resources_of(&planned.disks));
+        let domu = &self.planned.domu;
         // A failover destroys the domain that an interrupted migration has left, but only when all
         // checks have passed. So the gate is shown this host as if that domain were gone already.
         let without_leftover_domain = leftover_migration_domain(host_state, domu)
@@ -124,17 +126,7 @@ impl<'a> WantedStart<'a> {
         let host_state = without_leftover_domain.as_ref().unwrap_or(host_state);
 
         let drbd = &host_state.drbd;
-        let declared_here = match occasion {
-            Occasion::Start(_) => signs_of_life::declarations_in_force(system, drbd),
-            Occasion::Forecast => drbd.declared_dead_hosts(system),
-        };
-        let declarations = self.dead_host_declarations(declared_here, answers);
-        let resources = all_resources_of(&self.planned.disks);
-        let mut dead_peers = drbd.dead_peers(system, &declarations, &resources);
-        for there in others {
-            let lost = &there.lost_replicas;
-            dead_peers.extend(drbd.blank_peers(system, &there.host, lost, &resources));
-        }
+        let dead_peers = self.dead_peers(system, host_state, &occasion, answers);
 
         // The gate refuses a domU that has a domain here. The next two searches are skipped then.
         let domains = domains_of_domu(host_state, domu);
@@ -142,55 +134,35 @@ impl<'a> WantedStart<'a> {
 
         // On a shared resource the gate checks that no other guest here uses the domU's volumes.
         // Finding those guests reads all configs.
-        let local_disk_users = if is_down_here && !shared.is_empty() {
+        let is_on_shared_resource = !shared_resources_of(&self.planned.disks).is_empty();
+        let local_disk_users = if is_down_here && is_on_shared_resource {
             host_state.running_and_imminent_disk_users(system)
         } else {
             Vec::new()
         };
 
-        // The doubts are what speaks against the disks, whatever DRBD says. One kind is a disk with
-        // old data, according to the records here and on the other hosts.
+        // The doubts are what speaks against the disks, whatever DRBD says.
         let disks = drbd.disks(system, &host_state.host);
-        let told = Vec::from_iter(others.iter().map(|it| (&it.host, it.left_behind.clone())));
-        let known = host_state.left_behind(system);
-        let mut record = known.about(|it| resources.contains(&it));
-        for (_, of_other) in &told {
-            record.merge(of_other);
-        }
-        let record = record.for_domu(domu, &shared);
         let mut doubts = Vec::new();
         if is_down_here {
-            for name in &resources {
-                doubts.extend(disk_doubts::old_data_doubt(disks, &record, name));
-            }
-            if answers.were_asked {
-                doubts.extend(disk_doubts::filled_peers(system, &resources, others));
-            }
-            doubts.extend(DiskDoubt::by_lost_record(others.iter()));
-            let newer_config = disk_doubts::newer_config(system, host_state, planned, others);
-            let own = own_resources_of(&planned.disks);
-            let unverified = disk_doubts::unverified_disks(system, disks.us, drbd, &own, others);
-            doubts.extend(newer_config.into_iter().chain(unverified));
+            doubts = disk_doubts::by_record(system, |record| {
+                self.doubts_about_data(system, record, host_state, answers)
+            });
         }
-        // The other kind, in a failover, is a config that may be out of date. If this host has
-        // taken the domU over before, its config is newer than the lists that would suggest so.
         let placement = host_state.placement(system, domu, Some(&self.planned.path));
-        if self.cause.is_failover() && !placement.is_taken_over() {
-            doubts.extend(self.other_volume_doubt(system, host_state));
-        }
-        doubts.extend(self.doubts_by_silent_hosts(system, host_state, &placement, answers));
-        // `failover ALL` starts what a boot would, so it must not start a clone either.
-        if self.cause == StartCause::FailoverAll {
-            let why = host_state.why_disks_are_foreign(system, domu, &planned.path, &planned.disks);
-            doubts.extend(why.map(DiskDoubt::DiskOfOther));
-        }
+        doubts.extend(self.doubts_about_config(system, host_state, &placement, answers));
+        let left_behind = self.left_behind(host_state.left_behind(system), answers);
+
         let mut busy = None;
         if let Occasion::Start(holder) = occasion {
             busy = holder;
             if is_down_here {
                 doubts.extend(self.end_fence_and_record_forks(system, host_state));
             }
-            disks.learn(told);
+            let told = answers.views.iter();
+            disks.learn(Vec::from_iter(
+                told.map(|it| (&it.host, it.left_behind.clone())),
+            ));
         }
 
         let mut jobs = Vec::new();
@@ -214,7 +186,7 @@ impl<'a> WantedStart<'a> {
             dead_peers: &dead_peers,
             outlived_peer_disks: &disk_doubts::outlived_disks(
                 disks,
-                &record,
+                &left_behind,
                 &own_resources_of(&self.planned.disks),
                 answers,
                 self.cause.may_outdate_peers(),
@@ -226,6 +198,106 @@ impl<'a> WantedStart<'a> {
             read_errors: &host_state.drbd.read_errors,
             answers,
         })
+    }
+
+    /// The peers of the domU's disks that count as dead, or have lost their replicas.
+    fn dead_peers(
+        self,
+        system: &dyn System,
+        host_state: &HostState,
+        occasion: &Occasion,
+        answers: &PeerAnswers,
+    ) -> Vec<DiskDeclaration> {
+        let drbd = &host_state.drbd;
+        let declared_here = match occasion {
+            Occasion::Start(_) => signs_of_life::declarations_in_force(system, drbd),
+            Occasion::Forecast => drbd.declared_dead_hosts(system),
+        };
+        let declarations = self.dead_host_declarations(declared_here, answers);
+        let resources = all_resources_of(&self.planned.disks);
+        let mut dead_peers = drbd.dead_peers(system, &declarations, &resources);
+        for there in &answers.views {
+            let lost = &there.lost_replicas;
+            dead_peers.extend(drbd.blank_peers(system, &there.host, lost, &resources));
+        }
+        dead_peers
+    }
+
+    /// The generations of the domU's disks that were left behind, by this host and by the `answers`.
+    fn left_behind(self, here: &StaleGenerations, answers: &PeerAnswers) -> StaleGenerations {
+        let resources = all_resources_of(&self.planned.disks);
+        let mut all = here.about(|it| resources.contains(&it));
+        for there in &answers.views {
+            all.merge(&there.left_behind);
+        }
+        all.for_domu(
+            &self.planned.domu,
+            &shared_resources_of(&self.planned.disks),
+        )
+    }
+
+    /// Why the disks may not have the newest data, by the records here and on the other hosts.
+    fn doubts_about_data(
+        self,
+        system: &dyn System,
+        record: &WholeRecord,
+        host_state: &HostState,
+        answers: &PeerAnswers,
+    ) -> Vec<DiskDoubt> {
+        let (drbd, us) = (&host_state.drbd, &host_state.host);
+        let others = &answers.views;
+        let resources = all_resources_of(&self.planned.disks);
+        let left_behind = self.left_behind(&record.left_behind, answers);
+        let disks = drbd.disks(system, us);
+        let mut doubts = Vec::new();
+        for name in &resources {
+            doubts.extend(disk_doubts::old_data_doubt(
+                disks,
+                record,
+                &left_behind,
+                name,
+            ));
+        }
+        if answers.were_asked {
+            doubts.extend(disk_doubts::filled_peers(record, &resources, others));
+        }
+        doubts.extend(DiskDoubt::by_lost_record(others.iter()));
+        doubts.extend(disk_doubts::newer_config(
+            system,
+            host_state,
+            self.planned,
+            others,
+        ));
+        let own = own_resources_of(&self.planned.disks);
+        doubts.extend(disk_doubts::unverified_disks(
+            system, record, us, drbd, &own, others,
+        ));
+        doubts
+    }
+
+    /// Why the config may be out of date, or name disks that are not the domU's to use.
+    fn doubts_about_config(
+        self,
+        system: &dyn System,
+        host_state: &HostState,
+        placement: &Placement,
+        answers: &PeerAnswers,
+    ) -> Vec<DiskDoubt> {
+        let mut doubts = Vec::new();
+        // If this host has taken the domU over before, its config is newer than the lists.
+        if self.cause.is_failover() && !placement.is_taken_over() {
+            doubts.extend(self.other_volume_doubt(system, host_state));
+        }
+        doubts.extend(self.doubts_by_silent_hosts(system, host_state, placement, answers));
+        // `failover ALL` starts what a boot would, so it must not start a clone either.
+        if self.cause == StartCause::FailoverAll {
+            let PlannedStart {
+                domu, path, disks, ..
+            } = self.planned;
+            let why = host_state.why_disks_are_foreign(system, domu, path, disks);
+            doubts.extend(why.map(DiskDoubt::DiskOfOther));
+        }
+        doubts
     }
 
     /// Returns the doubt if the fence of this host may still stand.

@@ -17,7 +17,7 @@ use crate::drbd::get_gi::ReadAhead;
 use crate::host::store::record;
 use crate::system::System;
 
-/// What can be read of them. A permission also needs [`record::read`] to succeed.
+/// What can be read of them. A start takes them from a [`record::WholeRecord`].
 pub(crate) fn read(system: &dyn System) -> StaleGenerations {
     record::known(system).left_behind.clone()
 }

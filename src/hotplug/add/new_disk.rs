@@ -203,16 +203,20 @@ impl NewDisk<'_> {
             ..drbd.disks(system, us)
         };
         // This script asks no other host, so only the record of this one counts.
-        let record = stale_generations::read(system);
-        let mut doubts = Vec::from_iter(disk_doubts::old_data_doubt(disks, &record, name));
-        doubts.extend(disk_doubts::filled_peers(system, &[name], &[]));
-        doubts.extend(disk_doubts::unverified_disks(
-            system,
-            us,
-            drbd,
-            &[name],
-            &[],
-        ));
+        let mut doubts = disk_doubts::by_record(system, |record| {
+            let old_data = disk_doubts::old_data_doubt(disks, record, &record.left_behind, name);
+            let mut doubts = Vec::from_iter(old_data);
+            doubts.extend(disk_doubts::filled_peers(record, &[name], &[]));
+            doubts.extend(disk_doubts::unverified_disks(
+                system,
+                record,
+                us,
+                drbd,
+                &[name],
+                &[],
+            ));
+            doubts
+        });
         doubts
     }
 }

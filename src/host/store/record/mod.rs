@@ -20,6 +20,7 @@ use crate::msg;
 use crate::system::{LockError, LockGuard, System};
 pub(crate) use content::{HostRecord, LastNotify};
 use copies::{Copies, IN_MEMORY, SLOTS};
+use std::ops::Deref;
 use std::path::Path;
 use std::rc::Rc;
 use std::time::Duration;
@@ -126,19 +127,32 @@ pub(crate) fn loss_note(first_step: &str) -> Note {
     Note::new(what, [advice_to_accept_loss(command)])
 }
 
-/// As much of the record as can be read. No permission may rest on an entry that it lacks.
+/// A record that was read whole, and has lost no change. What it lacks was never stored, so only it
+/// can show that nothing forbids a start. Code that draws such a conclusion takes this type.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) struct WholeRecord(Rc<HostRecord>);
+
+impl Deref for WholeRecord {
+    type Target = HostRecord;
+
+    fn deref(&self) -> &HostRecord {
+        &self.0
+    }
+}
+
+/// As much of the record as can be read. An entry that it has is true, but any may be missing.
 pub(crate) fn known(system: &dyn System) -> Rc<HostRecord> {
     Loaded::current(system).record
 }
 
 /// The whole record. The error says why it cannot be had, and what to do.
-pub(crate) fn read(system: &dyn System) -> Result<Rc<HostRecord>, Note> {
+pub(crate) fn read(system: &dyn System) -> Result<WholeRecord, Note> {
     let loaded = Loaded::current(system);
     loaded.check_is_readable()?;
     if has_lost_a_change(system) {
         return Err(loss_note(&format!("{}; ", OwnCommand::InitWrite)));
     }
-    Ok(loaded.record)
+    Ok(WholeRecord(loaded.record))
 }
 
 /// Why no copy is sound, so that nothing can be saved either, and what to do.
