@@ -1,6 +1,7 @@
 //! What can be wrong with a domU, as `status` reports it: the kinds of [`Problem`], and how each is
-//! treated. Other files of this folder find them, and `problem_note.rs` has the message and the advice.
-//! No wildcard stands for a problem in either file, so a new one has to be classified and worded.
+//! treated. Other files of this folder find them, and `problem_note/` has the message and the
+//! advice. No wildcard stands for a problem here or there, so a new one has to be classified and
+//! worded.
 //!
 //! A [`DomuProblem`] ties a problem to a domU and to the host on which it is seen. In this file
 //! *here* and *this host* mean that host, which need not be the one where the command is typed.
@@ -356,7 +357,8 @@ impl Problem {
         self.traits().in_check
     }
 
-    /// The arms are grouped by their [`Urgency`].
+    /// The table of all problems. The arms are grouped by their [`Urgency`], so a problem whose
+    /// fields decide its urgency has several.
     pub(super) fn traits(&self) -> Traits<'_> {
         use {InCheck::*, Trait::*, Urgency::*};
         match self {
@@ -430,18 +432,7 @@ impl Problem {
                 is_missing_from_home,
                 fix,
                 ..
-            } => {
-                let urgency = if *fix == LinkFix::Failover {
-                    Down
-                } else {
-                    Other
-                };
-                urgency.with(if *is_missing_from_home {
-                    &[Outage]
-                } else {
-                    &[]
-                })
-            }
+            } => traits_of_lost_connection(fix, *is_missing_from_home),
 
             Self::VisitorGone(_) => StateEntry.with(&[Recover, Outage, OnlyAStop]),
 
@@ -483,6 +474,21 @@ impl Problem {
                 .with(&[Recover, SameEverywhere])
                 .check(Warn("table")),
         }
+    }
+}
+
+/// The traits of [`Problem::NotConnected`]. It ranks with a domU that is down only if its fix is a
+/// failover.
+fn traits_of_lost_connection(fix: &LinkFix, is_missing_from_home: bool) -> Traits<'static> {
+    let urgency = if *fix == LinkFix::Failover {
+        Urgency::Down
+    } else {
+        Urgency::Other
+    };
+    if is_missing_from_home {
+        urgency.with(&[Trait::Outage])
+    } else {
+        urgency.with(&[])
     }
 }
 
