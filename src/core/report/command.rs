@@ -147,12 +147,43 @@ impl<'a> OwnCommand<'a> {
     }
 }
 
+/// A table with one arm for each command, in the order of [`OwnCommand`].
 impl fmt::Display for OwnCommand<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            OwnCommand::Check => write!(f, "xen-migrate check"),
+            // Setting up.
+            OwnCommand::Setup(host) => write!(f, "xen-migrate setup {host}"),
+            OwnCommand::Rename(old, new) => {
+                write!(f, "xen-migrate setup {new} --renamed-from {old}")
+            }
+            OwnCommand::SetupAll => write!(f, "xen-migrate setup ALL --install"),
+            OwnCommand::SetupAllExcept(hosts) => {
+                write!(f, "{}", OwnCommand::SetupAll)?;
+                write_each(f, "--except", hosts)
+            }
+            OwnCommand::PrintKeyLines => write!(f, "xen-migrate setup ALL --print"),
+            OwnCommand::SetupCluster => write!(f, "xen-migrate setup ALL --cluster --install"),
+            OwnCommand::ProposeCluster => write!(f, "xen-migrate setup ALL --cluster"),
+            OwnCommand::ProposeEntries => write!(f, "xen-migrate init"),
+            OwnCommand::InitWrite => write!(f, "xen-migrate init --write"),
+            OwnCommand::ReplaceBlockDrbd => write!(f, "xen-drbd replace-block-drbd"),
+
+            // Inspecting and checking.
+            OwnCommand::Status => write!(f, "xen-migrate status"),
+            OwnCommand::StatusOfFleet => write!(f, "xen-migrate status --fleet"),
             OwnCommand::Hosts => write!(f, "xen-migrate hosts"),
             OwnCommand::Disks => write!(f, "xen-migrate disk"),
+            OwnCommand::Where(domu) => write!(f, "xen-migrate where {domu}"),
+            OwnCommand::History(domu) => write!(f, "xen-migrate history {domu}"),
+            OwnCommand::Ping(host) => write!(f, "xen-migrate ping {host}"),
+            OwnCommand::Check => write!(f, "xen-migrate check"),
+            OwnCommand::CheckSync => write!(f, "xen-migrate check --sync"),
+            OwnCommand::CheckSyncDomu(domu) => write!(f, "xen-migrate check {domu} --sync"),
+            OwnCommand::ReplaceConfig(domu) => {
+                write!(f, "xen-migrate check {domu} --replace-config")
+            }
+
+            // Changing disks.
             OwnCommand::MoveDisk { name, from, to } => {
                 write!(f, "xen-migrate disk move {name} --from {from}")?;
                 write_each(f, "--to", to.as_slice())
@@ -176,48 +207,38 @@ impl fmt::Display for OwnCommand<'_> {
             }
             OwnCommand::Rollback(domu) => write!(f, "xen-migrate rollback {domu}"),
             OwnCommand::RemoveDisk(name) => write!(f, "xen-migrate disk remove {name}"),
-            OwnCommand::CheckSync => write!(f, "xen-migrate check --sync"),
-            OwnCommand::InitWrite => write!(f, "xen-migrate init --write"),
-            OwnCommand::ProposeEntries => write!(f, "xen-migrate init"),
-            OwnCommand::ReplaceConfig(domu) => {
-                write!(f, "xen-migrate check {domu} --replace-config")
-            }
-            OwnCommand::StatusOfFleet => write!(f, "xen-migrate status --fleet"),
-            OwnCommand::Where(domu) => write!(f, "xen-migrate where {domu}"),
-            OwnCommand::Autostart(verb) => write!(f, "xen-drbd-auto {verb}"),
-            OwnCommand::Status => write!(f, "xen-migrate status"),
-            OwnCommand::History(domu) => write!(f, "xen-migrate history {domu}"),
-            OwnCommand::CheckSyncDomu(domu) => write!(f, "xen-migrate check {domu} --sync"),
-            OwnCommand::Setup(host) => write!(f, "xen-migrate setup {host}"),
-            OwnCommand::Rename(old, new) => {
-                write!(f, "xen-migrate setup {new} --renamed-from {old}")
-            }
-            OwnCommand::SetupAll => write!(f, "xen-migrate setup ALL --install"),
-            OwnCommand::SetupAllExcept(hosts) => {
-                write!(f, "{}", OwnCommand::SetupAll)?;
-                write_each(f, "--except", hosts)
-            }
-            OwnCommand::PrintKeyLines => write!(f, "xen-migrate setup ALL --print"),
-            OwnCommand::SetupCluster => write!(f, "xen-migrate setup ALL --cluster --install"),
-            OwnCommand::ProposeCluster => write!(f, "xen-migrate setup ALL --cluster"),
-            OwnCommand::Power(host) => write!(f, "xen-migrate power {host}"),
-            OwnCommand::Ping(host) => write!(f, "xen-migrate ping {host}"),
-            OwnCommand::MigrateAway(domu) => write!(f, "xen-migrate migrate {domu}"),
-            OwnCommand::MigrateAll => write!(f, "xen-migrate migrate ALL"),
-            OwnCommand::ReverseAll => write!(f, "xen-migrate reverse ALL"),
-            OwnCommand::ReverseEvacuated => write!(f, "xen-migrate reverse ALL --evacuated"),
-            OwnCommand::ReplaceBlockDrbd => write!(f, "xen-drbd replace-block-drbd"),
+
+            // Starting and stopping.
             OwnCommand::Start(domu) => write!(f, "xen-migrate start {domu}"),
+            OwnCommand::Autostart(verb) => write!(f, "xen-drbd-auto {verb}"),
             OwnCommand::Stop(domu) => write!(f, "xen-migrate stop {domu}"),
-            OwnCommand::Harden(domu) => write!(f, "xen-migrate edit {domu} --harden --yes"),
             OwnCommand::Restart(domu) => write!(f, "xen-migrate restart {domu}"),
+            OwnCommand::Harden(domu) => write!(f, "xen-migrate edit {domu} --harden --yes"),
             OwnCommand::Forget(domu) => write!(f, "xen-migrate forget {domu}"),
             OwnCommand::Remove(domu) => write!(f, "xen-migrate remove {domu}"),
+
+            // Migrating.
+            OwnCommand::Migrate { domu, to } => write!(f, "xen-migrate migrate {domu} {to}"),
+            OwnCommand::MigrateAway(domu) => write!(f, "xen-migrate migrate {domu}"),
+            OwnCommand::MigrateAll => write!(f, "xen-migrate migrate ALL"),
+            OwnCommand::Reverse(domu) => write!(f, "xen-migrate reverse {domu}"),
+            OwnCommand::ReverseAll => write!(f, "xen-migrate reverse ALL"),
+            OwnCommand::ReverseEvacuated => write!(f, "xen-migrate reverse ALL --evacuated"),
+            OwnCommand::Rebalance => write!(f, "xen-migrate rebalance"),
             OwnCommand::Recover(domu) => write!(f, "xen-migrate recover {domu}"),
             OwnCommand::RecoverAll => write!(f, "xen-migrate recover"),
-            OwnCommand::Reverse(domu) => write!(f, "xen-migrate reverse {domu}"),
-            OwnCommand::Migrate { domu, to } => write!(f, "xen-migrate migrate {domu} {to}"),
-            OwnCommand::Rebalance => write!(f, "xen-migrate rebalance"),
+            OwnCommand::EndMaintenance => write!(f, "xen-migrate maintenance --end"),
+            OwnCommand::BeginClusterMaintenance => {
+                write!(
+                    f,
+                    "xen-migrate maintenance --cluster --for 1h --reason reboot"
+                )
+            }
+            OwnCommand::EndClusterMaintenance => {
+                write!(f, "xen-migrate maintenance --cluster --end")
+            }
+
+            // Failing over.
             OwnCommand::Failover { domu, dead, reason } => {
                 write!(f, "xen-migrate failover {domu}")?;
                 write_each(f, "--dead", dead)?;
@@ -242,18 +263,9 @@ impl fmt::Display for OwnCommand<'_> {
             OwnCommand::FailoverByPower(host) => {
                 write!(f, "xen-migrate failover {host} --power-off")
             }
-            OwnCommand::PowerOn(host) => write!(f, "xen-migrate power {host} on"),
-            OwnCommand::BeginClusterMaintenance => {
-                write!(
-                    f,
-                    "xen-migrate maintenance --cluster --for 1h --reason reboot"
-                )
-            }
-            OwnCommand::EndClusterMaintenance => {
-                write!(f, "xen-migrate maintenance --cluster --end")
-            }
-            OwnCommand::EndMaintenance => write!(f, "xen-migrate maintenance --end"),
             OwnCommand::NotDead(host) => write!(f, "xen-migrate failover {host} --not-dead"),
+            OwnCommand::Power(host) => write!(f, "xen-migrate power {host}"),
+            OwnCommand::PowerOn(host) => write!(f, "xen-migrate power {host} on"),
         }
     }
 }
