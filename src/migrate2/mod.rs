@@ -4,8 +4,8 @@
 //! JSON on standard output; messages for a person go to standard error, which ssh forwards.
 //!
 //! [`serve`] parses the request, finds out who asks ([`identify`]) and prints the answer.
-//! [`answer`] has one arm for each kind of request. The longer ones are carried out at the end of
-//! this file, and in these modules:
+//! [`answer_known_peer`] has one arm for each kind of request. The longer ones are carried out at
+//! the end of this file, and in these modules:
 //!
 //! * [`views`] shows domUs to the peer.
 //! * [`steps`] does the steps of a migration that the peer controls.
@@ -32,7 +32,8 @@ use crate::core::report::advice::Note;
 use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::{CommandResult, Exit};
 use crate::core::report::message::Message;
-use crate::core::report::names::{DomuName, HostName};
+use crate::core::report::names::{DomuName, HostName, ResourceName};
+use crate::core::stored::absence::SurvivorView;
 use crate::core::view::may_fetch_by_files;
 use crate::fleet;
 use crate::forward::RunVerb;
@@ -50,7 +51,7 @@ use crate::pacemaker::after_fence;
 use crate::peer::{Answer, Pong, lines, reason};
 use crate::standby;
 use crate::system::console::RedirectedConsole;
-use crate::system::{Console, To};
+use crate::system::{Console, System, To};
 use views::{full_view, inspect_several, view_before_reverse};
 
 /// Answers one request. Returns the exit code.
@@ -175,120 +176,113 @@ fn answer(
     request: RequestKind,
     run_verb: RunVerb,
 ) -> Result<Answer, Message> {
-    let system = context.system;
-    Ok(match (request, context.asked_by) {
+    match (context.asked_by, request) {
+        (Some(peer), request) => {
+            answer_known_peer(context, own_console, key, peer, request, run_verb)
+        }
         (
+            None,
             RequestKind::Receive {
                 incoming,
                 xl_arguments,
             },
-            peer,
-        ) => Answer::Ended(receive::receive(
-            context,
-            peer.cloned(),
+        ) => {
+            let code = receive::receive(context, None, incoming, &xl_arguments);
+            Ok(Answer::Ended(code))
+        }
+        (None, _) => Err(msg!("the request does not say who asks")),
+    }
+}
+
+/// The table of all requests, with what this host does for each.
+fn answer_known_peer(
+    context: Context<'_>,
+    own_console: &dyn Console,
+    key: &Migrate2Args,
+    peer: &HostName,
+    request: RequestKind,
+    run_verb: RunVerb,
+) -> Result<Answer, Message> {
+    let system = context.system;
+    Ok(match request {
+        RequestKind::Receive {
             incoming,
-            &xl_arguments,
-        )),
-        (_, None) => return Err(msg!("the request does not say who asks")),
-        (RequestKind::Ping, Some(peer)) => pong(context, peer.clone())?,
-        (RequestKind::View(domu, resources), Some(_)) => {
+            xl_arguments,
+        } => {
+            let code = receive::receive(context, Some(peer.clone()), incoming, &xl_arguments);
+            Answer::Ended(code)
+        }
+        RequestKind::Ping => pong(context, peer.clone())?,
+        RequestKind::View(domu, resources) => {
             Answer::View(Box::new(full_view(context, &domu, &resources)?))
         }
-        (RequestKind::ShortView(domu), Some(peer)) => {
+        RequestKind::ShortView(domu) => {
             Answer::View(Box::new(view_before_reverse(context, peer, &domu)?))
         }
-        (RequestKind::FinishMigration(domu, resources), Some(peer)) => {
+        RequestKind::FinishMigration(domu, resources) => {
             Answer::View(Box::new(finish_arrival(context, peer, &domu, &resources)?))
         }
-        (RequestKind::Views(domus), Some(_)) => Answer::Views(inspect_several(context, &domus)?),
-        (RequestKind::Details(inquiry), Some(peer)) => {
+        RequestKind::Views(domus) => Answer::Views(inspect_several(context, &domus)?),
+        RequestKind::Details(inquiry) => {
             Answer::Details(details::answer_inquiry(system, &inquiry, peer))
         }
-        (RequestKind::Inventory(scope), Some(peer)) => Answer::Survey(Box::new(Inventory {
+        RequestKind::Inventory(scope) => Answer::Survey(Box::new(Inventory {
             accepts_commands: key.fleet,
             ..fleet::inventory_for_peer(context, &scope, peer)?
         })),
-        (RequestKind::Run(_) | RequestKind::Cancel(..), Some(peer)) if !key.fleet => {
+        RequestKind::Run(_) | RequestKind::Cancel(..) if !key.fleet => {
             return Err(msg!("the key of {} may not run commands here", peer));
         }
-        (RequestKind::Run(command), Some(peer)) => Answer::Ended(passed_command::run(
-            context,
-            own_console,
-            peer,
-            &command,
-            run_verb,
-        )?),
-        (RequestKind::Cancel(id), Some(peer)) => {
-            Answer::Ended(passed_command::cancel(system, peer, id).code())
+        RequestKind::Run(command) => {
+            let code = passed_command::run(context, own_console, peer, &command, run_verb)?;
+            Answer::Ended(code)
         }
-        (RequestKind::Probe(hosts), Some(_)) => Answer::Probed(peers::reachability(
-            system,
-            &hostname::host(system)?,
-            &hosts,
-        )),
-        (RequestKind::RunningOn(host), Some(_)) => {
+        RequestKind::Cancel(id) => Answer::Ended(passed_command::cancel(system, peer, id).code()),
+        RequestKind::Probe(hosts) => probe(system, &hosts)?,
+        RequestKind::RunningOn(host) => {
             Answer::Running(fleet::witness::guests_running_on(system, &host)?)
         }
         // Any known peer may say this. Starts then wait for that host again.
-        (RequestKind::NotDead(host), Some(peer)) => {
+        RequestKind::NotDead(host) => {
             dead_hosts::remove(system, &host, &format!("{peer} says so"))?;
             Answer::Ended(0)
         }
-        (RequestKind::Absences(told), Some(peer)) => {
-            let drbd = inspect::drbd_state(system, &hostname::host(system)?);
-            Answer::Absences(fleet::survivors::answer_absences(
-                system, &drbd, peer, &told,
-            ))
-        }
-        (RequestKind::Outdate(resource), Some(peer)) => {
+        RequestKind::Absences(told) => compare_absences(system, peer, &told)?,
+        RequestKind::Outdate(resource) => {
             let state_afterwards = outdate::outdate(system, &resource, peer)?;
             Answer::Data(state_afterwards)
         }
-        (RequestKind::OutdateByGeneration(request), Some(peer)) => {
+        RequestKind::OutdateByGeneration(request) => {
             cut_links::answer(system, &hostname::host(system)?, peer, &request)?;
             Answer::Data(DataState::Outdated)
         }
-        (RequestKind::ProtectLoneWrites(names), Some(peer)) => {
-            let mut drbd = inspect::drbd_state(system, &hostname::host(system)?);
-            drbd.check_was_read()?;
-            drbd.conf
-                .resources
-                .retain(|it| names.contains(&it.resource) && it.has_host(peer));
-            joined_sides::leave_all(system, &drbd);
-            Answer::Ended(0)
-        }
-        (RequestKind::Moved(news), Some(peer)) => {
+        RequestKind::ProtectLoneWrites(names) => protect_lone_writes(system, peer, &names)?,
+        RequestKind::Moved(news) => {
             Answer::OldCopy(old_copies::take_news(system, peer, key.fleet, &news)?)
         }
-        (RequestKind::RunActions(domu, actions), Some(peer)) => {
-            run_actions(context, peer, &domu, &actions)?
-        }
-        (RequestKind::Send(domu, options), Some(peer)) => {
-            send_to_peer(context, peer, &domu, &options)?
-        }
-        (RequestKind::Lifecycle(domu, request), Some(peer)) => {
+        RequestKind::RunActions(domu, actions) => run_actions(context, peer, &domu, &actions)?,
+        RequestKind::Send(domu, options) => send_to_peer(context, peer, &domu, &options)?,
+        RequestKind::Lifecycle(domu, request) => {
             lifecycle::serve::answer(context, peer, &domu, &request)?
         }
-        (RequestKind::TakeConfig(domu, length), Some(peer)) => {
+        RequestKind::TakeConfig(domu, length) => {
             standby::configs::store_from_stdin(context, peer, &domu, length)?;
             Answer::Ended(0)
         }
-        (RequestKind::TakeList, Some(peer)) => {
+        RequestKind::TakeList => {
             Answer::ListReceipt(standby::receive::receive_list(context, peer)?)
         }
-        (RequestKind::ReturnList, Some(peer)) => {
+        RequestKind::ReturnList => {
             Answer::List(Box::new(standby::receive::stored_list(system, peer)))
         }
         // Both of these run `recover`. The first is refused unless the domU's state entry names
         // this peer. The second, which `rebalance` sends, is accepted for any domU known here.
-        (RequestKind::RecoverMigration(domu), Some(peer)) => {
-            recover_with_peer(context, peer, &domu)?
-        }
-        (RequestKind::Recover(domu), Some(_)) => {
+        RequestKind::RecoverMigration(domu) => recover_with_peer(context, peer, &domu)?,
+        RequestKind::Recover(domu) => {
             exit_code_answer(context, recover::recover_if_known(context, &domu))
         }
         // Any known peer may have this host run `reverse`, which makes its usual checks.
-        (RequestKind::Reverse(domu), Some(_)) => {
+        RequestKind::Reverse(domu) => {
             exit_code_answer(context, reverse::without_options(context, &domu))
         }
     })
@@ -304,6 +298,39 @@ fn pong(context: Context<'_>, peer: HostName) -> Result<Answer, Message> {
         fence: after_fence::end_fence_of_caller(context.system, &peer),
         you: peer,
     }))
+}
+
+/// Tells the peer whether this host reaches these hosts.
+fn probe(system: &dyn System, hosts: &[HostName]) -> Result<Answer, Message> {
+    let us = hostname::host(system)?;
+    Ok(Answer::Probed(peers::reachability(system, &us, hosts)))
+}
+
+/// Learns from what the peer has `told` of absent hosts, and answers with what this host knows.
+fn compare_absences(
+    system: &dyn System,
+    peer: &HostName,
+    told: &[SurvivorView],
+) -> Result<Answer, Message> {
+    let drbd = inspect::drbd_state(system, &hostname::host(system)?);
+    let ours = fleet::survivors::answer_absences(system, &drbd, peer, told);
+    Ok(Answer::Absences(ours))
+}
+
+/// Runs [`joined_sides::leave_all`] for the named resources, but only for those that the peer has
+/// too.
+fn protect_lone_writes(
+    system: &dyn System,
+    peer: &HostName,
+    names: &[ResourceName],
+) -> Result<Answer, Message> {
+    let mut drbd = inspect::drbd_state(system, &hostname::host(system)?);
+    drbd.check_was_read()?;
+    drbd.conf
+        .resources
+        .retain(|it| names.contains(&it.resource) && it.has_host(peer));
+    joined_sides::leave_all(system, &drbd);
+    Ok(Answer::Ended(0))
 }
 
 /// Migrates a domU to the peer that asks for it: one that came from there, or that has an entry
