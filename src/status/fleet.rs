@@ -23,6 +23,13 @@ use crate::system::To;
 use std::borrow::Cow;
 use std::collections::HashSet;
 
+/// The table of domUs, as a person gets it.
+struct FleetTable<'a> {
+    lines: Vec<StatusLine<'a>>,
+    /// The fleet has domUs, even if the options leave no line.
+    has_domus: bool,
+}
+
 /// Asks all hosts, and prints their domUs and problems as a table or as JSON. The problems are also
 /// left in `report` for the caller.
 pub(super) fn run(
@@ -51,6 +58,7 @@ pub(super) fn run(
     show(context, args, &named, &first, domus, report)
 }
 
+/// Collects the problems of the answers in `report`, prints all, and returns the exit code.
 fn show(
     context: Context<'_>,
     args: &StatusArgs,
@@ -80,22 +88,10 @@ fn show(
     report.extend(fleet.down_replica_problems(&unlisted));
     let unknown = fleet.unknown_domus(named);
     if !fleet.have_all_answered() {
-        for name in &unknown {
-            let note = Note::from(may_be_on_unanswered_host(fleet, name));
-            let problem = Finding::new(Subject::Program, "not-seen", Severity::Unknown, note);
-            report.extend([problem]);
-        }
+        add_unseen_domus(report, fleet, &unknown);
     }
     if named.is_empty() {
-        add_hosts_not_included(report, fleet, &all_domus, only);
-        report.extend(fleet.unclaimed_disk_problems(&unlisted, is_shown));
-        report.extend(fleet.unknown_guest_problems(&all_domus, is_shown));
-        let is_about_shown_host = |problem: &Finding| match &problem.subject {
-            Subject::Host(host) => is_shown(host),
-            _ => true,
-        };
-        let of_cluster = fleet.cluster_problems().into_iter();
-        report.extend(of_cluster.filter(is_about_shown_host));
+        add_problems_of_hosts(report, fleet, &all_domus, &unlisted, only);
     }
     report.add_unexplained_alarms();
     if args.json {
@@ -107,26 +103,11 @@ fn show(
             .filter(|domu| !args.problems || !report.is_well(domu));
         let line = |domu| StatusLine::in_fleet(domu, &rehearsal);
         let lines: Vec<_> = shown.map(line).collect();
-        let mut inventories = sorted_inventories(fleet);
-        inventories.retain(|inventory| is_shown(&inventory.host));
-        table::begin_screen(context, args);
+        let has_domus = !all_domus.is_empty() || !unlisted.is_empty();
         // If only unknown domUs were named, an empty table would say that there are none at all.
-        if named.is_empty() || !domus.is_empty() {
-            table::print(context, args, &lines);
-            let has_domus = !all_domus.is_empty() || !unlisted.is_empty();
-            table::print_unmanaged_domains(context, args, &inventories, has_domus);
-        }
-        for inventory in &inventories {
-            table::print_maintenance(context, inventory);
-        }
-        super::dead_hosts::print(context, &inventories);
-        if !named.is_empty() {
-            print_hosts_not_included(context, fleet);
-        }
-        report.print(context);
-        if named.is_empty() && args.host.is_none() {
-            super::summary::print(context, args, fleet, report);
-        }
+        let has_table = named.is_empty() || !domus.is_empty();
+        let table = has_table.then_some(FleetTable { lines, has_domus });
+        print_for_person(context, args, named, fleet, table, report);
     }
     let runs_twice = |domu: &Domu<'_>| matches!(domu.location, Location::RunningTwice(_));
     Ok(if domus.iter().any(runs_twice) {
@@ -139,6 +120,65 @@ fn show(
     } else {
         report.exit_code(args)
     })
+}
+
+/// Reports the named domUs that no answer has, while some host has not answered.
+fn add_unseen_domus(report: &mut ProblemReport, fleet: &Fleet, unknown: &[&DomuName]) {
+    for name in unknown {
+        let note = Note::from(may_be_on_unanswered_host(fleet, name));
+        let problem = Finding::new(Subject::Program, "not-seen", Severity::Unknown, note);
+        report.extend([problem]);
+    }
+}
+
+/// Reports what belongs to no listed domU: hosts that are not included, disks and guests that
+/// nobody claims, and the cluster. `unlisted` are the guests that are down and have no line.
+fn add_problems_of_hosts(
+    report: &mut ProblemReport,
+    fleet: &Fleet,
+    all_domus: &[Domu<'_>],
+    unlisted: &[DomuName],
+    only: Option<&HostName>,
+) {
+    let is_shown = |host: &HostName| is_selected(host, only);
+    add_hosts_not_included(report, fleet, all_domus, only);
+    report.extend(fleet.unclaimed_disk_problems(unlisted, is_shown));
+    report.extend(fleet.unknown_guest_problems(all_domus, is_shown));
+    let is_about_shown_host = |problem: &Finding| match &problem.subject {
+        Subject::Host(host) => is_shown(host),
+        _ => true,
+    };
+    let of_cluster = fleet.cluster_problems().into_iter();
+    report.extend(of_cluster.filter(is_about_shown_host));
+}
+
+/// Prints the table, the state of the hosts, the problems and the summary.
+fn print_for_person(
+    context: Context<'_>,
+    args: &StatusArgs,
+    named: &[DomuName],
+    fleet: &Fleet,
+    table: Option<FleetTable<'_>>,
+    report: &ProblemReport,
+) {
+    let mut inventories = sorted_inventories(fleet);
+    inventories.retain(|inventory| is_selected(&inventory.host, args.host.as_ref()));
+    table::begin_screen(context, args);
+    if let Some(FleetTable { lines, has_domus }) = table {
+        table::print(context, args, &lines);
+        table::print_unmanaged_domains(context, args, &inventories, has_domus);
+    }
+    for inventory in &inventories {
+        table::print_maintenance(context, inventory);
+    }
+    super::dead_hosts::print(context, &inventories);
+    if !named.is_empty() {
+        print_hosts_not_included(context, fleet);
+    }
+    report.print(context);
+    if named.is_empty() && args.host.is_none() {
+        super::summary::print(context, args, fleet, report);
+    }
 }
 
 fn sorted_inventories(fleet: &Fleet) -> Vec<&Inventory> {

@@ -5,21 +5,36 @@ use super::report::ProblemReport;
 use super::table::{self, StatusLine};
 use super::{json, lost_peers};
 use crate::cli::status::StatusArgs;
-use crate::core::config::{file_error, migrate_tab};
-use crate::core::fleet::model::{Domu, is_resyncing};
+use crate::core::config::file_error::{self, Fault};
+use crate::core::config::migrate_tab;
+use crate::core::fleet::model::{Domu, Fleet, is_resyncing};
 use crate::core::host_facts::lock_holder::LockHolderState;
-use crate::core::inventory::ProblemKind;
+use crate::core::inventory::{HostProblem, ProblemKind};
 use crate::core::report::advice::Note;
 use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::{CommandResult, Exit};
 use crate::core::report::finding::Subject;
-use crate::core::report::names::HostName;
+use crate::core::report::names::{DomuName, HostName};
 use crate::core::stored::state_file::MigrationState;
 use crate::fleet::{LocalStatus, domu_not_found, table_faults};
 use crate::host::context::Context;
 use crate::host::store::{fences, last_migration};
 use crate::msg;
 use crate::system::{System, To};
+
+/// The domUs that `status` has found on this host.
+struct LocalListing<'a> {
+    status: &'a LocalStatus,
+    /// The domUs of the command line. Empty: all are shown.
+    named: &'a [DomuName],
+    /// What is known of the peers that DRBD has lost, if there are any.
+    with_lost_peers: Option<&'a Fleet>,
+    known: &'a [&'a Domu<'a>],
+    /// One of the names is no known domU.
+    has_unknown: bool,
+    /// The errors in migrate-tab.txt.
+    faults: &'a [Fault],
+}
 
 /// Inspects this host, collects the problems in `report`, and prints the domUs as a table or as
 /// JSON. If a name is no known domU, it still shows the others, and then fails.
@@ -28,12 +43,10 @@ pub(super) fn run(
     args: &StatusArgs,
     report: &mut ProblemReport,
 ) -> CommandResult {
-    let (system, console) = (context.system, context.console);
+    let system = context.system;
     let named = super::named_domus(&args.domus)?;
     let status = LocalStatus::inspect(context, &named)?;
-    let (host_state, here) = (&status.host_state, &status.fleet.here);
-    // Advice is worded for the host on which it is read.
-    let reader = &here.host;
+    let host_state = &status.host_state;
     let shows_all_domus = named.is_empty();
     let listed = status.domus();
     let with_lost_peers = shows_all_domus
@@ -44,64 +57,25 @@ pub(super) fn run(
     let (known, unknown): (Vec<_>, Vec<_>) = domus.iter().partition(|domu| status.knows(domu));
     let faults = table_faults(system, host_state, (!shows_all_domus).then_some(&named));
 
-    // Collect the problems. Those of the whole host count only if no domU was named.
+    let listing = LocalListing {
+        status: &status,
+        named: &named,
+        with_lost_peers: with_lost_peers.as_ref(),
+        known: &known,
+        has_unknown: !unknown.is_empty(),
+        faults: &faults,
+    };
+
+    let here = &status.fleet.here;
     report.add_domus(known.iter().copied());
     report.add_read_errors(&here.host, &here.read_errors);
     let of_lost_peers = match &with_lost_peers {
         Some(fleet) => lost_peers::add_to_report(report, fleet, &domus),
         None => Vec::new(),
     };
-    // A person needs a missing host's line only once. A program may look for the entries of one domU.
-    let missing = if args.is_read_by_a_program() {
-        Vec::new()
-    } else {
-        report.missing_hosts()
-    };
-    for domu in &known {
-        let mut problems = lost_peers::problems(domu, with_lost_peers.as_ref());
-        problems.retain(|found| !lost_peers::is_only_absence_of(&missing, found));
-        report.add_problems(&problems, reader);
-    }
-    let config_problems_here = if shows_all_domus {
-        add_problems_of_unlisted_domus(system, &status, &missing, report);
-        add_incomplete_failovers(system, report);
-        status.setup_problems(system)
-    } else {
-        host_state.rival_config_problems(system, |domu| named.contains(domu))
-    };
-    for problem in &config_problems_here {
-        report.extend([problem.finding(&here.host, reader)]);
-    }
-    report.add_unexplained_alarms();
-
-    // Print the domUs and the problems.
+    let config_problems_here = listing.add_problems(system, args, report);
     if !args.json {
-        table::begin_screen(context, args);
-        if shows_all_domus && host_state.table.is_missing {
-            let text = msg!("No {}; showing what is running on DRBD.", migrate_tab::PATH);
-            console.print_message(To::Err, &text);
-        }
-        // If only unknown domUs were named, the error below is enough, without an empty table.
-        let are_all_unknown = known.is_empty() && !unknown.is_empty();
-        if !are_all_unknown {
-            let shown = known
-                .iter()
-                .copied()
-                .chain(&of_lost_peers)
-                .filter(|domu| !args.problems || !report.is_well(domu));
-            let lines: Vec<_> = shown.map(|domu| status_line(system, domu)).collect();
-            table::print(context, args, &lines);
-            table::print_unmanaged_domains(context, args, &[here], !report.domus.is_empty());
-        }
-        if let Some(note) = status.note_of_idle_boot_configs(system) {
-            context.print_with_advice(To::Err, &note.what, &note.advice);
-        }
-        table::print_maintenance(context, here);
-        super::dead_hosts::print(context, &[here]);
-        for text in file_error::render_all(&faults, migrate_tab::PATH, &host_state.table.text) {
-            console.print_message(To::Err, &text);
-        }
-        report.print(context);
+        listing.print(context, args, &of_lost_peers, report);
     }
     // The table's faults join the report only after it is printed, for JSON and monitoring. A
     // person has seen them above, with the line in question.
@@ -120,6 +94,86 @@ pub(super) fn run(
         return Ok(Exit::Usage);
     }
     Ok(report.exit_code(args))
+}
+
+impl LocalListing<'_> {
+    /// Adds the problems of the domUs to the report. Those of the whole host count only if no domU
+    /// was named. Returns the problems of this host's configuration, which JSON also lists apart.
+    fn add_problems(
+        &self,
+        system: &dyn System,
+        args: &StatusArgs,
+        report: &mut ProblemReport,
+    ) -> Vec<HostProblem> {
+        let status = self.status;
+        // Advice is worded for the host on which it is read.
+        let reader = &status.fleet.here.host;
+        // A person needs a missing host's line only once. A program may look for the entries of one
+        // domU.
+        let missing = if args.is_read_by_a_program() {
+            Vec::new()
+        } else {
+            report.missing_hosts()
+        };
+        for domu in self.known {
+            let mut problems = lost_peers::problems(domu, self.with_lost_peers);
+            problems.retain(|found| !lost_peers::is_only_absence_of(&missing, found));
+            report.add_problems(&problems, reader);
+        }
+        let config_problems = if self.named.is_empty() {
+            add_problems_of_unlisted_domus(system, status, &missing, report);
+            add_incomplete_failovers(system, report);
+            status.setup_problems(system)
+        } else {
+            let is_named = |domu: &DomuName| self.named.contains(domu);
+            status.host_state.rival_config_problems(system, is_named)
+        };
+        for problem in &config_problems {
+            report.extend([problem.finding(&status.fleet.here.host, reader)]);
+        }
+        report.add_unexplained_alarms();
+        config_problems
+    }
+
+    /// Prints the domUs and the problems for a person. `of_lost_peers` follow the domUs from here.
+    fn print(
+        &self,
+        context: Context<'_>,
+        args: &StatusArgs,
+        of_lost_peers: &[Domu<'_>],
+        report: &ProblemReport,
+    ) {
+        let system = context.system;
+        let here = &self.status.fleet.here;
+        let tab = &self.status.host_state.table;
+        table::begin_screen(context, args);
+        if self.named.is_empty() && tab.is_missing {
+            let text = msg!("No {}; showing what is running on DRBD.", migrate_tab::PATH);
+            context.console.print_message(To::Err, &text);
+        }
+        // If only unknown domUs were named, the error of `run` is enough, without an empty table.
+        let are_all_unknown = self.known.is_empty() && self.has_unknown;
+        if !are_all_unknown {
+            let shown = self
+                .known
+                .iter()
+                .copied()
+                .chain(of_lost_peers)
+                .filter(|domu| !args.problems || !report.is_well(domu));
+            let lines: Vec<_> = shown.map(|domu| status_line(system, domu)).collect();
+            table::print(context, args, &lines);
+            table::print_unmanaged_domains(context, args, &[here], !report.domus.is_empty());
+        }
+        if let Some(note) = self.status.note_of_idle_boot_configs(system) {
+            context.print_with_advice(To::Err, &note.what, &note.advice);
+        }
+        table::print_maintenance(context, here);
+        super::dead_hosts::print(context, &[here]);
+        for text in file_error::render_all(self.faults, migrate_tab::PATH, &tab.text) {
+            context.console.print_message(To::Err, &text);
+        }
+        report.print(context);
+    }
 }
 
 /// The line of a domU, with the progress of a resync and of a migration, which only this host can

@@ -14,6 +14,7 @@ use crate::core::inventory::notifier::{Notifier, NotifyTurn};
 use crate::core::report::exit::{CommandResult, Exit};
 use crate::core::report::finding::{Finding, Severity};
 use crate::core::report::message::{Message, ToMessage};
+use crate::core::report::names::HostName;
 use crate::host::context::Context;
 use crate::host::store::notifier;
 use crate::msg;
@@ -31,6 +32,31 @@ const NOTIFIED_FILE: &str = "/var/lib/xen-migrate/notified";
 /// problem is found again instead, it is reported again.
 const MAYBE_RESOLVED_PREFIX: &str = "? ";
 
+/// The problems of this run, beside what earlier runs have reported.
+struct NotifyRun<'a> {
+    report: &'a ProblemReport,
+    /// The hosts with which this one agrees on who tells. `None`: it tells of everything.
+    fleet: Option<&'a ReportedFleet>,
+    /// What this host had agreed with them after its last run.
+    earlier: &'a Notifier,
+    /// The text of [`NOTIFIED_FILE`].
+    before: &'a str,
+    /// The keys of the problems that are found now. Those of `report.problems` come first.
+    current: &'a [String],
+}
+
+/// What this host does about the problems that are found now.
+#[derive(Default)]
+struct NotifyDecision {
+    /// For the other hosts to read.
+    notifier: Notifier,
+    /// The keys of the problems that this run tells of.
+    new_keys: BTreeSet<String>,
+    /// The lines for [`NOTIFIED_FILE`]. A problem that waits for another host gets none, so that it
+    /// is still new in the next run.
+    unresolved: Vec<String>,
+}
+
 /// Runs `program` if there is something to report, and then saves which problems have been
 /// reported.
 pub(super) fn notify(
@@ -42,7 +68,6 @@ pub(super) fn notify(
 ) {
     let system = context.system;
     let before = system.read_text_or_empty(NOTIFIED_FILE);
-    let reported_keys: BTreeSet<&str> = before.lines().collect();
     let alarms = report.alarms();
     let problems = report.findings().chain(&alarms);
     let current: Vec<String> = problems.map(key_of).collect();
@@ -50,69 +75,30 @@ pub(super) fn notify(
     let is_of_all = args.domus.iter().all(|word| word == "ALL");
     let fleet = report.fleet.as_ref().filter(|_| is_of_all);
     let earlier = fleet.map(|_| notifier::read(system)).unwrap_or_default();
-    let mut current_notifier = Notifier::default();
-    let mut new_keys = BTreeSet::new();
-    let mut unresolved: Vec<String> = Vec::new();
-    for (index, key) in current.iter().enumerate() {
-        let link = report
-            .problems
-            .get(index)
-            .and_then(|it| report.failed_link(it));
-        let shared = match link {
-            Some([one, other]) => format!("the link between {one} and {other}"),
-            None => shared_key(key, fleet),
-        };
-        let is_new = !reported_keys.contains(key.as_str());
-        let turn = match fleet {
-            Some(fleet) if is_new && link.is_some_and(|[_, later]| *later == fleet.reader) => {
-                earlier.turn_behind_failed_link(&shared, &fleet.others)
-            }
-            Some(fleet) if is_new => earlier.turn(&shared, &fleet.reader, &fleet.others),
-            _ if earlier.told_by_others.contains(&shared) => NotifyTurn::ToldByOther,
-            _ => NotifyTurn::Tell,
-        };
-        match turn {
-            NotifyTurn::Wait => {
-                let runs = earlier.waiting.get(&shared);
-                let runs = runs.map_or(1, |runs| runs.saturating_add(1));
-                current_notifier.waiting.insert(shared, runs);
-                continue;
-            }
-            NotifyTurn::ToldByOther => {
-                // The end of the problem is recognised by its own key, when its cause is gone.
-                current_notifier
-                    .told_by_others
-                    .extend([shared, shared_key(key, fleet)]);
-            }
-            NotifyTurn::Tell => current_notifier.told.extend([shared]),
-        }
-        if is_new && turn == NotifyTurn::Tell {
-            new_keys.insert(key);
-        }
-        unresolved.push(key.clone());
-    }
+    let run = NotifyRun {
+        report,
+        fleet,
+        earlier: &earlier,
+        before: &before,
+        current: &current,
+    };
+    let NotifyDecision {
+        notifier: current_notifier,
+        new_keys,
+        mut unresolved,
+    } = run.decide_who_tells();
     let is_news = |problem: &Finding| new_keys.contains(&key_of(problem));
     let mut news = Vec::from_iter(report.with_alarms(is_news).iter().map(text_of));
-
     if args.resolved {
-        // Look at the problems that were reported before and are not found now.
-        for line in before.lines() {
-            let key = line.strip_prefix(MAYBE_RESOLVED_PREFIX).unwrap_or(line);
-            let subject = subject_of_key(key);
-            if earlier.told_by_others.contains(&shared_key(key, fleet)) {
-                continue;
-            }
-            // A problem that has turned into another one is not over.
-            if current.iter().any(|other| subject_of_key(other) == subject) {
-                continue;
-            }
-            if would_be_found(subject, args, report, result) {
+        for key in run.vanished_keys() {
+            if would_be_found(subject_of_key(key), args, report, result) {
                 news.push(format!("Resolved: {key}"));
             } else {
                 unresolved.push(format!("{MAYBE_RESOLVED_PREFIX}{key}"));
             }
         }
     }
+
     let save = |notifier| {
         if fleet.is_some()
             && let Err(why) = notifier::save(system, notifier)
@@ -140,6 +126,79 @@ pub(super) fn notify(
         && let Err(why) = system.replace(Path::new(NOTIFIED_FILE), notified.as_bytes())
     {
         context.err(msg!("{}: {}", NOTIFIED_FILE, why));
+    }
+}
+
+impl NotifyRun<'_> {
+    /// Decides for each current problem whether this host tells of it, waits for another host, or
+    /// relies on one that has told.
+    fn decide_who_tells(&self) -> NotifyDecision {
+        let reported_keys: BTreeSet<&str> = self.before.lines().collect();
+        let mut decision = NotifyDecision::default();
+        for (index, key) in self.current.iter().enumerate() {
+            let problem = self.report.problems.get(index);
+            let link = problem.and_then(|it| self.report.failed_link(it));
+            let shared = match link {
+                Some([one, other]) => format!("the link between {one} and {other}"),
+                None => shared_key(key, self.fleet),
+            };
+            let is_new = !reported_keys.contains(key.as_str());
+            match self.turn(&shared, link, is_new) {
+                NotifyTurn::Wait => {
+                    let runs = self.earlier.waiting.get(&shared);
+                    let runs = runs.map_or(1, |runs| runs.saturating_add(1));
+                    decision.notifier.waiting.insert(shared, runs);
+                    continue;
+                }
+                NotifyTurn::ToldByOther => {
+                    // The end of the problem is recognised by its own key, when its cause is gone.
+                    let keys = [shared, shared_key(key, self.fleet)];
+                    decision.notifier.told_by_others.extend(keys);
+                }
+                NotifyTurn::Tell => {
+                    decision.notifier.told.insert(shared);
+                    if is_new {
+                        decision.new_keys.insert(key.clone());
+                    }
+                }
+            }
+            decision.unresolved.push(key.clone());
+        }
+        decision
+    }
+
+    /// Whose turn it is to tell of the problem with the key `shared`. `link` has the two ends of
+    /// the failed link that causes it, if one does.
+    fn turn(&self, shared: &str, link: Option<[&HostName; 2]>, is_new: bool) -> NotifyTurn {
+        let earlier = self.earlier;
+        match self.fleet {
+            Some(fleet) if is_new && link.is_some_and(|[_, later]| *later == fleet.reader) => {
+                earlier.turn_behind_failed_link(shared, &fleet.others)
+            }
+            Some(fleet) if is_new => earlier.turn(shared, &fleet.reader, &fleet.others),
+            _ if earlier.told_by_others.contains(shared) => NotifyTurn::ToldByOther,
+            _ => NotifyTurn::Tell,
+        }
+    }
+
+    /// The keys of the problems that this host has reported before, and that are not found now.
+    fn vanished_keys(&self) -> Vec<&str> {
+        let mut vanished = Vec::new();
+        for line in self.before.lines() {
+            let key = line.strip_prefix(MAYBE_RESOLVED_PREFIX).unwrap_or(line);
+            // The host that has told of a problem also tells of its end.
+            let shared = shared_key(key, self.fleet);
+            if self.earlier.told_by_others.contains(&shared) {
+                continue;
+            }
+            // A problem that has turned into another one is not over.
+            let subject = subject_of_key(key);
+            if self.current.iter().any(|it| subject_of_key(it) == subject) {
+                continue;
+            }
+            vanished.push(key);
+        }
+        vanished
     }
 }
 
