@@ -22,13 +22,23 @@ pub(crate) fn permit(action: &Action, here: &DomuView, peer: &HostName) -> Resul
     if !matches!(action, Action::ExpectIncoming { .. }) {
         refuse_if_locked(here)?;
     }
+    if is_permitted(action, here, peer)? {
+        Ok(())
+    } else if here.state_entry.is_none() && here.domains.is_empty() {
+        Err(msg!(
+            "no migration of {} from {} was announced",
+            here.domu,
+            peer
+        ))
+    } else {
+        Err(msg!("not possible now: {}", describe_situation(here)))
+    }
+}
+
+/// The rule for each action. An error is a refusal that has a reason of its own.
+fn is_permitted(action: &Action, here: &DomuView, peer: &HostName) -> Result<bool, Message> {
     let has_entry = here.entry_with(peer).is_some();
-    let is_sent_by_peer = |name: &ResourceName| {
-        here.expects_domu()
-            && is_in_migration_with(here, name, peer)
-            && !is_foreign_to(here, name, peer)
-    };
-    let is_permitted = match action {
+    Ok(match action {
         Action::ExpectIncoming {
             resources_to_restore,
             ..
@@ -37,15 +47,9 @@ pub(crate) fn permit(action: &Action, here: &DomuView, peer: &HostName) -> Resul
             may_begin_migration(here, resources_to_restore, peer)
         }
         Action::AllowTwoPrimaries(name) | Action::DisconnectThirdHosts(name) => {
-            is_sent_by_peer(name)
+            is_sent_by(here, name, peer)
         }
-        Action::Promote(name) => match here.replica(name) {
-            // `may_promote` gives its own reason for a refusal.
-            Some(resource) if is_sent_by_peer(name) => {
-                return may_promote(resource, here.drbd_version);
-            }
-            _ => false,
-        },
+        Action::Promote(name) => is_sent_by(here, name, peer) && can_promote(here, name)?,
         // No domain here may still use the disk. One that is being destroyed does not count.
         Action::Demote(name) => {
             is_in_migration_with(here, name, peer)
@@ -61,15 +65,8 @@ pub(crate) fn permit(action: &Action, here: &DomuView, peer: &HostName) -> Resul
                 || (has_entry && here.replica(name).is_some())
         }
         // The next three repair a resource that the peer has too, and need no entry.
-        //
-        // A connect may start a resync. So this replica must have complete data to be its source,
-        // or no changes of its own to lose as its target.
-        Action::ConnectTo(name, host) => {
-            resource_with_peer(here, name, peer).is_some_and(|resource| {
-                reconnect::can_be_sync_source(resource)
-                    || reconnect::has_nothing_to_lose(here, resource, host)
-            })
-        }
+        Action::ConnectTo(name, host) => resource_with_peer(here, name, peer)
+            .is_some_and(|resource| is_safe_to_connect(here, resource, host)),
         Action::TakeDataOf(name, host) => resource_with_peer(here, name, peer)
             .is_some_and(|resource| reconnect::has_nothing_to_lose(here, resource, host)),
         // This repairs a `drbd::mismatch`, and those only arise with three or more disks. The
@@ -78,20 +75,11 @@ pub(crate) fn permit(action: &Action, here: &DomuView, peer: &HostName) -> Resul
             .is_some_and(|resource| resource.configured.has_three_disks()),
         // The rest is for the incoming domain, and for the end of the migration.
         Action::StopReceiver => has_entry,
-        // If there is no incoming domain, it has been destroyed already, which is fine.
         Action::Destroy {
             name_kind: DomainNameKind::Incoming,
             id,
-        } => {
-            has_entry
-                && (here.domain_named(DomainNameKind::Incoming).is_none()
-                    || is_paused_after_receive(here, DomainNameKind::Incoming, *id))
-        }
-        // The incoming domain gets the domU's name and runs, so no other may have that name.
-        Action::AdoptIncoming { id } => {
-            let is_alone = here.domain_named(DomainNameKind::Plain).is_none();
-            has_entry && is_alone && is_paused_after_receive(here, DomainNameKind::Incoming, *id)
-        }
+        } => has_entry && may_destroy_incoming(here, *id),
+        Action::AdoptIncoming { id } => has_entry && may_adopt_incoming(here, *id),
         Action::Unpause { id } => {
             has_entry && is_paused_after_receive(here, DomainNameKind::Plain, *id)
         }
@@ -103,18 +91,41 @@ pub(crate) fn permit(action: &Action, here: &DomuView, peer: &HostName) -> Resul
         | Action::SendDomu(_)
         | Action::Resume { .. }
         | Action::Destroy { .. } => false,
+    })
+}
+
+/// Whether the domU is expected from the peer, with this resource, which the peer has too.
+fn is_sent_by(here: &DomuView, name: &ResourceName, peer: &HostName) -> bool {
+    here.expects_domu()
+        && is_in_migration_with(here, name, peer)
+        && !is_foreign_to(here, name, peer)
+}
+
+/// False if this host lacks the resource. `may_promote` gives its own reason for a refusal.
+fn can_promote(here: &DomuView, name: &ResourceName) -> Result<bool, Message> {
+    let Some(resource) = here.replica(name) else {
+        return Ok(false);
     };
-    if is_permitted {
-        Ok(())
-    } else if here.state_entry.is_none() && here.domains.is_empty() {
-        Err(msg!(
-            "no migration of {} from {} was announced",
-            here.domu,
-            peer
-        ))
-    } else {
-        Err(msg!("not possible now: {}", describe_situation(here)))
-    }
+    may_promote(resource, here.drbd_version)?;
+    Ok(true)
+}
+
+/// A connect may start a resync. So this replica must have complete data to be its source, or no
+/// changes of its own to lose as its target.
+fn is_safe_to_connect(here: &DomuView, resource: &ResourceView, host: &HostName) -> bool {
+    reconnect::can_be_sync_source(resource) || reconnect::has_nothing_to_lose(here, resource, host)
+}
+
+/// If there is no incoming domain, it has been destroyed already, which is fine.
+fn may_destroy_incoming(here: &DomuView, id: u32) -> bool {
+    here.domain_named(DomainNameKind::Incoming).is_none()
+        || is_paused_after_receive(here, DomainNameKind::Incoming, id)
+}
+
+/// The incoming domain gets the domU's name and runs, so no other may have that name.
+fn may_adopt_incoming(here: &DomuView, id: u32) -> bool {
+    let is_alone = here.domain_named(DomainNameKind::Plain).is_none();
+    is_alone && is_paused_after_receive(here, DomainNameKind::Incoming, id)
 }
 
 /// Whether there is an entry with that peer, and the resource belongs to its migration: the domU
