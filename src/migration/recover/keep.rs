@@ -84,6 +84,12 @@ fn select<'a>(
     Ok(fleet.domus_named(&names))
 }
 
+/// A domU for which there is something to do, with the plan that the operator is shown.
+struct ChosenDomu<'a> {
+    domu: &'a Domu<'a>,
+    plan: KeepPlan,
+}
+
 struct SplitRepair<'a> {
     context: Context<'a>,
     fleet: &'a Fleet,
@@ -92,24 +98,11 @@ struct SplitRepair<'a> {
 }
 
 impl SplitRepair<'_> {
+    /// Plans each domU, shows the choice, logs in to the hosts, asks, and only then changes DRBD.
     fn run(mut self, domus: &[Domu<'_>], args: &KeepArgs) -> CommandResult {
         let context = self.context;
-        let (mut chosen, mut plans, mut exits) = (Vec::new(), Vec::new(), Vec::new());
-        for domu in domus {
-            match self.plan(domu, &self.inspect(domu)?) {
-                Ok(plan) if plan.steps.is_empty() && plan.last_steps.is_empty() => {
-                    context.warn(keep::describe_no_choice(&domu.name));
-                }
-                Ok(plan) => {
-                    chosen.push(domu);
-                    plans.push(plan);
-                }
-                Err(why) => {
-                    session::print_note(context, &domu.name, &why);
-                    exits.push(Exit::Refused);
-                }
-            }
-        }
+        let mut exits = Vec::new();
+        let chosen = self.plan_each(domus, &mut exits)?;
         if chosen.is_empty() {
             context.out(if exits.is_empty() {
                 msg!("Nothing to recover.")
@@ -119,12 +112,14 @@ impl SplitRepair<'_> {
             return Ok(combined_exit(&exits));
         }
 
+        let plans = Vec::from_iter(chosen.iter().map(|it| &it.plan));
         let mut steps: Vec<&DrbdStep> = plans.iter().flat_map(|plan| &plan.steps).collect();
         let condition = if steps.is_empty() {
             steps.extend(plans.iter().flat_map(|plan| &plan.last_steps));
             msg!("the resync is over")
         } else {
-            choice::print_sides(context, &chosen);
+            let domus = Vec::from_iter(chosen.iter().map(|it| it.domu));
+            choice::print_sides(context, &domus);
             msg!("{} has the data to keep", self.keeper)
         };
         for warning in unique(plans.iter().flat_map(|plan| &plan.warnings)) {
@@ -141,54 +136,10 @@ impl SplitRepair<'_> {
             self.log_in(&step.host)
                 .map_err(|why| self.refusal_without_login(why, &condition, &steps))?;
         }
-        let discards = plans.iter().flat_map(|plan| &plan.discards);
-        let losers = unique(discards.map(|it| &it.loser));
-        if !args.yes && !losers.is_empty() {
-            let losers = join(losers, ", ");
-            context.confirm(&msg!(
-                "Keep {}, and discard the changes of {} for good? [y/N]",
-                self.keeper,
-                losers
-            ))?;
+        if !args.yes {
+            self.confirm_discards(&plans)?;
         }
-
-        // All discards are begun before any is waited for, so that the resyncs run side by side.
-        let mut begun = Vec::new();
-        for (domu, plan) in chosen.into_iter().zip(plans) {
-            begun.push((domu, self.begin(domu, &plan).map(|()| plan)));
-        }
-        for (domu, begun) in begun {
-            let finished = begun.and_then(|plan| {
-                self.finish(domu, &plan)?;
-                plan.loss.map_or(Ok(()), |loss| Err(failed(loss)))
-            });
-            if let Err(failure) = finished {
-                context.err(msg!("{}: {}", domu.name, failure.text()));
-                exits.push(Exit::Failed);
-                continue;
-            }
-            exits.push(Exit::Done);
-            context.out(msg!(
-                "{}: all replicas get the data of {}.",
-                domu.name,
-                self.keeper
-            ));
-            let print_for_keeper = |advice: Advice| {
-                let advice = context.advice(&advice.on(self.keeper), &self.fleet.here.host);
-                context.out(msg!("  {}", advice));
-            };
-            // `rebalance` starts nothing.
-            if domu.current_host().is_none() {
-                print_for_keeper(Advice::start_if_wanted(&domu.name));
-            }
-            // The operator may have paused it while it ran twice.
-            if let Some(kept) = domu.on(self.keeper)
-                && kept.domains.iter().any(|it| it.domain.state.paused)
-            {
-                let unpause = format!("{} unpause {}", kept.toolstack, domu.name);
-                print_for_keeper(Advice::If(msg!("{} should run", domu.name), unpause));
-            }
-        }
+        exits.extend(self.carry_out(chosen));
         if exits.contains(&Exit::Done) {
             context.out(msg!(
                 "To clean up, and bring every domU home: {}",
@@ -196,6 +147,93 @@ impl SplitRepair<'_> {
             ));
         }
         Ok(combined_exit(&exits))
+    }
+
+    /// Plans each domU, and returns those with steps to run. A refusal is printed, and added to
+    /// `exits`.
+    fn plan_each<'d>(
+        &self,
+        domus: &'d [Domu<'d>],
+        exits: &mut Vec<Exit>,
+    ) -> CommandResult<Vec<ChosenDomu<'d>>> {
+        let context = self.context;
+        let mut chosen = Vec::new();
+        for domu in domus {
+            match self.plan(domu, &self.inspect(domu)?) {
+                Ok(plan) if plan.steps.is_empty() && plan.last_steps.is_empty() => {
+                    context.warn(keep::describe_no_choice(&domu.name));
+                }
+                Ok(plan) => chosen.push(ChosenDomu { domu, plan }),
+                Err(why) => {
+                    session::print_note(context, &domu.name, &why);
+                    exits.push(Exit::Refused);
+                }
+            }
+        }
+        Ok(chosen)
+    }
+
+    /// Asks the operator, unless no host has to give up its changes.
+    fn confirm_discards(&self, plans: &[&KeepPlan]) -> CommandResult<()> {
+        let discards = plans.iter().flat_map(|plan| &plan.discards);
+        let losers = unique(discards.map(|it| &it.loser));
+        if !losers.is_empty() {
+            self.context.confirm(&msg!(
+                "Keep {}, and discard the changes of {} for good? [y/N]",
+                self.keeper,
+                join(losers, ", ")
+            ))?;
+        }
+        Ok(())
+    }
+
+    /// Runs the plans, and prints how each has ended. Returns an exit code for each domU.
+    fn carry_out(&mut self, chosen: Vec<ChosenDomu<'_>>) -> Vec<Exit> {
+        // All discards are begun before any is waited for, so that the resyncs run side by side.
+        let mut begun = Vec::new();
+        for ChosenDomu { domu, plan } in chosen {
+            begun.push((domu, self.begin(domu, &plan).map(|()| plan)));
+        }
+        let mut exits = Vec::new();
+        for (domu, begun) in begun {
+            let finished = begun.and_then(|plan| {
+                self.finish(domu, &plan)?;
+                plan.loss.map_or(Ok(()), |loss| Err(failed(loss)))
+            });
+            if let Err(failure) = finished {
+                self.context.err(msg!("{}: {}", domu.name, failure.text()));
+                exits.push(Exit::Failed);
+            } else {
+                self.print_success(domu);
+                exits.push(Exit::Done);
+            }
+        }
+        exits
+    }
+
+    /// Says that the split brain is over, and how to make the domU run if it does not.
+    fn print_success(&self, domu: &Domu<'_>) {
+        let context = self.context;
+        context.out(msg!(
+            "{}: all replicas get the data of {}.",
+            domu.name,
+            self.keeper
+        ));
+        let print_for_keeper = |advice: Advice| {
+            let advice = context.advice(&advice.on(self.keeper), &self.fleet.here.host);
+            context.out(msg!("  {}", advice));
+        };
+        // `rebalance` starts nothing.
+        if domu.current_host().is_none() {
+            print_for_keeper(Advice::start_if_wanted(&domu.name));
+        }
+        // The operator may have paused it while it ran twice.
+        if let Some(kept) = domu.on(self.keeper)
+            && kept.domains.iter().any(|it| it.domain.state.paused)
+        {
+            let unpause = format!("{} unpause {}", kept.toolstack, domu.name);
+            print_for_keeper(Advice::If(msg!("{} should run", domu.name), unpause));
+        }
     }
 
     /// The views of this host, and of the other hosts of the disks that answer.

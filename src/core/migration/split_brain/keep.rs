@@ -53,6 +53,14 @@ pub(crate) struct KeepPlan {
     pub left_by_failovers: Vec<OldGeneration>,
 }
 
+/// The steps that follow those of the keeper, for all disks. All losers leave first. Together they
+/// could have a quorum, which beats a discard.
+#[derive(Default)]
+struct Reconnection {
+    leaves: Vec<DrbdStep>,
+    connects: Vec<DrbdStep>,
+}
+
 impl DrbdStep {
     fn new(host: &HostName, words: &[&str]) -> DrbdStep {
         DrbdStep {
@@ -242,7 +250,7 @@ pub(crate) fn plan(
     let mut plan = KeepPlan::default();
     let on_keeper = record.of_failovers().filter(|it| it.host == keeper.host);
     plan.left_by_failovers = on_keeper.cloned().collect();
-    let (mut leaves, mut connects) = (Vec::new(), Vec::new());
+    let mut reconnection = Reconnection::default();
     let mut without_own_data = Vec::new();
     for kept in &keeper.replicas {
         let name = kept.name();
@@ -255,33 +263,7 @@ pub(crate) fn plan(
         }
         let mut losers = Vec::new();
         for loser in ends.iter().filter(|end| is_loser(keeper, kept, end)) {
-            let (lost, towards_keeper, towards_loser) = check_replicas(keeper, kept, loser)?;
-            let loser_end = LinkEnd::of(loser, name, &keeper.host).with_policies_of(kept);
-            let keeper_end = LinkEnd::of(keeper, name, &loser.host);
-            let permit = may_connect(&loser_end, &keeper_end, ConnectIntent::GiveUpChanges)
-                .map_err(|refusal| {
-                    Note::new(refusal.message(), [refusal.advice_to_remove_policies()])
-                })?;
-
-            // All losers leave first. Together they could have a quorum, which beats a discard.
-            let (leave, join) = steps_of_loser(loser, lost, kept, towards_keeper, &permit);
-            leaves.extend(leave);
-            connects.push(join);
-            let mut connect = DrbdStep::connect(&keeper.host, kept, towards_loser, &permit);
-            connect.is_precaution &=
-                !needs_forcing(keeper, kept) && !is_exposed_to(kept, towards_loser);
-            connects.push(connect);
-            losers.push(towards_loser);
-            plan.warnings.extend(warning(kept, lost, &loser.host));
-            let written = lost.kib_written_without(&keeper.host);
-            plan.discards.push(Discard {
-                resource: name.clone(),
-                loser: loser.host.clone(),
-                written_kib: written.filter(|_| !needs_new_metadata(kept, lost, &loser.host)),
-                generation: current_uuids(lost)
-                    .filter(|_| have_one_generation(kept, lost) == Some(false))
-                    .cloned(),
-            });
+            losers.push(plan.add_loser(keeper, kept, loser, &mut reconnection)?);
         }
         if !losers.is_empty() {
             if may_choose_a_loser(kept) || kept.configured.has_three_disks() {
@@ -290,23 +272,7 @@ pub(crate) fn plan(
             plan.steps.extend(steps_of_keeper(keeper, kept, &losers));
         }
     }
-    if let Some(name) = without_own_data.first() {
-        let loss = describe_loss(&keeper.host, name);
-        let mut discards = plan.discards.iter();
-        let are_all_equal = discards.all(|it| without_own_data.contains(&&it.resource));
-        // Equal disks do not show who has overwritten whom. A failover has recorded whom it has left.
-        if !plan.left_by_failovers.is_empty() {
-            if are_all_equal {
-                let is_apart = !plan.discards.is_empty();
-                let connect = is_apart.then(|| Advice::recover(&keeper.domu));
-                return Err(Note::new(loss, connect));
-            }
-            plan.warnings.push(msg!("WARNING: {}", loss.clone()));
-            plan.loss = Some(loss);
-        } else if are_all_equal && !plan.discards.is_empty() {
-            plan.warnings.push(describe_no_choice(&keeper.domu));
-        }
-    }
+    plan.check_for_lost_data(keeper, &without_own_data)?;
     if plan.discards.is_empty() {
         plan.last_steps = last_steps(ends)?;
     } else {
@@ -314,9 +280,77 @@ pub(crate) fn plan(
         let mixed = warnings_of_connected_disks(keeper, &plan.discards);
         plan.warnings.extend(mixed);
     }
-    plan.steps.extend(leaves);
-    plan.steps.extend(connects);
+    plan.steps.extend(reconnection.leaves);
+    plan.steps.extend(reconnection.connects);
     Ok(plan)
+}
+
+impl KeepPlan {
+    /// Plans that `loser` gives up its changes of one disk, and takes the data of `kept`. Returns
+    /// the keeper's connection to it.
+    fn add_loser<'a>(
+        &mut self,
+        keeper: &DomuView,
+        kept: &'a ResourceView,
+        loser: &'a DomuView,
+        reconnection: &mut Reconnection,
+    ) -> Result<&'a Peer, Note> {
+        let name = kept.name();
+        let (lost, towards_keeper, towards_loser) = check_replicas(keeper, kept, loser)?;
+        let loser_end = LinkEnd::of(loser, name, &keeper.host).with_policies_of(kept);
+        let keeper_end = LinkEnd::of(keeper, name, &loser.host);
+        let permit = may_connect(&loser_end, &keeper_end, ConnectIntent::GiveUpChanges).map_err(
+            |refusal| Note::new(refusal.message(), [refusal.advice_to_remove_policies()]),
+        )?;
+
+        let (leave, join) = steps_of_loser(loser, lost, kept, towards_keeper, &permit);
+        reconnection.leaves.extend(leave);
+        reconnection.connects.push(join);
+        let mut connect = DrbdStep::connect(&keeper.host, kept, towards_loser, &permit);
+        connect.is_precaution &=
+            !needs_forcing(keeper, kept) && !is_exposed_to(kept, towards_loser);
+        reconnection.connects.push(connect);
+        self.warnings.extend(warning(kept, lost, &loser.host));
+        let written = lost.kib_written_without(&keeper.host);
+        self.discards.push(Discard {
+            resource: name.clone(),
+            loser: loser.host.clone(),
+            written_kib: written.filter(|_| !needs_new_metadata(kept, lost, &loser.host)),
+            generation: current_uuids(lost)
+                .filter(|_| have_one_generation(kept, lost) == Some(false))
+                .cloned(),
+        });
+        Ok(towards_loser)
+    }
+
+    /// Refuses or warns if the keeper has, on the disks `without_own_data`, only what all others
+    /// have too. The wanted data may have been overwritten there already.
+    fn check_for_lost_data(
+        &mut self,
+        keeper: &DomuView,
+        without_own_data: &[&ResourceName],
+    ) -> Result<(), Note> {
+        let Some(name) = without_own_data.first() else {
+            return Ok(());
+        };
+        let loss = describe_loss(&keeper.host, name);
+        let mut discards = self.discards.iter();
+        let are_all_equal = discards.all(|it| without_own_data.contains(&&it.resource));
+        // Equal disks do not show who has overwritten whom. A failover has recorded whom it has
+        // left.
+        if !self.left_by_failovers.is_empty() {
+            if are_all_equal {
+                let is_apart = !self.discards.is_empty();
+                let connect = is_apart.then(|| Advice::recover(&keeper.domu));
+                return Err(Note::new(loss, connect));
+            }
+            self.warnings.push(msg!("WARNING: {}", loss.clone()));
+            self.loss = Some(loss);
+        } else if are_all_equal && !self.discards.is_empty() {
+            self.warnings.push(describe_no_choice(&keeper.domu));
+        }
+        Ok(())
+    }
 }
 
 /// Whether all others have the keeper's generation, as after a third replica has overwritten it.
