@@ -7,7 +7,7 @@ use super::{driver, tell_cluster};
 use crate::core::cluster::attributes::NodeAttributes;
 use crate::core::fleet::failover::Consent;
 use crate::core::fleet::model::Fleet;
-use crate::core::power::{LevelReading, Power, has_power};
+use crate::core::power::{FencingLevel, LevelReading, Power, has_power};
 use crate::core::report::advice::Advice;
 use crate::core::report::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::report::names::{DomuName, HostName, join};
@@ -29,6 +29,15 @@ const SILENCE_LIMIT: Duration = Duration::from_mins(2);
 /// would only give a failing link the time to look like its death.
 const SILENCE_LIMIT_IF_OFF_ALREADY: Duration = Duration::from_secs(30);
 
+/// A dead host that is to be switched off.
+struct Victim<'a> {
+    host: &'a HostName,
+    ways: Vec<&'a FencingLevel>,
+    /// Its switch was off already, so the operator vouches for its death.
+    is_vouched_for: bool,
+}
+
+/// Checks each dead host, asks once, switches them off, waits for their silence, and fails over.
 pub(super) fn run(
     context: Context<'_>,
     job: &Job,
@@ -46,32 +55,18 @@ pub(super) fn run(
     // An error in the command must come before the power is cut, not after it.
     fleet::check_except_option(&fleet, &job.except)?;
     let run = FailoverRun::new(context, job, &fleet, result);
-    let mut silence_limit = SILENCE_LIMIT;
-    let mut default_reason = "--power-off found it off already";
     let mut victims = Vec::new();
     for (host, ways) in ways_of_dead {
-        let readings = guard.read(&ways);
-        run.print_risks_of_switching(host, &readings);
-        // For a host that was off already, the operator vouches.
-        let is_vouched_for = has_power(&readings) == Some(false);
-        if is_vouched_for {
-            run.check_operator_vouches(host)?;
-            silence_limit = SILENCE_LIMIT_IF_OFF_ALREADY;
-        } else {
-            run.check_domus_could_start(host)?;
-            guard.check_no_switch_is_swapped(host).map_err(by_hand)?;
-            default_reason = "switched off with --power-off";
-        }
-        victims.push((host, ways, is_vouched_for));
+        victims.push(run.check_victim(host, ways, &mut guard)?);
     }
     // The one question covers the failover that follows.
     let mut confirmed = job.clone();
     confirmed.is_confirmed = true;
     if job.reason.is_empty() {
-        confirmed.reason = default_reason.to_string();
+        confirmed.reason = default_reason(&victims).to_string();
     }
     if job.is_dry_run {
-        for (host, ways, _) in &victims {
+        for Victim { host, ways, .. } in &victims {
             context.out(msg!("Would switch {} off: {}", host, join(ways, "; ")));
         }
         // There is no plan while a host still holds its disks.
@@ -87,23 +82,57 @@ pub(super) fn run(
     // The cluster finds the switch off too, and may be quicker to start the domUs.
     tell_cluster::keep_excepted_off(context.system, job, &fleet)?;
 
-    for (position, (host, ways, is_vouched_for)) in victims.into_iter().enumerate() {
-        let outcome = power::switch_off(context, &ways, is_vouched_for, &mut guard);
+    switch_all_off(context, job, &victims, &mut guard)?;
+    wait_for_silence(context, &fleet, &job.dead, silence_limit(&victims))?;
+    driver::run(context, &confirmed, result)
+        .map_err(|failure| power::after_switching(failure, dead))?;
+    correct_exits_after_switching(result);
+    Ok(())
+}
+
+/// The reason that is recorded if the operator has given none.
+fn default_reason(victims: &[Victim<'_>]) -> &'static str {
+    if victims.iter().all(|victim| victim.is_vouched_for) {
+        "--power-off found it off already"
+    } else {
+        "switched off with --power-off"
+    }
+}
+
+fn silence_limit(victims: &[Victim<'_>]) -> Duration {
+    if victims.iter().any(|victim| victim.is_vouched_for) {
+        SILENCE_LIMIT_IF_OFF_ALREADY
+    } else {
+        SILENCE_LIMIT
+    }
+}
+
+/// Switches one host off after the other, and fails at the first that no switch confirms as off.
+fn switch_all_off<'a>(
+    context: Context<'_>,
+    job: &Job,
+    victims: &[Victim<'a>],
+    guard: &mut Guard<'a>,
+) -> CommandResult<()> {
+    for (position, victim) in victims.iter().enumerate() {
+        let outcome = power::switch_off(context, &victim.ways, victim.is_vouched_for, guard);
         let outcome = outcome.map_err(|failure| match position {
             0 => failure,
-            _ => power::after_switching(failure, dead),
+            _ => power::after_switching(failure, job.host()),
         })?;
         if outcome != SwitchResult::Off {
             let text = msg!(
                 "No switch confirms that {} is off. No domU was started.",
-                host
+                victim.host
             );
-            return Err(by_hand(failed(text)));
+            return Err(failed(text).with_advice(advice_with_reason(job)));
         }
     }
-    wait_for_silence(context, &fleet, &job.dead, silence_limit)?;
-    driver::run(context, &confirmed, result)
-        .map_err(|failure| power::after_switching(failure, dead))?;
+    Ok(())
+}
+
+/// Gives the refused domUs the exit codes that hold once a host has been switched off.
+fn correct_exits_after_switching(result: &mut FailoverResult) {
     if power::exit_after_switching(result.exit()) != result.exit() {
         for outcome in result.domus.values_mut() {
             if let DomuOutcome::Refused { why, .. } = outcome {
@@ -111,10 +140,33 @@ pub(super) fn run(
             }
         }
     }
-    Ok(())
 }
 
 impl FailoverRun<'_> {
+    /// Reads the switches of a dead host, prints the risks, and checks that it may be switched off.
+    fn check_victim<'a>(
+        &self,
+        host: &'a HostName,
+        ways: Vec<&'a FencingLevel>,
+        guard: &mut Guard<'a>,
+    ) -> CommandResult<Victim<'a>> {
+        let readings = guard.read(&ways);
+        self.print_risks_of_switching(host, &readings);
+        let is_vouched_for = has_power(&readings) == Some(false);
+        if is_vouched_for {
+            self.check_operator_vouches(host)?;
+        } else {
+            self.check_domus_could_start(host)?;
+            let by_hand = |failure: Failure| failure.with_advice(advice_with_reason(self.job));
+            guard.check_no_switch_is_swapped(host).map_err(by_hand)?;
+        }
+        Ok(Victim {
+            host,
+            ways,
+            is_vouched_for,
+        })
+    }
+
     /// Asks the one question. Returns the domUs whose old data the operator has accepted with it.
     fn confirm_switching(&self) -> CommandResult<Vec<DomuName>> {
         let job = self.job;

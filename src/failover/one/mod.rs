@@ -109,12 +109,7 @@ pub(super) fn attempt(
         host_state = better_replica::await_data(context, host_state, &config)?;
     }
     let checked = facts::check_failover(context, &host_state, &config, job)?;
-    if job.fenced_by == FencedBy::Nobody
-        && let Some(host) = checked.hosts_relied_on().first()
-    {
-        let why = not_named_dead(domu, &[], host, &checked.plan.dead_hosts);
-        return Err(refused(why));
-    }
+    check_dead_hosts_are_named(job, domu, &checked)?;
     // The wait in the queue can be long, so the dead hosts are checked to stay silent meanwhile.
     let silence_check = || SilenceCheck::from_plan(system, job, &checked);
     let queued = place.map(|place| QueuedStart::new(place, silence_check()));
@@ -123,11 +118,7 @@ pub(super) fn attempt(
         check_confirmed(&checked.plan, confirmed).map_err(refused)?;
     } else {
         output::print_warnings(context, &us, &checked);
-        if let Some(why) = checked.plan.needs_consent_for.first()
-            && !job.possible_consent(context).covers(domu)
-        {
-            return Err(refused(needs_consent(domu, &job.dead, why.clone())));
-        }
+        check_consent_is_possible(context, job, domu, &checked.plan)?;
         if job.is_dry_run {
             context.out(success_text(job, domu, &us));
             return Ok(End::WouldStart);
@@ -146,21 +137,63 @@ pub(super) fn attempt(
         first_view: &first_view,
     };
     let reminder = start.carry_out(queued)?;
-    if job.fenced_by != FencedBy::Cluster
-        && let Err(why) = tell_cluster::end_exception(system, domu)
-    {
-        context.err(msg!("Warning: {}", why));
-    }
-    context.out(success_text(job, domu, &us));
-    if let Some(reminder) = reminder {
-        context.warn(reminder);
-    }
+    announce_start(context, job, domu, &us, reminder);
     drop(start);
     Ok(End::Started(Box::new(Start {
         dead_hosts: checked.hosts_relied_on().to_vec(),
         fleet: checked.fleet,
         view: checked.view,
     })))
+}
+
+/// Refuses a start that relies on the death of a host, if the job calls no host dead, as with
+/// `--failed-disks`.
+fn check_dead_hosts_are_named(
+    job: &Job,
+    domu: &DomuName,
+    checked: &CheckedFailover<'_>,
+) -> CommandResult<()> {
+    if job.fenced_by == FencedBy::Nobody
+        && let Some(host) = checked.hosts_relied_on().first()
+    {
+        let why = not_named_dead(domu, &[], host, &checked.plan.dead_hosts);
+        return Err(refusal(domu, why));
+    }
+    Ok(())
+}
+
+/// Refuses a plan that needs the operator's consent, if they have not given it and cannot be asked.
+fn check_consent_is_possible(
+    context: Context<'_>,
+    job: &Job,
+    domu: &DomuName,
+    plan: &FailoverPlan,
+) -> CommandResult<()> {
+    if let Some(why) = plan.needs_consent_for.first()
+        && !job.possible_consent(context).covers(domu)
+    {
+        return Err(refusal(domu, needs_consent(domu, &job.dead, why.clone())));
+    }
+    Ok(())
+}
+
+/// Tells the cluster and the operator that the domU runs here now.
+fn announce_start(
+    context: Context<'_>,
+    job: &Job,
+    domu: &DomuName,
+    us: &HostName,
+    reminder: Option<Message>,
+) {
+    if job.fenced_by != FencedBy::Cluster
+        && let Err(why) = tell_cluster::end_exception(context.system, domu)
+    {
+        context.err(msg!("Warning: {}", why));
+    }
+    context.out(success_text(job, domu, us));
+    if let Some(reminder) = reminder {
+        context.warn(reminder);
+    }
 }
 
 /// The config from which the domU will start. Without a file here, the one that came with a peer's
