@@ -62,22 +62,15 @@ pub(crate) struct FleetSetup<'a> {
     pub has_problems: bool,
 }
 
+/// Finds the hosts. Then it prints their key lines, hands over to [`cluster`], shows what it would
+/// install, or installs that.
 pub(super) fn run(context: Context<'_>, args: &SetupArgs) -> CommandResult {
     let lock = context.system.lock("setup", "xen-migrate setup ALL");
     let _lock = lock.map_err(failed)?;
     let mut setup = FleetSetup::without_hosts(context);
     setup.find_hosts(args.program.as_ref(), &args.add, &args.except)?;
     if setup.hosts.len() == 1 {
-        if setup.has_problems || !setup.lost_members.is_empty() {
-            let text = msg!("No other host could be set up. No changes made.");
-            return Err(Failure::new(Exit::Unreachable, text));
-        }
-        let text = msg!(
-            "Neither drbd.conf nor {} names another host. Name them:\n  {}",
-            migrate_tab::PATH,
-            Message::command(format!("{} --add HOST,HOST", OwnCommand::SetupAll))
-        );
-        return Err(Failure::new(Exit::Usage, text));
+        return Err(failure_without_other_hosts(&setup));
     }
 
     if args.print {
@@ -119,19 +112,46 @@ pub(super) fn run(context: Context<'_>, args: &SetupArgs) -> CommandResult {
         });
     }
 
+    let exit = install_keys_and_options(&mut setup, args, &mut retirement, install);
+    Ok(exit)
+}
+
+/// Why only this host was found: the others have failed, or none is named anywhere.
+fn failure_without_other_hosts(setup: &FleetSetup<'_>) -> Failure {
+    if setup.has_problems || !setup.lost_members.is_empty() {
+        let text = msg!("No other host could be set up. No changes made.");
+        return Failure::new(Exit::Unreachable, text);
+    }
+    let text = msg!(
+        "Neither drbd.conf nor {} names another host. Name them:\n  {}",
+        migrate_tab::PATH,
+        Message::command(format!("{} --add HOST,HOST", OwnCommand::SetupAll))
+    );
+    Failure::new(Exit::Usage, text)
+}
+
+/// Connects every host to every other, and gives the guests' resources their options. `command`
+/// repeats this, and is advised if something is left undone.
+fn install_keys_and_options(
+    setup: &mut FleetSetup<'_>,
+    args: &SetupArgs,
+    retirement: &mut Retirement<'_>,
+    command: String,
+) -> Exit {
+    let context = setup.context;
     setup.connect(&args.key_type);
-    retirement.drop_keys(&mut setup);
+    retirement.drop_keys(setup);
     let are_connected = !setup.has_problems;
-    let completion = resources::plan(&setup, Goal::Safety);
-    resources::install(&mut setup, &completion);
+    let completion = resources::plan(setup, Goal::Safety);
+    resources::install(setup, &completion);
     if setup.has_problems || !completion.obstacles.is_empty() {
         context.err(if are_connected {
             msg!("The set-up is not complete.")
         } else {
             msg!("Not all hosts are connected.")
         });
-        context.err(Advice::If(msg!("that is corrected"), install).to_message());
-        return Ok(Exit::PartlyFailed);
+        context.err(Advice::If(msg!("that is corrected"), command).to_message());
+        return Exit::PartlyFailed;
     }
     if args.except.is_empty() {
         context.out(msg!("Every host is connected to every other."));
@@ -142,7 +162,7 @@ pub(super) fn run(context: Context<'_>, args: &SetupArgs) -> CommandResult {
             OwnCommand::SetupAll
         ));
     }
-    Ok(Exit::Done)
+    Exit::Done
 }
 
 /// The option `--add` as it was given, for a command to repeat.

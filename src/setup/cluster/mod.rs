@@ -46,6 +46,8 @@ const JOIN_LIMIT: Duration = Duration::from_mins(4);
 /// The size that `corosync-keygen` gives the key.
 const KEY_BYTES: usize = 256;
 
+/// Inspects all hosts, and plans and prints the cluster. With `--install` it then installs the
+/// cluster, completes the guests' resources, and tries the cluster.
 pub(super) fn set_up(
     setup: &mut FleetSetup<'_>,
     args: &SetupArgs,
@@ -57,16 +59,7 @@ pub(super) fn set_up(
     for (_, member) in &mut facts.0 {
         member.online_nodes.retain(|it| !leaving.contains(it));
     }
-    let mut wish = ClusterWish {
-        watchdog: args.watchdog,
-        qdevice: None,
-        no_qdevice: args.no_qdevice,
-        accepts_one_network: settings::read_without_warnings(context.system, SettingsFile::Migrate)
-            .accepts_one_network,
-    };
-    if let Some(host) = &args.qdevice {
-        wish.qdevice = Some(qnetd::locate(context.system, host)?);
-    }
+    let wish = wish_of(context, args)?;
     let config = facts.plan(&wish).map_err(refusal)?;
     let signer = match facts.qdevice_to_enrol_with(&wish, &config) {
         Some(qdevice) => Some(examine_qnetd(setup, qdevice)?),
@@ -76,11 +69,7 @@ pub(super) fn set_up(
     print_plan(context, &config);
     print_watchdogs(context, &facts, &config);
     switches::print_limit(context, &config, &reports);
-    for (host, member) in &facts.0 {
-        for problem in &member.carrier_problems {
-            context.warn(msg!("Warning: {}: {}", host, problem));
-        }
-    }
+    print_carrier_problems(context, &facts);
 
     let command = format!(
         "{}{}{}",
@@ -112,7 +101,41 @@ pub(super) fn set_up(
     if setup.has_problems {
         return Err(failed(incomplete.to_message()));
     }
-    let fleet = trial::run(context).map_err(|failure| failure.with_cause(incomplete.clone()))?;
+    try_cluster(context, &config).map_err(|failure| failure.with_cause(incomplete.clone()))?;
+    print_drbd_conf(setup, &facts, &completion);
+    if !completion.obstacles.is_empty() {
+        context.err(incomplete.to_message());
+        return Ok(Exit::PartlyFailed);
+    }
+    Ok(Exit::Done)
+}
+
+/// The cluster that the options and the settings ask for.
+fn wish_of(context: Context<'_>, args: &SetupArgs) -> CommandResult<ClusterWish> {
+    let mut wish = ClusterWish {
+        watchdog: args.watchdog,
+        qdevice: None,
+        no_qdevice: args.no_qdevice,
+        accepts_one_network: settings::read_without_warnings(context.system, SettingsFile::Migrate)
+            .accepts_one_network,
+    };
+    if let Some(host) = &args.qdevice {
+        wish.qdevice = Some(qnetd::locate(context.system, host)?);
+    }
+    Ok(wish)
+}
+
+fn print_carrier_problems(context: Context<'_>, facts: &ClusterFacts) {
+    for (host, member) in &facts.0 {
+        for problem in &member.carrier_problems {
+            context.warn(msg!("Warning: {}: {}", host, problem));
+        }
+    }
+}
+
+/// Runs the [`trial`] of the new cluster, and says whether the cluster is ready.
+fn try_cluster(context: Context<'_>, config: &ClusterConfig) -> CommandResult<()> {
+    let fleet = trial::run(context)?;
     context.out(msg!(
         "The cluster is running, and watches all {} hosts.",
         config.members.len()
@@ -121,12 +144,7 @@ pub(super) fn set_up(
         let see = OwnCommand::StatusOfFleet.as_see();
         context.out(msg!("It is not ready yet. {}", see));
     }
-    print_drbd_conf(setup, &facts, &completion);
-    if !completion.obstacles.is_empty() {
-        context.err(incomplete.to_message());
-        return Ok(Exit::PartlyFailed);
-    }
-    Ok(Exit::Done)
+    Ok(())
 }
 
 pub(super) fn remove(setup: &mut FleetSetup<'_>, args: &SetupArgs) -> CommandResult {
