@@ -5,8 +5,8 @@
 //!
 //! [`run`] alternates between two things, until no domU waits any more:
 //!
-//! 1. A **turn** ([`turn`]) recovers interrupted migrations ([`recovery`]), runs one round, and
-//!    chooses the time of the next turn ([`interval`]).
+//! 1. A **turn** ([`turn`]) recovers interrupted migrations ([`recovery`]), resyncs marked blocks
+//!    ([`resync`]), runs one round, and chooses the time of the next turn ([`interval`]).
 //! 2. A **wait** ([`events`]) listens to `drbdsetup events2` until then, and ends early if a
 //!    watched resource changes. A missed event only delays a start, because there is a turn every
 //!    few minutes.
@@ -14,6 +14,7 @@
 mod events;
 mod interval;
 mod recovery;
+mod resync;
 mod turn;
 
 pub use turn::{AfterTurn, Daemon};

@@ -3,31 +3,24 @@
 //! Each turn plans which migrations the next one recovers. Both hosts of a migration may boot
 //! together, and should not recover it at the same time. So the source begins at once, and the
 //! target only after a usual pause.
-//!
-//! The blocks that are marked on the disks of a waiting domU are resynced at the same occasion.
-//! They may be missed writes, which keep the domU from starting, and DRBD does not copy them itself.
 
 use crate::core::autostart::boot_state::BootState;
-use crate::core::report::names::{DomuName, HostName};
+use crate::core::report::names::DomuName;
 use crate::core::stored::state_file::{MigrationState, StateEntry};
 use crate::host::context::Context;
 use crate::host::observe::inspect::HostState;
 use crate::migration::recover;
-use crate::migration::replicas::{self, RepairScope};
-use crate::system::System;
 use crate::system::console::RedirectedConsole;
 
 /// The migrations that the next turn recovers before its round.
 #[derive(Default)]
 pub(super) struct PlannedRecoveries {
     domus: Vec<DomuName>,
-    /// The waiting domUs whose disks have marked blocks, each with this host.
-    marked: Vec<(DomuName, HostName)>,
     /// [`PlannedRecoveries::plan`] has run before.
     has_planned: bool,
 }
 
-/// When the turn that recovers them should follow.
+/// When the turn that does the planned work should follow.
 pub(super) enum RecoveryTiming {
     AtOnce,
     AfterUsualPause,
@@ -38,7 +31,6 @@ impl PlannedRecoveries {
     /// could not be read.
     pub(super) fn plan(
         &mut self,
-        system: &dyn System,
         host_state: Option<&HostState>,
         boot_state: &BootState,
     ) -> RecoveryTiming {
@@ -60,14 +52,11 @@ impl PlannedRecoveries {
         };
         self.has_planned = true;
         self.domus = in_flight.iter().map(|entry| entry.domu.clone()).collect();
-
-        let marked = host_state.map_or_else(Vec::new, |it| marked_domus(system, it, boot_state));
-        let is_any_new = marked.iter().any(|it| !self.marked.contains(it));
-        self.marked = marked;
-        if is_any_new && self.domus.is_empty() {
-            return RecoveryTiming::AtOnce;
-        }
         timing
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.domus.is_empty()
     }
 
     /// Recovers the planned migrations, and logs only the exit code of each. If one cannot be
@@ -81,28 +70,7 @@ impl PlannedRecoveries {
             let text = format!("xen-migrate recover {domu}: exit {}", exit.code());
             context.system.log(&text);
         }
-        for (domu, us) in &self.marked {
-            // The round finds what has come of it.
-            replicas::repair(quiet, us, domu, RepairScope::Unattended);
-        }
     }
-}
-
-/// The waiting domUs with marked blocks, each with this host.
-fn marked_domus(
-    system: &dyn System,
-    here: &HostState,
-    boot_state: &BootState,
-) -> Vec<(DomuName, HostName)> {
-    let mut found = Vec::new();
-    for (file, decisions) in boot_state.waiting_domus() {
-        if let Ok(domu) = decisions.name(file).parse::<DomuName>()
-            && replicas::has_marked_disk(system, here, &domu)
-        {
-            found.push((domu, here.host.clone()));
-        }
-    }
-    found
 }
 
 /// Whether this host leaves the recovery of a migration to the domU's home.

@@ -6,6 +6,7 @@
 use super::events::watched_replicas;
 use super::interval::{TurnPauses, random_pause};
 use super::recovery::{PlannedRecoveries, RecoveryTiming};
+use super::resync::PlannedResyncs;
 use crate::autostart::round::{self, Round, RoundTrigger};
 use crate::core::autostart::boot_state::MIN_CHECK_INTERVAL_SECONDS;
 use crate::core::drbd::Replica;
@@ -48,6 +49,7 @@ pub struct Daemon {
     /// `daemon --start` are not lost.
     trigger: RoundTrigger,
     recoveries: PlannedRecoveries,
+    resyncs: PlannedResyncs,
 
     // What earlier turns have found.
     /// The state of the watched resources as the last turn saw it, for the wait to compare with.
@@ -77,6 +79,7 @@ impl Daemon {
             checks_all: matches!(trigger, RoundTrigger::Start(_)),
             trigger,
             recoveries: PlannedRecoveries::default(),
+            resyncs: PlannedResyncs::default(),
             replicas_of_turn: None,
             host_cache: None,
             host_cache_expires: Duration::ZERO,
@@ -95,6 +98,7 @@ impl Daemon {
         // If this turn ends early, the next wait must not compare with an older turn's replicas.
         self.replicas_of_turn = None;
         self.recoveries.run(context);
+        self.resyncs.run(context);
 
         // A `reload` asks for a check of all domUs. Taking its request clears it.
         let is_reload = system.take_reload_request();
@@ -135,7 +139,15 @@ impl Daemon {
 
         let replicas = self.replicas_of_turn.as_deref();
         let usual_pause = self.pauses.choose(system, &round, replicas);
-        let pause = match self.recoveries.plan(system, host_state, &round.boot_state) {
+        let of_recoveries = self.recoveries.plan(host_state, &round.boot_state);
+        let of_resyncs = self.resyncs.plan(system, host_state, &round.boot_state);
+        // A resync must not hurry a recovery, which may be waiting for that of the other host.
+        let timing = if self.recoveries.is_empty() {
+            of_resyncs
+        } else {
+            of_recoveries
+        };
+        let pause = match timing {
             RecoveryTiming::AtOnce => Duration::ZERO,
             RecoveryTiming::AfterUsualPause => usual_pause,
         };
