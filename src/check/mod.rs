@@ -1,15 +1,16 @@
 //! `xen-migrate check [ALL|DOMU…] [--peer HOST]`: everything that would prevent a migration or a
 //! failover.
 //!
-//! This file has the command, its JSON and its exit code. [`crate::check::decide`] finds the
-//! problems, each as a [`Finding`]. The modules do the rest:
+//! This file has the command, its JSON and its exit code. The modules do the rest:
 //!
+//! * [`decide`]: finds the problems in the facts, each as a [`Finding`]. It touches nothing.
 //! * [`collect`]: gathers the facts and has them judged, also for Nagios. It uses the next four.
 //! * [`domus`]: which domUs are checked.
 //! * [`peers`]: which hosts are asked, and for what.
 //! * [`views`]: completes the answers, and does `--sync`.
 //! * [`beyond_domus`]: the further findings of a check of all domUs.
 //! * [`text`]: shows the findings to a person.
+//! * [`nagios`]: shows them as the output of a monitoring plugin.
 
 mod beyond_domus;
 mod collect;

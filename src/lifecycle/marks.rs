@@ -1,8 +1,9 @@
-//! Handles the hosts that have missed a `stop` or a `start`.
+//! Warns of the hosts that have missed a `stop` or a `start`.
 //!
 //! Both commands leave a mark on each host of the domU, which says whether it is to be kept off. A
 //! host without the newest mark may start a stopped domU, or keep a started one off. So the command
-//! warns of such hosts, and the mark is sent again later.
+//! warns of such hosts, and says how to tell them. `recover` and `rebalance` also send the mark
+//! again (`migration/recover/missed_marks.rs`).
 
 use crate::core::fleet::model::Domu;
 use crate::core::report::advice::Advice;

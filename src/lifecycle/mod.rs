@@ -1,6 +1,10 @@
 //! Everyday changes of a domU other than a migration: `stop`, `start`, `restart`, `forget` and a
 //! new config. [`crate::core::lifecycle`] decides, and the modules here act.
 //!
+//! [`console`] is here too, although it changes nothing: it opens a domU's console on the host that
+//! has the domU. [`serve`] answers the requests of peers, and [`marks`] warns of the hosts that
+//! have missed a `stop` or a `start`.
+//!
 //! This file has what they share, above all [`LockedDomu`], which locks a domU and inspects it.
 
 mod config;

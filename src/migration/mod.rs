@@ -1,9 +1,12 @@
-//! Migrates one domU to another host and back, and recovers interrupted migrations.
+//! Migrates domUs to other hosts and back, and recovers interrupted migrations.
 //!
 //! The decisions are in [`crate::core::migration`], and these modules carry them out:
 //!
-//! * The commands: `migrate`, `reverse` and `recover`. `route` finds where a domU may go, and
-//!   `search` where it is.
+//! * The entry of `migrate` and `reverse`: `command` chooses between one domU and a batch.
+//! * The commands for one domU: `migrate`, `reverse` and `recover`. `route` finds where a domU may
+//!   go, and `search` where it is.
+//! * The commands for several: `batch` plans and runs their `migrate` or `reverse`, and `rebalance`
+//!   migrates every domU of the fleet to its home.
 //! * The steps of every migration: `send`, with `checks` before it. `session` holds the lock,
 //!   inspects both hosts, and settles the migration.
 //! * The transfer: `transfer` runs `xl migrate`, and `receive` is its other end. `fetch` asks the

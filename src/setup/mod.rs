@@ -1,12 +1,17 @@
-//! `xen-migrate setup HOST`: creates the migration key, shows or installs the line for the peer's
+//! The verbs that prepare hosts to work together: `setup`, `init` and `ping`.
+//!
+//! * `setup HOST` is in this file, and `setup NEW --renamed-from OLD` in [`rename`].
+//! * `setup ALL` is in [`all_hosts`], and its `--cluster` in [`cluster`].
+//! * [`init`] proposes the entries of migrate-tab.txt.
+//! * [`ping`] tests the connection to a peer.
+//!
+//! `xen-migrate setup HOST` creates the migration key, shows or installs the line for the peer's
 //! authorized_keys, and tests the connection.
 //!
 //! The **line** is the entry of authorized_keys that admits this host's key, only from its
 //! addresses and only to run `migrate2`. Without `--install` it is printed for the operator to add.
 //! With `--install` it is added over root's own ssh login ([`on_peer`]), and the peer's key is
 //! installed here as well ([`way_back`]).
-//!
-//! `setup ALL` is in [`all_hosts`], and its `--cluster` in [`cluster`].
 
 mod admit;
 pub(crate) mod all_hosts;

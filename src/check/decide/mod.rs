@@ -1,15 +1,18 @@
 //! What `check` finds: everything that would prevent a migration, or make the next failure worse.
 //!
 //! [`findings`] takes the [`HostFacts`] that `check` has gathered, and returns a list of
-//! [`Finding`]s. The checks are in these modules:
+//! [`Finding`]s. Like `core`, this folder only decides: it reads no file and asks no host. The
+//! checks are in these modules:
 //!
 //! * `host`: the key, the connection to each peer and back, versions, clocks, what starts at boot.
 //! * `hotplug`: the script for `drbd:` disks, and xendomains.
 //! * `disks`: DRBD's options, in drbd.conf and in force.
 //! * `domus`: each domU as if it were to migrate now ([`crate::core::migration::precheck`]).
 //! * `evacuation`: all domUs together, as `migrate ALL` would plan them.
-//! * `fleet`: what [`crate::core::fleet`] finds beyond that, and what the death of a host would
-//!   leave down.
+//! * `fleet`: what [`crate::core::fleet::diagnosis`] finds beyond that, and what the death of a
+//!   host would leave down.
+//! * `power`: whether `failover --power-off` would work. It has facts of its own, which
+//!   `check/beyond_domus.rs` gathers.
 
 pub(crate) mod disks;
 pub(crate) mod domus;

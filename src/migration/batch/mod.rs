@@ -12,7 +12,11 @@
 //! 3. `workers` runs the plan, `progress` follows it, and `report` prints the plan and the summary.
 //!
 //! `retry` repeats a run for `--wait`, or the migration of a single domU, and `evacuation` repeats
-//! it for `--shutdown`. `rebalance` is the command that migrates every domU to its home.
+//! it for `--shutdown`. `recover_first` recovers interrupted migrations before a run. After
+//! `migrate ALL`, `remaining` and `going_down` find what still keeps this host from going down.
+//!
+//! [`super::command`] decides whether a command line is a batch. [`super::rebalance`], which
+//! migrates every domU to its home, uses `forecast` for its dry run.
 
 mod candidates;
 mod command;
