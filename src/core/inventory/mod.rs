@@ -155,9 +155,6 @@ pub struct Inventory {
     /// The last `stop` or `start` of each domU that had one.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub marks: BTreeMap<DomuName, StopMark>,
-    /// The domUs with a config whose mark cannot be read, and why. Only 0.9.0 has a file for each.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub damaged_marks: BTreeMap<DomuName, String>,
     /// The resources whose resync has made no progress for long, and since when.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[serde(rename = "stalled")]

@@ -140,7 +140,7 @@ impl Placement {
             home: home::home_of(here, hosts),
             is_claimed_by_unseen_host: !home::unseen_listed_homes(hosts).is_empty(),
             keeper: keeper_of(hosts),
-            desired_state: desired_state_of(mark, hosts),
+            desired_state: desired_state_of(mark),
             mark: mark.cloned(),
             whereabouts,
             at_boot,
@@ -233,21 +233,12 @@ fn keeper_of(hosts: &[HostRecords<'_>]) -> Keeper {
     keeper
 }
 
-/// `newest` is the newest stop mark of all hosts. If it is that of a `stop`, it counts even though
-/// another host cannot read its own.
-fn desired_state_of(newest: Option<&StopMark>, hosts: &[HostRecords<'_>]) -> DesiredState {
-    if let Some(mark) = newest.filter(|mark| mark.off) {
-        return DesiredState::Off(mark.clone());
+/// `newest` is the newest stop mark of all hosts.
+fn desired_state_of(newest: Option<&StopMark>) -> DesiredState {
+    match newest {
+        Some(mark) if mark.off => DesiredState::Off(mark.clone()),
+        _ => DesiredState::Running,
     }
-    for records in hosts {
-        if let Some(why) = records.record_read_error {
-            return DesiredState::Unknown {
-                host: records.host.clone(),
-                why: Message::plain(why),
-            };
-        }
-    }
-    DesiredState::Running
 }
 
 fn whereabouts_of(here: &HostRecords<'_>) -> Whereabouts {

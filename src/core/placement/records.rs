@@ -28,8 +28,6 @@ pub(crate) struct HostRecords<'a> {
     /// An entry in the table, or in a list that another host has sent, has `--ignore disks`.
     pub ignores_disks: bool,
     pub stop_mark: Option<&'a StopMark>,
-    /// Why the file with the mark and the takeover cannot be read.
-    pub record_read_error: Option<&'a str>,
     /// The hosts whose lists, as this host has received them, have the domU as their own.
     pub listed_homes: Vec<&'a HostName>,
     /// The domU in the host's own list. This field and the next decide the start at boot, and are
@@ -52,7 +50,6 @@ impl<'a> HostRecords<'a> {
             has_accepted_local_disks: false,
             ignores_disks: false,
             stop_mark: None,
-            record_read_error: None,
             listed_homes: Vec::new(),
             in_own_list: None,
             in_received_lists: &[],

@@ -81,18 +81,6 @@ fn a_takeover_counts_before_a_visit_and_starts_at_boot_only_on_its_host() {
 }
 
 #[test]
-fn a_stop_that_can_be_read_counts_before_a_mark_that_cannot() {
-    let mut hosts = trio();
-    let placement = |hosts: &TestHosts| hosts.asked("alpha", &[]).domu(&web()).placement;
-    let beta = hosts.on("beta");
-    beta.damaged_marks.insert(web(), "damaged".into());
-    let wanted = placement(&hosts).desired_state;
-    assert!(matches!(wanted, DesiredState::Unknown { host, .. } if host == *"beta"));
-    hosts.on("gamma").marks.insert(web(), stop_mark());
-    assert!(placement(&hosts).is_kept_off());
-}
-
-#[test]
 fn a_stop_reaches_the_host_that_runs_the_domu_first() {
     let fleet = trio().away_on("gamma").asked("alpha", &[]);
     let expected = ["gamma stop!", "alpha stop!", "beta stop"];

@@ -94,7 +94,10 @@ impl<'a, 'i> LocalResource<'a, 'i> {
         let names = sections.filter_map(|it| it.attribute("name"));
         let mut seen: Vec<HostName> = Vec::new();
         for host in names.filter_map(|it| it.parse::<HostName>().ok()) {
-            if let Some(other) = seen.iter().find(|it| **it == host) {
+            if let Some(other) = seen
+                .iter()
+                .find(|it| **it == host && it.as_str() != host.as_str())
+            {
                 return Err(format!(
                     "its hosts {other} and {host} cannot be told apart; give all hosts full names"
                 ));

@@ -87,8 +87,6 @@ pub enum Problem {
     MissedStop,
     /// This host was not told of the domU's start, and would keep it off in a failover.
     MissedStart,
-    /// The stop mark on this host cannot be read. The string says why.
-    DamagedStopMark(String),
 
     // The state file.
     /// A migration to or from the given host was interrupted. The message says what it has left.
@@ -437,7 +435,7 @@ impl Problem {
             Self::VisitorGone(_) => StateEntry.with(&[Recover, Outage, OnlyAStop]),
 
             Self::MissedStop | Self::MissedStart => StopMark.with(&[SameEverywhere]),
-            Self::DamagedStopMark(..) | Self::RunningButKeptOff => StopMark.with(&[]),
+            Self::RunningButKeptOff => StopMark.with(&[]),
 
             // The next check tells whether it really runs twice.
             Self::SeenTwiceWhileMigrating => {

@@ -277,8 +277,7 @@ impl<'a> Domu<'a> {
             let is_tiebreaker = configured.any(|resource| resource.has_diskless_volume());
             let could_start = on_host.has_config && !is_tiebreaker;
             // An unreadable mark may well be the latest.
-            let shows_its_mark = on_host.stop_mark_error.is_none()
-                && on_host.view.is_none_or(|it| it.lost_record.is_none());
+            let shows_its_mark = on_host.view.is_none_or(|it| it.lost_record.is_none());
             could_start && shows_its_mark && on_host.is_kept_off() != is_kept_off
         })
     }

@@ -114,7 +114,6 @@ pub(crate) fn take_inventory(
         remembered: record.fleet.clone(),
         unfinished_disks: disk_jobs::with_old_volumes(system, us),
         marks: domu_records::marks(system),
-        damaged_marks: BTreeMap::new(),
         taken_over: host_state.takeovers_in_force(system).clone(),
         with_outdated_data,
         left_behind: known.about(|name| filter.has_resource(name)),

@@ -1,5 +1,5 @@
-//! The problems with stop marks. A host that cannot read its mark, or has missed the last `stop` or
-//! `start`, would do the wrong thing at its boot or in a failover.
+//! The problems with stop marks. A host that has missed the last `stop` or
+//! `start` would do the wrong thing at its boot or in a failover.
 //!
 //! The advice is to repeat that command, which tells all hosts again. A domU is *kept off* after
 //! `xen-migrate stop`, until the next `start`.
@@ -10,14 +10,9 @@ use crate::core::placement::{DesiredState, Home};
 use crate::core::report::names::HostName;
 
 impl Domu<'_> {
-    /// The problems of the hosts whose marks are unreadable or stale.
+    /// The problems of the hosts whose marks are stale.
     pub(super) fn stop_mark_problems(&self) -> Vec<DomuProblem> {
         let mut found = Vec::new();
-        for on in &self.hosts {
-            if let Some(why) = on.stop_mark_error {
-                found.push(self.problem_on(on, Problem::DamagedStopMark(why.to_string())));
-            }
-        }
         // No host claims a domU that was removed or renamed, and no list makes a failover start it.
         let is_removed = self.placement.home == Home::Unknown
             && self.current_host().is_none()

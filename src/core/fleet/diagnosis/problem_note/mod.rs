@@ -84,7 +84,6 @@ impl Domu<'_> {
             // The stop mark.
             Problem::MissedStop => words.missed_stop(),
             Problem::MissedStart => words.missed_start(),
-            Problem::DamagedStopMark(why) => words.damaged_stop_mark(why),
 
             // The state file.
             Problem::Interrupted(_, what) => words.with_recover(what.clone()),

@@ -39,13 +39,6 @@ impl ProblemWording<'_> {
         };
         Note::new(what, [repeat])
     }
-
-    pub(super) fn damaged_stop_mark(&self, why: &str) -> Note {
-        Note::new(
-            msg!("cannot read whether it was stopped on purpose: {}", why),
-            start_or_stop(&self.domu.name, self.domu.host_to_stop_or_start_on()),
-        )
-    }
 }
 
 /// Lets the operator say on `host` whether the domU should run or be off.

@@ -95,7 +95,6 @@ impl<'a> InventoryIndex<'a> {
     pub(super) fn on_host(&self, domu: &DomuName) -> DomuOnHost<'a> {
         let inventory = self.inventory;
         let awaits_autostart = self.awaiting_autostart.contains(domu);
-        let stop_mark_error = inventory.damaged_marks.get(domu).map(String::as_str);
         let config = self.configs.get(domu);
         let resources = Vec::from_iter(config.iter().flat_map(|it| it.all_resources()));
         let listed_homes = listed_homes(&inventory.received_lists, domu, &resources);
@@ -103,7 +102,6 @@ impl<'a> InventoryIndex<'a> {
         if let Some(view) = self.views.get(domu) {
             return DomuOnHost {
                 awaits_autostart,
-                stop_mark_error,
                 listed_homes,
                 was_last_seen_elsewhere,
                 bridges: Some(&inventory.bridges),
@@ -129,7 +127,6 @@ impl<'a> InventoryIndex<'a> {
             activity: *self.activities.get(domu).unwrap_or(&Activity::Idle),
             awaits_autostart,
             stop_mark: inventory.marks.get(domu),
-            stop_mark_error,
             takeover: inventory.taken_over.get(domu),
             is_in_maintenance: inventory.maintenance.is_some(),
             bridges: Some(&inventory.bridges),

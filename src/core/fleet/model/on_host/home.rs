@@ -18,7 +18,6 @@ impl<'a> DomuOnHost<'a> {
             config_path: self.config_path,
             takeover: self.takeover,
             stop_mark: self.stop_mark,
-            record_read_error: self.stop_mark_error,
             listed_homes: self.listed_homes.clone(),
             ..HostRecords::empty(self.host)
         }

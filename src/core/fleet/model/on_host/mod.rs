@@ -67,8 +67,6 @@ pub struct DomuOnHost<'a> {
     pub table_hosts: Option<&'a [HostName]>,
     /// The last `stop` or `start` that this host knows of.
     pub stop_mark: Option<&'a StopMark>,
-    /// Why the file with that mark cannot be read.
-    pub stop_mark_error: Option<&'a str>,
     /// This host keeps the domU in place of its home.
     pub takeover: Option<&'a Takeover>,
     /// The hosts whose lists, as this host has received them, have the domU as their own.
@@ -145,7 +143,6 @@ impl<'a> DomuOnHost<'a> {
             state_entry: view.state_entry.as_ref(),
             table_hosts: view.table_hosts.as_deref(),
             stop_mark: view.mark(),
-            stop_mark_error: None,
             takeover: view.takeover(),
             listed_homes: view.listed_homes.iter().collect(),
             was_last_seen_elsewhere: false,
@@ -173,7 +170,6 @@ impl<'a> DomuOnHost<'a> {
             state_entry: None,
             table_hosts: None,
             stop_mark: None,
-            stop_mark_error: None,
             takeover: None,
             listed_homes: Vec::new(),
             was_last_seen_elsewhere: false,
