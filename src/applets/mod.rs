@@ -13,7 +13,7 @@ mod send_stream;
 pub(crate) mod xen_drbd_auto;
 pub(crate) mod xen_migrate;
 
-use crate::applets::arguments::{APPLETS, Applet, HelpOrError, find_applet};
+use crate::applets::arguments::{APPLETS, Applet, find_applet};
 use crate::cli::common::applet_name;
 use crate::core::cluster::config::FENCE_AGENT;
 use crate::forward::pass_on;
@@ -72,15 +72,15 @@ pub fn main(argv: Vec<OsString>) -> ExitCode {
         eprintln!("{argv0}: /bin/sh: {why}");
         return ExitCode::FAILURE;
     }
-    let language = Language::from_environment(&|name| std::env::var(name).ok());
+    let language = || Language::from_environment(&|name| std::env::var(name).ok());
     // This reading is only for the options of the system. Without one, no host's name can be resolved.
-    let system = match &Applet::read(&argv, &language) {
-        Ok(applet) => real_system(applet, language.clone()),
+    let system = match &Applet::read(&argv, &language()) {
+        Ok(applet) => real_system(applet, language()),
         Err(_) => RealSystem::new(None),
     };
     let console: &dyn Console = &system;
     let environment = Environment::of_this_process();
-    let mut code = run_in(&system, console, &argv, &language, &environment);
+    let mut code = run_in(&system, console, &argv, &language(), &environment);
     // If a part of the output could not be written (a full disk), exit 0 would make it look
     // complete.
     if let Some(why) = system.output_error()

@@ -16,7 +16,6 @@ use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::{CommandResult, Failure, failed};
 use crate::core::report::message::Message;
 use crate::core::stored::state_file::Moment;
-use crate::host::act::login_scope;
 use crate::host::context::Context;
 use crate::host::demotion;
 use crate::host::observe::conflicts::ConflictingServices;

@@ -9,6 +9,7 @@ use crate::core::report::names::ResourceName;
 use crate::drbd::command_error::{DrbdCommandError, DrbdFailureKind};
 use crate::drbd::show::strength;
 use crate::system::Call;
+use crate::system::Query;
 use std::time::Duration;
 
 /// The time limit of queries; drbdadm itself ends the short ones after 5 s.
@@ -26,14 +27,14 @@ pub fn events2() -> Call {
 
 /// The call that prints all of drbd.conf. With `--dry-run`, each resource has the options that it
 /// inherits from `common`, and the replication addresses need not be up.
-pub fn dump_xml() -> Call {
-    Call::new("drbdadm", ["dump-xml", "--dry-run"]).with_time_limit(QUERY_TIMEOUT)
+pub fn dump_xml() -> Query {
+    Query::new("drbdadm", ["dump-xml", "--dry-run"]).with_time_limit(QUERY_TIMEOUT)
 }
 
 /// The call that prints the options in force for every resource that is up (8.4 and 9;
 /// drbdsetup(8), `show`).
-pub(crate) fn show_all() -> Call {
-    Call::new("drbdsetup", ["show"]).with_time_limit(QUERY_TIMEOUT)
+pub(crate) fn show_all() -> Query {
+    Query::new("drbdsetup", ["show"]).with_time_limit(QUERY_TIMEOUT)
 }
 
 /// A call of `drbdadm` that changes something.

@@ -13,7 +13,9 @@ use crate::core::drbd::generation::{DataGeneration, VolumeUuids};
 use crate::core::drbd::{Peer, Replica, ResourceConfig};
 use crate::core::report::names::ResourceName;
 use crate::core::stored::dead_host::BitmapUuids;
-use crate::system::{Call, System};
+use crate::system::Look;
+use crate::system::Query;
+use crate::system::System;
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
 
@@ -56,7 +58,7 @@ impl ReadAhead {
 
     /// drbdadm refuses a resource that is named twice, so each call asks about one peer of each.
     /// Only their number tells whose the lines are. `None` if that is wrong, or a call fails.
-    fn read(&self, system: &dyn System) -> Option<BTreeMap<String, String>> {
+    fn read(&self, system: &dyn Look) -> Option<BTreeMap<String, String>> {
         let mut answers = BTreeMap::<String, String>::new();
         for position in 0..self.resources.iter().map(|(_, peers)| peers.len()).max()? {
             let mut wanted = Vec::new();
@@ -85,7 +87,7 @@ impl ReadAhead {
     }
 
     /// What `get-gi` prints for each operand. What was not read ahead is asked for side by side.
-    fn ask(&self, system: &dyn System, operands: &[String]) -> Vec<Result<String, DrbdError>> {
+    fn ask(&self, system: &dyn Look, operands: &[String]) -> Vec<Result<String, DrbdError>> {
         if operands.is_empty() {
             return Vec::new();
         }
@@ -93,8 +95,8 @@ impl ReadAhead {
             .answers
             .get_or_init(|| self.read(system).unwrap_or_default());
         let unknown = operands.iter().filter(|it| !known.contains_key(*it));
-        let calls: Vec<Call> = unknown.map(|it| get_gi_call([it.as_str()])).collect();
-        let mut outputs = calls.iter().zip(system.run_all(&calls, AT_ONCE));
+        let calls: Vec<Query> = unknown.map(|it| get_gi_call([it.as_str()])).collect();
+        let mut outputs = calls.iter().zip(system.query_all(&calls, AT_ONCE));
         let mut answers = Vec::new();
         for operand in operands {
             if let Some(answer) = known.get(operand) {
@@ -110,7 +112,7 @@ impl ReadAhead {
     /// The UUIDs of each volume that the metadata here has for this peer (8.4 and 9).
     pub(crate) fn uuids(
         &self,
-        system: &dyn System,
+        system: &dyn Look,
         config: &ResourceConfig,
         peer: &Peer,
     ) -> Result<Vec<VolumeUuids>, DrbdError> {
@@ -120,7 +122,7 @@ impl ReadAhead {
     /// Like [`ReadAhead::uuids`], for several resources.
     pub(crate) fn uuids_of_each(
         &self,
-        system: &dyn System,
+        system: &dyn Look,
         wanted: &[(&ResourceConfig, &Peer)],
     ) -> Vec<Result<Vec<VolumeUuids>, DrbdError>> {
         let operands = Vec::from_iter(wanted.iter().map(|(config, peer)| operand(config, peer)));
@@ -141,7 +143,7 @@ impl ReadAhead {
     /// The data generations of these resources. One that cannot be read is logged, and left out.
     pub(crate) fn generations(
         &self,
-        system: &dyn System,
+        system: &dyn Look,
         names: &[ResourceName],
     ) -> BTreeMap<ResourceName, DataGeneration> {
         let operands = Vec::from_iter(names.iter().map(ResourceName::to_string));
@@ -160,7 +162,7 @@ impl ReadAhead {
 
 /// Like [`ReadAhead::uuids`], as they are now.
 pub(crate) fn uuids(
-    system: &dyn System,
+    system: &dyn Look,
     config: &ResourceConfig,
     peer: &Peer,
 ) -> Result<Vec<VolumeUuids>, DrbdError> {
@@ -187,8 +189,8 @@ fn operand(config: &ResourceConfig, peer: &Peer) -> String {
     }
 }
 
-fn get_gi_call<'a>(operands: impl IntoIterator<Item = &'a str>) -> Call {
-    Call::new("drbdadm", ["get-gi"].into_iter().chain(operands)).with_time_limit(QUERY_TIMEOUT)
+fn get_gi_call<'a>(operands: impl IntoIterator<Item = &'a str>) -> Query {
+    Query::new("drbdadm", ["get-gi"].into_iter().chain(operands)).with_time_limit(QUERY_TIMEOUT)
 }
 
 /// Reads the lines of a whole resource: one for each volume and peer.
@@ -245,7 +247,7 @@ pub(crate) fn begin_generation(
         let input = format!("if=/dev/drbd{}", volume.minor);
         let words = [&input, "of=/dev/null", "bs=4096", "count=1", "iflag=direct"];
         // It gets none of our locks. If DRBD holds the read back, it would keep them for ever.
-        let call = Call::new("dd", words).with_time_limit(QUERY_TIMEOUT);
+        let call = Query::new("dd", words).with_time_limit(QUERY_TIMEOUT);
         run_query(system, &call)?;
     }
     Ok(())

@@ -11,12 +11,13 @@
 
 use super::argv::QUERY_TIMEOUT;
 use crate::core::report::names::ResourceName;
-use crate::system::{Call, System};
+use crate::system::Look;
+use crate::system::Query;
 use std::collections::BTreeMap;
 
 /// For each resource whose last disconnect is still in the log: whether it lacked its address then.
-pub(crate) fn lacked_address(system: &dyn System) -> BTreeMap<ResourceName, bool> {
-    let call = Call::new("dmesg", ["--notime"]).with_time_limit(QUERY_TIMEOUT);
+pub(crate) fn lacked_address(system: &dyn Look) -> BTreeMap<ResourceName, bool> {
+    let call = Query::new("dmesg", ["--notime"]).with_time_limit(QUERY_TIMEOUT);
     parse(&call.stdout_on(system).unwrap_or_default())
 }
 

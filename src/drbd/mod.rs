@@ -47,6 +47,8 @@ use crate::core::report::command::OwnCommand;
 use crate::core::report::names::ResourceName;
 use crate::core::view::OptionChange;
 use crate::drbd::argv::{CHANGE_TIMEOUT, QUERY_TIMEOUT, ROLE_CHANGE_TIMEOUT};
+use crate::system::Look;
+use crate::system::Query;
 use crate::system::{Call, CallError, CallResult, Output, System};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -71,14 +73,14 @@ const PROC_DRBD: &str = "/proc/drbd";
 ///
 /// Without `/proc/drbd`, `drbdadm --version` reports it, and may also report a module that is
 /// installed and not loaded. Neither loads the module.
-pub fn major_version(system: &dyn System) -> Result<Option<DrbdVersion>, DrbdError> {
+pub fn major_version(system: &dyn Look) -> Result<Option<DrbdVersion>, DrbdError> {
     if let Some(text) = proc_drbd(system)? {
         let version = proc_drbd::version_of_module(&text);
         let version = version.ok_or_else(|| not_understood(PROC_DRBD, "there is no version line"));
         return version.map(Some);
     }
-    let version = Call::new("drbdadm", ["--version"]).with_time_limit(QUERY_TIMEOUT);
-    match system.run(&version) {
+    let version = Query::new("drbdadm", ["--version"]).with_time_limit(QUERY_TIMEOUT);
+    match system.query(&version) {
         Ok(output) => Ok(proc_drbd::version_of_tool(&output.stdout)),
         Err(CallError::NotFound(_)) => Ok(None),
         Err(error) => Err(error.into()),
@@ -109,7 +111,7 @@ fn parse_percent_in_hundredths(percent: &str) -> Option<u16> {
 /// On 8.x they come from `/proc/drbd`, so no program has to be run. That file names devices only
 /// by their minor numbers, and `configured` tells to which resource each belongs.
 pub fn replicas(
-    system: &dyn System,
+    system: &dyn Look,
     version: DrbdVersion,
     configured: &[ResourceConfig],
 ) -> Result<Vec<Replica>, DrbdError> {
@@ -142,7 +144,7 @@ pub(crate) fn replica_of(system: &dyn System, operand: &str) -> Option<Replica> 
 }
 
 /// Reads the replicas from `drbdsetup events2 --now` (9, and 8.4.6 and later).
-fn replicas_by_events(system: &dyn System, words: &[&str]) -> Result<Vec<Replica>, DrbdError> {
+fn replicas_by_events(system: &dyn Look, words: &[&str]) -> Result<Vec<Replica>, DrbdError> {
     let call = query(words);
     let state = Events2State::parse(&run_query(system, &call)?);
     match state.not_understood() {
@@ -191,13 +193,13 @@ pub(crate) fn file_options(
 }
 
 /// The full version of the module, as `/proc/drbd` has it.
-pub(crate) fn module_version(system: &dyn System) -> Option<String> {
+pub(crate) fn module_version(system: &dyn Look) -> Option<String> {
     proc_drbd::full_version(&proc_drbd(system).ok()??)
 }
 
 /// DRBD 9: the minors of the resources in 8.4 compatibility mode. Whatever drbd.conf says, the
 /// kernel has no auto-promote for them (`drbd_nl.c`, `drbd_adm_new_resource`).
-pub(crate) fn minors_in_84_mode(system: &dyn System) -> Vec<u32> {
+pub(crate) fn minors_in_84_mode(system: &dyn Look) -> Vec<u32> {
     // The `/proc/drbd` of DRBD 9 lists only these minors.
     let text = proc_drbd(system).ok().flatten().unwrap_or_default();
     let minors = proc_drbd::minors(&text).unwrap_or_default();
@@ -230,7 +232,7 @@ pub struct RunningOptions {
 /// DRBD 8.x drops the net options with the connection, and reads drbd.conf again when it connects.
 /// Meanwhile `allow-two-primaries` is therefore taken from `configured`.
 pub(crate) fn running_options(
-    system: &dyn System,
+    system: &dyn Look,
     version: DrbdVersion,
     configured: &ResourceConfig,
     shown: Option<&ShowOutput>,
@@ -590,7 +592,7 @@ fn run(system: &dyn System, call: &Call) -> Result<(), DrbdCommandError> {
 }
 
 /// The text of `/proc/drbd`. `None` if the file does not exist.
-fn proc_drbd(system: &dyn System) -> Result<Option<String>, DrbdError> {
+fn proc_drbd(system: &dyn Look) -> Result<Option<String>, DrbdError> {
     match system.read_text(PROC_DRBD) {
         Ok(text) => Ok(Some(text)),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
@@ -599,13 +601,13 @@ fn proc_drbd(system: &dyn System) -> Result<Option<String>, DrbdError> {
 }
 
 /// The call of `drbdsetup` with these arguments.
-fn query(words: &[&str]) -> Call {
-    Call::new("drbdsetup", words.iter().copied()).with_time_limit(QUERY_TIMEOUT)
+fn query(words: &[&str]) -> Query {
+    Query::new("drbdsetup", words.iter().copied()).with_time_limit(QUERY_TIMEOUT)
 }
 
 /// The standard output of a query.
-fn run_query(system: &dyn System, call: &Call) -> Result<String, DrbdError> {
-    stdout_if_ok(call, system.run(call)?)
+fn run_query(system: &dyn Look, call: &Query) -> Result<String, DrbdError> {
+    stdout_if_ok(call, system.query(call)?)
 }
 
 /// The standard output of a query that has succeeded. The error has the first lines of its stderr.

@@ -4,7 +4,7 @@ mod ask;
 mod boot_domus;
 mod dependents;
 mod elsewhere;
-mod local;
+pub(crate) mod local;
 pub(crate) mod memory;
 pub(crate) mod namesakes;
 pub(crate) mod own_inventory;

@@ -27,7 +27,7 @@ pub(crate) fn from_host_state(
     scope: &InventoryScope,
 ) -> Result<Inventory, InspectError> {
     resyncs::record_progress(context.system, &host_state.drbd.replicas);
-    take_inventory(context, &host_state, scope, None, |_| true)
+    take_inventory(context.system, &host_state, scope, None, |_| true)
 }
 
 /// The inventory of all domUs, for the start of one. Reading DRBD's metadata runs a program for
@@ -39,7 +39,9 @@ pub(crate) fn for_start(
 ) -> Result<Inventory, InspectError> {
     resyncs::record_progress(context.system, &host_state.drbd.replicas);
     let scope = &InventoryScope::default();
-    take_inventory(context, &host_state, scope, None, |it| disks.contains(it))
+    take_inventory(context.system, &host_state, scope, None, |it| {
+        disks.contains(it)
+    })
 }
 
 /// Asks the gate about each domU that `failover ALL` might start here, and adds its refusals to the

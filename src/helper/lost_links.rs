@@ -136,8 +136,12 @@ impl Watch<'_> {
         let mut replicas = Vec::from_iter(&drbd.replicas);
         replicas.retain(|it| goes_on(drbd, it));
         self.recorded
-            .extend(disks.record_hosts_left_behind(&replicas));
-        own_entries::record_forks(disks, &unique(lost.iter().map(|(name, _)| name.clone())));
+            .extend(disks.record_hosts_left_behind(system, &replicas));
+        own_entries::record_forks(
+            system,
+            disks,
+            &unique(lost.iter().map(|(name, _)| name.clone())),
+        );
     }
 
     fn tell(&mut self, drbd: &DrbdState, lost: &[Link]) {

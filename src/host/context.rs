@@ -82,7 +82,7 @@ pub struct Context<'a> {
     pub requester: Option<&'a str>,
     /// With `--json`: prints an event.
     pub events: Option<&'a dyn Fn(&Event)>,
-    /// When the time of `--deadline` is over, by [`System::clock`]. The command then stops as with
+    /// When the time of `--deadline` is over, by [`Look::clock`]. The command then stops as with
     /// SIGTERM.
     pub deadline: Option<Duration>,
     /// The options of the migrations that this command makes.

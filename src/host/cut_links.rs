@@ -19,6 +19,7 @@ use crate::host::store::boot_record::BootRecord;
 use crate::host::store::brief_lock::brief_lock;
 use crate::host::store::{boot_record, record, refused_resyncs, resyncs};
 use crate::peer::RemoteHost;
+use crate::system::Look;
 use crate::system::{LockGuard, System};
 use crate::{drbd, msg};
 use std::collections::BTreeMap;
@@ -31,7 +32,7 @@ const RESOURCES_IN_A_REQUEST: usize = 40;
 /// Whether a host may have gone on alone while this one was off, although DRBD calls the replica
 /// UpToDate. It does so after a boot unless the link has fencing.
 pub(crate) fn may_have_slept_through_writes(
-    system: &dyn System,
+    system: &dyn Look,
     here: &DrbdState,
     name: &ResourceName,
 ) -> bool {
@@ -129,7 +130,7 @@ pub(crate) fn answer(
         }
         return Ok(());
     }
-    let recorded = disks.record_outdated(request);
+    let recorded = disks.record_outdated(system, request);
     drbd::outdate(system, before.major_version, &Vec::from_iter(&due))?;
     for name in due.iter().map(|file| &file.resource) {
         system.log(&format!("{name}: outdated, {asker} goes on alone"));

@@ -22,6 +22,7 @@ use crate::host::stale_generations::own_entries::left_with;
 use crate::host::store::autostart_files::PlannedStart;
 use crate::host::store::{dead_hosts, record};
 use crate::msg;
+use crate::system::Look;
 use crate::system::System;
 
 /// Compares the logical volumes of the shared disks with LVM's metadata.
@@ -55,7 +56,7 @@ pub(super) fn stale_mappings(
 /// The doubts that `find` has with this host's record. Without the whole record, that is the doubt: a
 /// host that cannot read it starts nothing.
 pub(crate) fn by_record(
-    system: &dyn System,
+    system: &dyn Look,
     find: impl FnOnce(&WholeRecord) -> Vec<DiskDoubt>,
 ) -> Vec<DiskDoubt> {
     match record::read(system) {
@@ -71,9 +72,10 @@ pub(crate) fn old_data_doubt(
     record: &WholeRecord,
     left_behind: &StaleGenerations,
     name: &ResourceName,
+    is_record_writable: &dyn Fn() -> bool,
 ) -> Option<DiskDoubt> {
     let (system, (replica, file)) = (disks.system, disks.find(name)?);
-    if let Some(doubt) = old_copies::doubt(system, record, replica, file) {
+    if let Some(doubt) = old_copies::doubt(system, record, replica, file, is_record_writable) {
         return Some(doubt);
     }
     if snapshots::mark_below(system, replica, file).is_some() {
@@ -104,7 +106,7 @@ pub(crate) fn filled_peers(
 
 /// The doubt if a standby has a later config from this host than this host knows of.
 pub(super) fn newer_config(
-    system: &dyn System,
+    system: &dyn Look,
     host_state: &HostState,
     planned: &PlannedStart,
     others: &[DomuView],
@@ -155,7 +157,7 @@ pub(super) fn outlived_disks(
 /// What only the hosts without an answer could rule out. Before any is asked, those are the hosts
 /// that count as dead.
 pub(super) fn left_open_by_silent_hosts(
-    system: &dyn System,
+    system: &dyn Look,
     us: &HostName,
     planned: &PlannedStart,
     answers: &PeerAnswers,
@@ -181,7 +183,7 @@ pub(super) fn left_open_by_silent_hosts(
 
 /// Finds the disks of `us` that may differ from the replica to which the guest has last written.
 pub(crate) fn unverified_disks(
-    system: &dyn System,
+    system: &dyn Look,
     record: &WholeRecord,
     us: &HostName,
     drbd: &DrbdState,

@@ -14,6 +14,7 @@ use crate::host::act::services::delete_or_log;
 use crate::host::observe::inspect::DrbdState;
 use crate::host::store::{growing_disks, record};
 use crate::msg;
+use crate::system::Look;
 use crate::system::System;
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -21,7 +22,7 @@ use std::path::Path;
 const ARCHIVE: &str = "/etc/lvm/archive";
 
 /// What the files show that the timer has not read yet.
-fn new_merges(system: &dyn System, drbd: &DrbdState) -> SeenMerges {
+fn new_merges(system: &dyn Look, drbd: &DrbdState) -> SeenMerges {
     let (record, mut found) = (record::known(system), SeenMerges::default());
     for file in system.list(Path::new(ARCHIVE)).unwrap_or_default() {
         let Some((group, number)) = group_and_number(&file) else {
@@ -51,7 +52,7 @@ fn all_clear_path(name: &ResourceName) -> String {
 }
 
 /// Adds the earlier merges that still count.
-fn with_earlier(system: &dyn System, drbd: &DrbdState, mut merges: SeenMerges) -> SeenMerges {
+fn with_earlier(system: &dyn Look, drbd: &DrbdState, mut merges: SeenMerges) -> SeenMerges {
     let record = record::known(system);
     // A verify ends in spite of the differences in its last slice.
     let has_marks = |replica: &Replica| replica.peers.iter().any(|it| it.out_of_sync_kib() > 0);
@@ -93,17 +94,13 @@ pub(crate) fn has_news(system: &dyn System) -> bool {
 }
 
 impl DrbdState {
-    fn merged(&self, system: &dyn System) -> &BTreeSet<ResourceName> {
+    fn merged(&self, system: &dyn Look) -> &BTreeSet<ResourceName> {
         self.merged
             .get_or_init(|| with_earlier(system, self, new_merges(system, self)).resources)
     }
 
     /// Why the replica here has to be compared with the others, if it has.
-    pub(crate) fn owed_verify(
-        &self,
-        system: &dyn System,
-        name: &ResourceName,
-    ) -> Option<OwedVerify> {
+    pub(crate) fn owed_verify(&self, system: &dyn Look, name: &ResourceName) -> Option<OwedVerify> {
         if self.merged(system).contains(name) {
             return Some(OwedVerify::AfterMerge);
         }
@@ -114,7 +111,7 @@ impl DrbdState {
     /// one, no other is better: the merge may have been meant as its rollback.
     pub(crate) fn is_old_by_merge(
         &self,
-        system: &dyn System,
+        system: &dyn Look,
         us: &HostName,
         name: &ResourceName,
     ) -> bool {

@@ -20,6 +20,7 @@ pub(crate) mod observe;
 pub(crate) mod old_copies;
 pub(crate) mod peers;
 pub(crate) mod placement;
+pub(crate) mod programs;
 pub(crate) mod remember;
 pub(crate) mod resolver;
 pub(crate) mod snapshots;

@@ -16,14 +16,16 @@ use crate::host::observe::inspect::{DrbdState, read_drbd_conf};
 use crate::host::stale_generations;
 use crate::host::store::{disk_jobs, record};
 use crate::msg;
+use crate::system::Look;
 use crate::system::System;
 
 /// The doubt that this replica is an old copy.
 pub(crate) fn doubt(
-    system: &dyn System,
+    system: &dyn Look,
     record: &WholeRecord,
     replica: &Replica,
     configured: &ResourceConfig,
+    is_record_writable: &dyn Fn() -> bool,
 ) -> Option<DiskDoubt> {
     let mut records = record.former_replicas.clone();
     records.retain(|it| it.resource == configured.resource);
@@ -36,7 +38,7 @@ pub(crate) fn doubt(
         return Some(DiskDoubt::OldCopy(own.clone()));
     }
     // The other hosts never connect to an old copy again.
-    if replica.is_up_to_date() || replica.is_connected() || record::is_writable(system) {
+    if replica.is_up_to_date() || replica.is_connected() || is_record_writable() {
         return None;
     }
     let what = msg!("this host could not have saved the news of a move");
@@ -45,7 +47,7 @@ pub(crate) fn doubt(
 }
 
 /// The records of the other hosts that may run a domU on an old copy.
-pub(crate) fn possible_runners(system: &dyn System, us: &HostName) -> Vec<FormerReplica> {
+pub(crate) fn possible_runners(system: &dyn Look, us: &HostName) -> Vec<FormerReplica> {
     let mut records = record::known(system).former_replicas.clone();
     records.retain(|it| it.may_run_a_domu(us));
     records
@@ -61,7 +63,7 @@ pub(crate) fn record_presence(system: &dyn System, resource: &ResourceName) {
 }
 
 /// Whether this host was down in an unfinished move, so that an old copy was the last whole one.
-pub(crate) fn may_have_been_needed(system: &dyn System, resource: &ResourceName) -> bool {
+pub(crate) fn may_have_been_needed(system: &dyn Look, resource: &ResourceName) -> bool {
     let jobs: Vec<UnfinishedDisk> = disk_jobs::read_all(system);
     unfinished_move(&jobs, resource).is_some() && !system.exists(&presence_mark(resource))
 }

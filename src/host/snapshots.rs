@@ -14,6 +14,7 @@ use crate::host::observe::inspect::DrbdState;
 use crate::host::observe::lvm_reports;
 use crate::host::store::record;
 use crate::msg;
+use crate::system::Look;
 use crate::system::System;
 use std::io;
 use std::path::Path;
@@ -24,7 +25,7 @@ const WARNING_PERCENT: u8 = 80;
 const MAKING_SECONDS: u64 = 120;
 
 /// The snapshot whose rollback has left this device half-written.
-pub(crate) fn mark_on(system: &dyn System, device: &str) -> io::Result<Option<u32>> {
+pub(crate) fn mark_on(system: &dyn Look, device: &str) -> io::Result<Option<u32>> {
     let block = system.read_part(Path::new(device), 0, FIRST_BLOCK)?;
     Ok(snapshot_in_mark(&block))
 }
@@ -32,7 +33,7 @@ pub(crate) fn mark_on(system: &dyn System, device: &str) -> io::Result<Option<u3
 /// The same for the disks of a replica. A Secondary can be read only below DRBD. What cannot be read
 /// there is left to [`check_data_of_peers`].
 pub(crate) fn mark_below(
-    system: &dyn System,
+    system: &dyn Look,
     replica: &Replica,
     configured: &ResourceConfig,
 ) -> Option<u32> {

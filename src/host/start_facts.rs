@@ -25,16 +25,33 @@ use crate::host::observe::inspect::HostState;
 use crate::host::peers::{before_joining, signs_of_life};
 use crate::host::stale_generations::own_entries;
 use crate::host::store::autostart_files::{self, PlannedStart};
+use crate::host::store::record;
 use crate::host::store::{disk_jobs, domu_lock, maintenance};
 use crate::msg;
+use crate::system::Look;
 use crate::system::{LockHolder, System};
 
 /// Why the gate is asked.
-enum Occasion {
-    /// For a start. This is another process that works on the domU.
-    Start(Option<LockHolder>),
+enum Occasion<'a> {
+    /// For a start, which alone may change something on the way.
+    Start {
+        system: &'a dyn System,
+        /// Another process that works on the domU.
+        busy: Option<LockHolder>,
+    },
     /// For advice. No other host is contacted.
     Forecast,
+}
+
+impl Occasion<'_> {
+    /// Whether a change to the record would outlast a reboot. Only a write shows that, so a forecast
+    /// goes by the last one.
+    fn is_record_writable(&self, system: &dyn Look) -> bool {
+        match self {
+            Occasion::Start { system, .. } => record::is_writable(*system),
+            Occasion::Forecast => !record::is_only_in_memory(system),
+        }
+    }
 }
 
 /// A start that the gate is to be asked about: from which config, and for what cause.
@@ -87,7 +104,7 @@ impl<'a> WantedStart<'a> {
         busy: Option<LockHolder>,
         answers: &PeerAnswers,
     ) -> Result<Permit, Decision> {
-        let occasion = Occasion::Start(busy);
+        let occasion = Occasion::Start { system, busy };
         self.with_facts(system, host_state, boot_state, occasion, answers, |facts| {
             // The gate must also know of stale LVM mappings, but the search for them is slow. So it
             // is skipped if a preview shows that the gate refuses anyway.
@@ -110,10 +127,10 @@ impl<'a> WantedStart<'a> {
     /// variables, so they cannot be returned. See the top of the module for what this writes.
     fn with_facts<T>(
         self,
-        system: &dyn System,
+        system: &dyn Look,
         host_state: &HostState,
         boot_state: &BootState,
-        occasion: Occasion,
+        occasion: Occasion<'_>,
         answers: &PeerAnswers,
         ask_gate: impl FnOnce(&StartFacts<'_>) -> T,
     ) -> T {
@@ -146,7 +163,7 @@ impl<'a> WantedStart<'a> {
         let mut doubts = Vec::new();
         if is_down_here {
             doubts = disk_doubts::by_record(system, |record| {
-                self.doubts_about_data(system, record, host_state, answers)
+                self.doubts_about_data(system, record, host_state, &occasion, answers)
             });
         }
         let placement = host_state.placement(system, domu, Some(&self.planned.path));
@@ -154,15 +171,20 @@ impl<'a> WantedStart<'a> {
         let left_behind = self.left_behind(host_state.left_behind(system), answers);
 
         let mut busy = None;
-        if let Occasion::Start(holder) = occasion {
+        if let Occasion::Start {
+            system,
+            busy: holder,
+        } = occasion
+        {
             busy = holder;
             if is_down_here {
                 doubts.extend(self.end_fence_and_record_forks(system, host_state));
             }
             let told = answers.views.iter();
-            disks.learn(Vec::from_iter(
-                told.map(|it| (&it.host, it.left_behind.clone())),
-            ));
+            disks.learn(
+                system,
+                Vec::from_iter(told.map(|it| (&it.host, it.left_behind.clone()))),
+            );
         }
 
         let mut jobs = Vec::new();
@@ -203,14 +225,14 @@ impl<'a> WantedStart<'a> {
     /// The peers of the domU's disks that count as dead, or have lost their replicas.
     fn dead_peers(
         self,
-        system: &dyn System,
+        system: &dyn Look,
         host_state: &HostState,
-        occasion: &Occasion,
+        occasion: &Occasion<'_>,
         answers: &PeerAnswers,
     ) -> Vec<DiskDeclaration> {
         let drbd = &host_state.drbd;
         let declared_here = match occasion {
-            Occasion::Start(_) => signs_of_life::declarations_in_force(system, drbd),
+            Occasion::Start { system, .. } => signs_of_life::declarations_in_force(*system, drbd),
             Occasion::Forecast => drbd.declared_dead_hosts(system),
         };
         let declarations = self.dead_host_declarations(declared_here, answers);
@@ -239,9 +261,10 @@ impl<'a> WantedStart<'a> {
     /// Why the disks may not have the newest data, by the records here and on the other hosts.
     fn doubts_about_data(
         self,
-        system: &dyn System,
+        system: &dyn Look,
         record: &WholeRecord,
         host_state: &HostState,
+        occasion: &Occasion<'_>,
         answers: &PeerAnswers,
     ) -> Vec<DiskDoubt> {
         let (drbd, us) = (&host_state.drbd, &host_state.host);
@@ -249,6 +272,7 @@ impl<'a> WantedStart<'a> {
         let resources = all_resources_of(&self.planned.disks);
         let left_behind = self.left_behind(&record.left_behind, answers);
         let disks = drbd.disks(system, us);
+        let is_writable = || occasion.is_record_writable(system);
         let mut doubts = Vec::new();
         for name in &resources {
             doubts.extend(disk_doubts::old_data_doubt(
@@ -256,6 +280,7 @@ impl<'a> WantedStart<'a> {
                 record,
                 &left_behind,
                 name,
+                &is_writable,
             ));
         }
         if answers.were_asked {
@@ -278,7 +303,7 @@ impl<'a> WantedStart<'a> {
     /// Why the config may be out of date, or name disks that are not the domU's to use.
     fn doubts_about_config(
         self,
-        system: &dyn System,
+        system: &dyn Look,
         host_state: &HostState,
         placement: &Placement,
         answers: &PeerAnswers,
@@ -315,14 +340,14 @@ impl<'a> WantedStart<'a> {
         let peer = before_joining::end_own_fence(system, &host_state.host, &standbys);
         if self.cause.is_automatic() || self.cause == StartCause::Operator {
             let disks = host_state.drbd.disks(system, &host_state.host);
-            own_entries::record_forks(disks, &self.own_resources());
+            own_entries::record_forks(system, disks, &self.own_resources());
         }
         peer.map(DiskDoubt::FenceMayStand)
     }
 
     /// The doubt if the lists of other hosts say that the domU has used a volume on a shared
     /// resource, and this config lacks that volume.
-    fn other_volume_doubt(self, system: &dyn System, host_state: &HostState) -> Option<DiskDoubt> {
+    fn other_volume_doubt(self, system: &dyn Look, host_state: &HostState) -> Option<DiskDoubt> {
         let in_config = volumes::written_shared_volumes(&self.planned.disks);
         let lists = host_state.received_lists(system);
         let missing = volume_missing_from_config(lists, &self.planned.domu, &in_config)?;
@@ -332,7 +357,7 @@ impl<'a> WantedStart<'a> {
     /// What speaks against this start because of the hosts without an answer.
     fn doubts_by_silent_hosts(
         self,
-        system: &dyn System,
+        system: &dyn Look,
         host_state: &HostState,
         placement: &Placement,
         answers: &PeerAnswers,
@@ -399,15 +424,22 @@ impl<'a> WantedStart<'a> {
         // count as busy.
         let busy =
             domu_lock_holder(system, &self.planned.domu).filter(|_| !self.cause.is_failover());
-        let (occasion, gate) = (Occasion::Start(busy), start::decide);
-        self.with_facts(system, host_state, boot_state, occasion, answers, gate)
+        let occasion = Occasion::Start { system, busy };
+        self.with_facts(
+            system,
+            host_state,
+            boot_state,
+            occasion,
+            answers,
+            start::decide,
+        )
     }
 }
 
 /// Why `xen-migrate start` would be refused or fail on this host. `None` also if the domU is not
 /// down, or has no config to ask about.
 pub(crate) fn foreseen_refusal(
-    system: &dyn System,
+    system: &dyn Look,
     host_state: &HostState,
     here: &DomuView,
 ) -> Option<Note> {
@@ -434,7 +466,7 @@ pub(crate) fn foreseen_refusal(
 
 /// Why this host takes no domUs: it shuts down or is in maintenance. For a maintenance, the note
 /// has the command that ends it.
-fn why_host_takes_no_domus(system: &dyn System) -> Option<Note> {
+fn why_host_takes_no_domus(system: &dyn Look) -> Option<Note> {
     let why = maintenance::why_host_refuses_domus(system)?;
     let end = OwnCommand::EndMaintenance.as_fix_if(msg!("the maintenance is over"));
     let is_in_maintenance = maintenance::description(system).is_some();
@@ -442,7 +474,7 @@ fn why_host_takes_no_domus(system: &dyn System) -> Option<Note> {
 }
 
 /// The process that migrates, receives or starts the domU.
-pub(crate) fn domu_lock_holder(system: &dyn System, domu: &DomuName) -> Option<LockHolder> {
+pub(crate) fn domu_lock_holder(system: &dyn Look, domu: &DomuName) -> Option<LockHolder> {
     system
         .lock_holder(&domu_lock::lock_name(domu))
         .or_else(|| system.lock_holder(&domu_lock::receive_lock_name(domu)))

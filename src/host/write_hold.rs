@@ -8,7 +8,7 @@ use crate::core::report::message::Message;
 use crate::core::stored::guest_snapshot::HeldReplica;
 use crate::core::stored::state_file::Moment;
 use crate::drbd::Events2State;
-use crate::host::observe::programs::{output_of, query};
+use crate::host::programs::{output_of, query};
 use crate::host::store::brief_lock::brief_lock;
 use crate::host::store::json_file::JsonFile;
 use crate::msg;

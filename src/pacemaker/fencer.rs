@@ -4,6 +4,7 @@
 //! device for good, and every fence fails. Pacemaker starts it again when it exits.
 
 use crate::core::report::message::Message;
+use crate::host::act::cluster_attributes::run_tool;
 use crate::host::act::services::{delete, write};
 use crate::host::context::Context;
 use crate::host::observe::cluster_status;
@@ -45,7 +46,7 @@ pub(super) fn restart_if_needed(context: Context<'_>) -> Result<(), Message> {
     // A container may have a Pacemaker of its own.
     let own_pid = std::process::id().to_string();
     let words = ["--ns", &own_pid, "--nslist", "ipc", "--exact", PROCESS_NAME];
-    if let Err(why) = cluster_status::run_tool(system, "pkill", &words) {
+    if let Err(why) = run_tool(system, "pkill", &words) {
         allow_restart(system)?;
         return Err(why);
     }

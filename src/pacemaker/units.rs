@@ -2,9 +2,10 @@
 
 use crate::core::cluster::watchdog::{MODULES_FILE, START_DELAY_SECONDS};
 use crate::core::report::message::Message;
+use crate::host::act::cluster_attributes::run_tool;
 use crate::host::act::services::{read, run, write_unit_file};
 use crate::host::observe::cluster_daemons::{self, QdeviceDaemon};
-use crate::host::observe::cluster_status::{our_config, run_tool};
+use crate::host::observe::cluster_status::our_config;
 use crate::host::store::fences::JOINED_MARK;
 use crate::system::System;
 

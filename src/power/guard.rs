@@ -12,6 +12,7 @@ use crate::core::report::advice::Note;
 use crate::core::report::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::report::names::HostName;
 use crate::fleet::{self, FleetRequest, WithoutKey, own_inventory};
+use crate::host::act::cluster_attributes::run_tool;
 use crate::host::context::Context;
 use crate::host::observe::{cluster_drbd, cluster_status, hostname};
 use crate::host::peers;
@@ -222,8 +223,7 @@ pub(crate) fn check_is_lost(system: &dyn System, host: &HostName) -> CommandResu
 }
 
 fn is_in_corosync(system: &dyn System, host: &HostName) -> bool {
-    let members =
-        cluster_status::run_tool(system, "crm_node", &["--partition"]).unwrap_or_default();
+    let members = run_tool(system, "crm_node", &["--partition"]).unwrap_or_default();
     let mut names = members.split_whitespace();
     names.any(|name| name.parse().as_ref() == Ok(host))
 }

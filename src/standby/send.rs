@@ -131,7 +131,7 @@ fn derive_and_send(context: Context<'_>, cause: &SyncCause) -> Result<(), Messag
             metadata: &ReadAhead::of(&drbd.conf.resources, &drbd.replicas),
             ..drbd.disks(system, &host_state.host)
         };
-        disks.bring_record_up_to_date(drbd.read_errors.is_empty());
+        disks.bring_record_up_to_date(system, drbd.read_errors.is_empty());
     }
     let mut sent = Ok(());
     if sends_lists(&host_state) {
@@ -167,7 +167,7 @@ fn sync_with_lost_peers(system: &dyn System, before: &HostState) -> Result<(), M
     }
     let drbd = before.drbd.clone().with_current_replicas(system);
     let told = answers.iter().map(|it| (&it.host, it.left_behind.clone()));
-    drbd.disks(system, &before.host).learn(told);
+    drbd.disks(system, &before.host).learn(system, told);
     for there in &answers {
         let peer = RemoteHost::new(system, &before.host, &there.host);
         cut_links::outdate_older_replicas(system, &peer, &drbd, there);

@@ -10,6 +10,7 @@ use crate::system::{
     Call, CallError, CallResult, ExitStatus, Flow, LockError, LockGuard, LockHolder, LockSignal,
     Output, ProgramEvent, SleepEnd, StreamStage, System, Task, To, WorkerEvent,
 };
+use crate::system::{Look, Traceless};
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::io;
@@ -119,6 +120,37 @@ impl FakeSystem {
     }
 }
 
+impl Look for FakeSystem {
+    fn traceless(&self) -> Traceless<'_> {
+        Traceless::of(self)
+    }
+
+    fn now(&self) -> SystemTime {
+        unimplemented!()
+    }
+
+    fn clock(&self) -> Duration {
+        self.clock.get()
+    }
+
+    fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
+        let missing = || io::Error::new(io::ErrorKind::NotFound, "no such file");
+        self.files.get(path).cloned().ok_or_else(missing)
+    }
+
+    fn list(&self, folder: &Path) -> io::Result<Vec<String>> {
+        let inside = self.files.keys().filter(|it| it.parent() == Some(folder));
+        let names = inside.filter_map(|it| Some(it.file_name()?.to_str()?.to_string()));
+        Ok(names.collect())
+    }
+
+    fn lock_holder(&self, _: &str) -> Option<LockHolder> {
+        unimplemented!()
+    }
+
+    fn log(&self, _: &str) {}
+}
+
 impl System for FakeSystem {
     fn run(&self, call: &Call) -> CallResult {
         self.calls.borrow_mut().push(call.clone());
@@ -142,27 +174,12 @@ impl System for FakeSystem {
         }
     }
 
-    fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
-        let missing = || io::Error::new(io::ErrorKind::NotFound, "no such file");
-        self.files.get(path).cloned().ok_or_else(missing)
-    }
-
-    fn log(&self, _: &str) {}
-
     fn watch(&self, _: &Call, _: &mut dyn FnMut(ProgramEvent<'_>) -> Flow) -> CallResult {
         unimplemented!()
     }
 
     fn relay(&self, _: &Call, _: &mut dyn FnMut(StreamStage) -> Flow) -> CallResult {
         unimplemented!()
-    }
-
-    fn now(&self) -> SystemTime {
-        unimplemented!()
-    }
-
-    fn clock(&self) -> Duration {
-        self.clock.get()
     }
 
     fn sleep(&self, time: Duration) -> SleepEnd {
@@ -174,21 +191,11 @@ impl System for FakeSystem {
         unimplemented!()
     }
 
-    fn list(&self, folder: &Path) -> io::Result<Vec<String>> {
-        let inside = self.files.keys().filter(|it| it.parent() == Some(folder));
-        let names = inside.filter_map(|it| Some(it.file_name()?.to_str()?.to_string()));
-        Ok(names.collect())
-    }
-
     fn replace(&self, _: &Path, _: &[u8]) -> io::Result<()> {
         unimplemented!()
     }
 
     fn lock(&self, _: &str, _: &str) -> Result<Box<dyn LockGuard>, LockError> {
-        unimplemented!()
-    }
-
-    fn lock_holder(&self, _: &str) -> Option<LockHolder> {
         unimplemented!()
     }
 

@@ -2,7 +2,8 @@
 //! the clock, random numbers and the console.
 //!
 //! All of it goes through the trait [`System`]. [`real`] is the machine itself; tests use a
-//! simulated one. Imports only `messages` and `core`.
+//! simulated one. Code that only observes gets its part [`Look`].
+//! Imports only `messages` and `core`.
 //!
 //! The methods of the trait are grouped by topic, and the small types that they take and return
 //! follow it. A program to run is a [`Call`], and its result an [`Output`] or a [`CallError`].
@@ -24,6 +25,7 @@ pub(crate) mod console;
 pub(crate) mod fake;
 pub(crate) mod files;
 pub(crate) mod lock;
+pub(crate) mod look;
 mod memory_stream;
 mod nbd;
 pub(crate) mod poll;
@@ -47,16 +49,16 @@ mod xenstore;
 pub use crate::core::host_facts::lock_holder::{LockHolder, LockHolderState};
 use crate::core::memory_stream::options::WireOptions;
 use crate::core::pause::{MemoryCopyEvent, StreamControl};
-use crate::core::report::message::Message;
 pub use call::{
     Call, CallError, CallResult, Confinement, ExitStatus, Input, Output, SecondFile,
     SilenceLimitAfterLine, silence_limit_in_force,
 };
 pub use console::{Console, To};
+pub use look::{Look, Query, Traceless};
 use std::io;
 use std::ops::Range;
 use std::path::Path;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 pub use text::quoted;
 pub(crate) use text::shortened;
 use thiserror::Error;
@@ -71,9 +73,7 @@ pub const SENDER_SILENCE_LIMIT: Duration = Duration::from_mins(3);
 pub type Task<'a> = dyn Fn(usize, &dyn System, &dyn Fn(To, &str)) + Sync + 'a;
 
 /// A Dom0, as this program sees and changes it.
-///
-/// Paths are absolute (`/etc/xen/…`); a system may put a root folder in front of them.
-pub trait System {
+pub trait System: Look {
     // Programs.
 
     /// Runs a program found through PATH, and waits until it ends or breaks its limit.
@@ -84,7 +84,7 @@ pub trait System {
         Ok(self.run(call)?.code().unwrap_or(1))
     }
 
-    /// Sets a time of [`System::clock`] at which [`System::run`] ends any program that still runs,
+    /// Sets a time of [`Look::clock`] at which [`System::run`] ends any program that still runs,
     /// and so do [`System::run_all`] and [`System::run_beside`]. This is for a process that would
     /// itself be killed if it answered too late.
     fn set_program_deadline(&self, _deadline: Duration) {}
@@ -164,29 +164,12 @@ pub trait System {
 
     // Xenstore and the processor.
 
-    /// Reads keys of xenstore without starting a program. `None`: that has failed.
-    fn read_xenstore(&self, _keys: &[String]) -> Option<Vec<String>> {
-        None
-    }
-
     /// Writes keys of xenstore without starting a program, all or none. False: that has failed.
     fn write_xenstore(&self, _pairs: &[[String; 2]]) -> bool {
         false
     }
 
-    /// Whether the processor has instructions for AES-GCM. A migration then prefers that cipher for
-    /// its ssh.
-    fn has_aes(&self) -> bool {
-        true
-    }
-
     // Time and chance.
-
-    /// The wall clock, for the state file and for people.
-    fn now(&self) -> SystemTime;
-
-    /// A clock that never goes back, for limits.
-    fn clock(&self) -> Duration;
 
     /// Waits until the time is over, or SIGINT or SIGTERM arrives.
     fn sleep(&self, time: Duration) -> SleepEnd;
@@ -202,44 +185,8 @@ pub trait System {
 
     // Files.
 
-    /// The path as another program must be told it: with the root folder in front, if there is one.
-    fn real_path(&self, path: &str) -> String {
-        path.to_string()
-    }
-
-    /// Reads a regular file of at most 8 MiB. Symbolic links are followed. The errors of this and
-    /// of [`System::list`] and [`System::replace`] do not name the path.
-    fn read(&self, path: &Path) -> io::Result<Vec<u8>>;
-
-    /// Like [`System::read`], for a text. Bytes that are not UTF-8 are replaced.
-    fn read_text(&self, path: &str) -> io::Result<String> {
-        Ok(String::from_utf8_lossy(&self.read(Path::new(path))?).into_owned())
-    }
-
-    /// For a file that says the same whether it is empty, missing or unreadable.
-    fn read_text_or_empty(&self, path: &str) -> String {
-        self.read_text(path).unwrap_or_default()
-    }
-
     /// Reads standard input to its end. More than `limit` bytes are an error.
     fn read_input(&self, _limit: usize) -> io::Result<Vec<u8>> {
-        Err(io::ErrorKind::Unsupported.into())
-    }
-
-    /// The mode and owner of a file. Symbolic links are followed. This is also the way to test
-    /// whether a file exists.
-    fn access(&self, _path: &Path) -> io::Result<FileAccess> {
-        Err(io::ErrorKind::Unsupported.into())
-    }
-
-    /// The path without symbolic links, `.` and `..`.
-    fn resolve(&self, path: &Path) -> io::Result<String> {
-        self.access(path)?;
-        Ok(path.to_string_lossy().into_owned())
-    }
-
-    /// Reads some bytes of a block device or a regular file.
-    fn read_part(&self, _path: &Path, _offset: u64, _length: usize) -> io::Result<Vec<u8>> {
         Err(io::ErrorKind::Unsupported.into())
     }
 
@@ -258,9 +205,6 @@ pub trait System {
     ) -> io::Result<u64> {
         Err(io::ErrorKind::Unsupported.into())
     }
-
-    /// The names of everything in a folder, sorted.
-    fn list(&self, folder: &Path) -> io::Result<Vec<String>>;
 
     /// Replaces a file atomically: the text is written to a new file and synced, the new file is
     /// renamed, and the folder is synced. The mode is that of the old file, or 0600. A missing
@@ -286,9 +230,6 @@ pub trait System {
     /// try to take it.
     fn lock(&self, name: &str, purpose: &str) -> Result<Box<dyn LockGuard>, LockError>;
 
-    /// Which process holds a lock. A lock file that cannot be read counts as held.
-    fn lock_holder(&self, name: &str) -> Option<LockHolder>;
-
     /// Sends a signal to the holder of a lock. False: the lock is not held.
     fn signal_lock_holder(&self, lock: &str, what: LockSignal) -> io::Result<bool>;
 
@@ -305,7 +246,7 @@ pub trait System {
     /// Whether SIGHUP was received since the last call.
     fn take_reload_request(&self) -> bool;
 
-    /// Waits until the time `until` of [`System::clock`], or until SIGINT, SIGTERM or SIGHUP.
+    /// Waits until the time `until` of [`Look::clock`], or until SIGINT, SIGTERM or SIGHUP.
     ///
     /// `call` is a program that runs meanwhile and never ends by itself, such as `drbdsetup
     /// events2`. `on_line` gets each of its lines, and can end the wait with [`Flow::Stop`]. The
@@ -348,22 +289,7 @@ pub trait System {
     /// one.
     fn notify_service_manager(&self, state: &str);
 
-    /// Whether there is such a file. One that cannot be seen counts as missing.
-    fn exists(&self, path: &str) -> bool {
-        self.access(Path::new(path)).is_ok()
-    }
-
-    /// Writes a line to the system's log, for decisions that must be found later.
-    fn log(&self, line: &str);
-
-    /// Logs the error of a step without which the others are still worth doing.
-    fn log_error(&self, result: Result<(), Message>) {
-        if let Err(why) = result {
-            self.log(&why.english());
-        }
-    }
-
-    /// Whether what is printed goes into systemd's journal, as [`System::log`] does.
+    /// Whether what is printed goes into systemd's journal, as [`Look::log`] does.
     fn prints_to_journal(&self) -> bool {
         false
     }

@@ -92,6 +92,7 @@ pub(crate) fn with_retries<T, E>(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::system::Look;
     use crate::system::fake::FakeSystem;
 
     const SECOND: Duration = Duration::from_secs(1);

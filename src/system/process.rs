@@ -10,11 +10,12 @@
 //! program that another thread starts at the same time would inherit it too, and hold the lock as
 //! long as it runs. So [`spawn`] lets only one thread of this process start a program at a time.
 
+use super::Look;
 use crate::core::report::names::add_missing;
 use crate::system::real::RealSystem;
 use crate::system::running::{self, ChildProgram};
 use crate::system::service;
-use crate::system::{Call, CallError, CallResult, ExitStatus, Input, Output, System};
+use crate::system::{Call, CallError, CallResult, ExitStatus, Input, Output};
 use crate::system::{confined, files};
 use rustix::fs::Access;
 use rustix::process::{Pid, PidfdFlags};

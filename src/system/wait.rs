@@ -1,8 +1,9 @@
 //! Waits for a line of a program, a time or a signal, whichever comes first.
 
+use super::Look;
 use crate::system::real::RealSystem;
 use crate::system::running::{self, ChildProgram};
-use crate::system::{Call, CallError, Flow, System};
+use crate::system::{Call, CallError, Flow};
 use std::time::Duration;
 
 /// Implements [`System::wait`]: waits until the clock reaches `until`, a signal arrives, or

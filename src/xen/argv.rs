@@ -3,34 +3,35 @@
 
 use crate::core::report::names::{DomuName, HostName};
 use crate::core::report::xen::Toolstack;
+use crate::system::Query;
 use crate::system::{Call, quoted};
 
 /// The call that prints the hypervisor's version and the host's memory.
-pub(crate) fn info(toolstack: Toolstack) -> Call {
-    Call::new(toolstack.program(), ["info"])
+pub(crate) fn info(toolstack: Toolstack) -> Query {
+    Query::new(toolstack.program(), ["info"])
 }
 
 /// The call that prints a line for each domain.
-pub(crate) fn list(toolstack: Toolstack) -> Call {
-    Call::new(toolstack.program(), ["list"])
+pub(crate) fn list(toolstack: Toolstack) -> Query {
+    Query::new(toolstack.program(), ["list"])
 }
 
 /// The call that prints the stored configuration of one domain, or of all of them.
-pub(crate) fn list_long(toolstack: Toolstack, domain: Option<&str>) -> Call {
+pub(crate) fn list_long(toolstack: Toolstack, domain: Option<&str>) -> Query {
     let long = match toolstack {
         Toolstack::Xl => "-l",
         // `-l` had another meaning before Xen 3.0.
         Toolstack::Xm => "--long",
     };
-    Call::new(
+    Query::new(
         toolstack.program(),
         ["list", long].into_iter().chain(domain),
     )
 }
 
 /// The call that reads a config file and starts nothing. `xm` runs the file as a program for that.
-pub(crate) fn create_dry_run(toolstack: Toolstack, config: &str) -> Call {
-    Call::new(toolstack.program(), ["create", "-n", "-q", config])
+pub(crate) fn create_dry_run(toolstack: Toolstack, config: &str) -> Query {
+    Query::new(toolstack.program(), ["create", "-n", "-q", config])
 }
 
 /// `xl migrate [options] [-s TRANSPORT] DOMU HOST`, or `xm migrate [options] DOMU HOST`.

@@ -5,7 +5,7 @@
 //! nothing.
 
 use crate::core::report::xen::Toolstack;
-use crate::system::System;
+use crate::system::Look;
 use crate::xen::XenInfo;
 
 /// How many MiB of its unused memory Domain-0 keeps free. xl itself takes no such care: it shrinks
@@ -18,7 +18,7 @@ const DOM0_MIN_MIB: u64 = 256;
 /// How many MiB Domain-0 can give up: what it does not use, as long as it keeps its minimum size.
 /// It is 0 if the toolstack does not shrink it. `dom0_mib` is the memory that it has now.
 pub(crate) fn spare_memory(
-    system: &dyn System,
+    system: &dyn Look,
     toolstack: Toolstack,
     info: &XenInfo,
     dom0_mib: u64,

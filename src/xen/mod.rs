@@ -41,6 +41,8 @@ pub(crate) use crate::xen::parse::info::XenInfo;
 use crate::core::domu_config::DomuConfig;
 use crate::core::report::names::DomuName;
 use crate::core::report::xen::{BlockDevice, Domain, Toolstack};
+use crate::system::Look;
+use crate::system::Query;
 use crate::system::{Call, CallResult, Output, System};
 use crate::xen::parse::UnparsedOutput;
 use crate::xen::parse::list::DomainListing;
@@ -95,8 +97,8 @@ pub(crate) fn query_first_toolstack<T>(
     )))
 }
 
-pub fn info(system: &dyn System, toolstack: Toolstack) -> Result<XenInfo, XenError> {
-    parse_info(toolstack, system.run(&argv::info(toolstack)))
+pub fn info(system: &dyn Look, toolstack: Toolstack) -> Result<XenInfo, XenError> {
+    parse_info(toolstack, system.query(&argv::info(toolstack)))
 }
 
 /// Parses the [`XenInfo`] from the output of [`argv::info`].
@@ -114,7 +116,7 @@ pub(crate) fn parse_info(toolstack: Toolstack, answer: CallResult) -> Result<Xen
 }
 
 /// The version of Xen, read from sysfs so that no program has to be started.
-pub fn version(system: &dyn System) -> Option<String> {
+pub fn version(system: &dyn Look) -> Option<String> {
     let part = |name: &str| {
         let text = system.read(&Path::new("/sys/hypervisor/version").join(name));
         Some(String::from_utf8(text.ok()?).ok()?.trim().to_string())
@@ -133,14 +135,14 @@ pub(crate) fn is_absent(system: &dyn System) -> bool {
 
 /// Whether this is Xen on ARM. Xen's capabilities are read from sysfs, so that no program has to be
 /// started.
-pub(crate) fn is_arm(system: &dyn System) -> bool {
+pub(crate) fn is_arm(system: &dyn Look) -> bool {
     let caps = system.read_text_or_empty("/sys/hypervisor/properties/capabilities");
     caps.contains("-aarch64") || caps.contains("-armv7l")
 }
 
 /// All domains of this host, with Domain-0, and without managed `xm` domains that are halted.
-pub fn domains(system: &dyn System, toolstack: Toolstack) -> Result<Vec<Domain>, XenError> {
-    parse_domains(toolstack, system.run(&argv::list(toolstack)))
+pub fn domains(system: &dyn Look, toolstack: Toolstack) -> Result<Vec<Domain>, XenError> {
+    parse_domains(toolstack, system.query(&argv::list(toolstack)))
 }
 
 /// Parses the [`domains`] from the output of [`argv::list`].
@@ -154,7 +156,7 @@ pub(crate) fn parse_domains(
 /// The uuid of a domain, from its stored configuration. `xl` 4.2 to 4.4 may print a random one
 /// there, so it comes from `xl vm-list`.
 pub fn uuid(
-    system: &dyn System,
+    system: &dyn Look,
     toolstack: Toolstack,
     xen_version: &str,
     stored: &StoredDomainConfig,
@@ -165,18 +167,18 @@ pub fn uuid(
     if toolstack == Toolstack::Xm || !is_old {
         return stored.uuid.clone();
     }
-    let output = run_checked(system, toolstack, &Call::new("xl", ["vm-list"])).ok()?;
+    let output = query_checked(system, toolstack, &Query::new("xl", ["vm-list"])).ok()?;
     parse::list::uuid(&output.stdout, stored.id?)
 }
 
 /// The stored configuration of one domain, from `xl list -l` or `xm list --long`.
 pub fn stored_config(
-    system: &dyn System,
+    system: &dyn Look,
     toolstack: Toolstack,
     id: u32,
 ) -> Result<StoredDomainConfig, XenError> {
     let call = argv::list_long(toolstack, Some(&id.to_string()));
-    let mut found = parse_stored_configs(toolstack, &call, system.run(&call))?;
+    let mut found = parse_stored_configs(toolstack, &call, system.query(&call))?;
     let is_only_one = found.len() == 1;
     match found.pop() {
         Some(stored) if is_only_one && stored.id == Some(id) => Ok(stored),
@@ -224,12 +226,12 @@ fn parse_stored_configs(
 /// disk whose state it cannot read (`xl_block.c`, `main_blocklist`). So an empty list proves
 /// nothing; compare it with the disks of [`stored_config`].
 pub(crate) fn block_devices(
-    system: &dyn System,
+    system: &dyn Look,
     toolstack: Toolstack,
     id: u32,
 ) -> Result<Vec<BlockDevice>, XenError> {
-    let call = domain_call(toolstack, "block-list", id);
-    let output = run_checked(system, toolstack, &call)?;
+    let call = Query::new(toolstack.program(), ["block-list", &id.to_string()]);
+    let output = query_checked(system, toolstack, &call)?;
     if error::says_no_such_domain(&output.stderr) {
         return Err(error::classify_failure(toolstack, &call, &output));
     }
@@ -238,9 +240,9 @@ pub(crate) fn block_devices(
 }
 
 /// The qemu of a domain, if it has one in Dom0.
-pub(crate) fn qemu_pid(system: &dyn System, id: u32) -> Option<u32> {
+pub(crate) fn qemu_pid(system: &dyn Look, id: u32) -> Option<u32> {
     let key = format!("/local/domain/{id}/image/device-model-pid");
-    let output = system.run(&Call::new("xenstore-read", [key])).ok()?;
+    let output = system.query(&Query::new("xenstore-read", [key])).ok()?;
     output.stdout.trim().parse().ok()
 }
 
@@ -503,6 +505,15 @@ fn parse_listing(toolstack: Toolstack, answer: CallResult) -> Result<DomainListi
 /// Runs a command of the toolstack. Any exit code but 0 is an error.
 fn run_checked(system: &dyn System, toolstack: Toolstack, call: &Call) -> Result<Output, XenError> {
     successful_output(toolstack, call, system.run(call))
+}
+
+/// The same for a command that only reports.
+fn query_checked(
+    system: &dyn Look,
+    toolstack: Toolstack,
+    query: &Query,
+) -> Result<Output, XenError> {
+    successful_output(toolstack, query, system.query(query))
 }
 
 fn successful_output(

@@ -14,23 +14,24 @@
 
 use crate::core::report::xen::Domain;
 use crate::core::view::Crash;
+use crate::system::Look;
 use crate::system::System;
 
 /// Whether the monitor of a domU has ended. False if there is no log, and so no pid.
-pub(crate) fn has_lost_monitor(system: &dyn System, domain: &Domain) -> bool {
+pub(crate) fn has_lost_monitor(system: &dyn Look, domain: &Domain) -> bool {
     let pids = logged_pids(system, domain);
     !pids.is_empty() && !pids.into_iter().any(|pid| is_xl(system, pid))
 }
 
 /// The pids of a domain's monitors that are still running.
-pub(crate) fn monitor_pids(system: &dyn System, domain: &Domain) -> Vec<u32> {
+pub(crate) fn monitor_pids(system: &dyn Look, domain: &Domain) -> Vec<u32> {
     let mut pids = logged_pids(system, domain);
     pids.retain(|pid| is_xl(system, *pid));
     pids
 }
 
 /// The pids of all monitors that have waited for this domain, by the logs.
-fn logged_pids(system: &dyn System, domain: &Domain) -> Vec<u32> {
+fn logged_pids(system: &dyn Look, domain: &Domain) -> Vec<u32> {
     let before_pid = format!("(domid {}) to die [pid ", domain.id);
     let pid_in = |line: &str| {
         let (_, rest) = line.split_once(&before_pid)?;
@@ -45,7 +46,7 @@ fn logged_pids(system: &dyn System, domain: &Domain) -> Vec<u32> {
 
 /// The crash of the domain that last arrived by a migration under this name, if it has crashed or
 /// was ended by its watchdog. Each arrival begins a new log.
-pub(crate) fn crash_after_arrival(system: &dyn System, name: &str) -> Option<Crash> {
+pub(crate) fn crash_after_arrival(system: &dyn Look, name: &str) -> Option<Crash> {
     let log = system.read_text_or_empty(&format!("/var/log/xen/xl-{name}--incoming.log"));
     let (_, rest) = log.split_once("(domid ")?;
     let (domid, rest) = rest.split_once(") to die [pid ")?;
@@ -75,7 +76,7 @@ pub(crate) enum MonitorState {
 
 /// Whether the monitor of a domU is about to create its next domain. For at least two seconds of a
 /// reboot the domU has no domain, and for longer while another `xl create` has xl's lock.
-pub(crate) fn is_restarting(system: &dyn System, name: &str) -> bool {
+pub(crate) fn is_restarting(system: &dyn Look, name: &str) -> bool {
     logs(system, name)
         .iter()
         .filter_map(|log| last_state(log))
@@ -84,7 +85,7 @@ pub(crate) fn is_restarting(system: &dyn System, name: &str) -> bool {
 
 /// Whether a monitor waits for a domain of this domU. After a boot, the pid in the log may be that
 /// of another `xl`, so the log must also be that process's standard error.
-pub(crate) fn has_waiting_monitor(system: &dyn System, name: &str) -> bool {
+pub(crate) fn has_waiting_monitor(system: &dyn Look, name: &str) -> bool {
     logs(system, name).iter().any(|log| {
         let Some((pid, MonitorState::Waiting)) = last_state(log) else {
             return false;
@@ -120,12 +121,12 @@ fn last_state(log: &str) -> Option<(u32, MonitorState)> {
 
 /// The two logs that a monitor may have. When a domU arrived by a migration, `xl` opened the log
 /// while it was called `web--incoming`.
-fn logs(system: &dyn System, name: &str) -> [String; 2] {
+fn logs(system: &dyn Look, name: &str) -> [String; 2] {
     ["", "--incoming"]
         .map(|suffix| system.read_text_or_empty(&format!("/var/log/xen/xl-{name}{suffix}.log")))
 }
 
-fn is_xl(system: &dyn System, pid: u32) -> bool {
+fn is_xl(system: &dyn Look, pid: u32) -> bool {
     let name = system.read_text_or_empty(&format!("/proc/{pid}/comm"));
     name.trim_end() == "xl"
 }

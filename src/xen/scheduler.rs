@@ -1,26 +1,29 @@
 //! Reads and sets the cap of a domain, with `xl sched-credit2` or `xl sched-credit`.
 
+use super::query_checked;
 use super::{XenError, run_checked};
 use crate::core::pause::cap::Scheduler;
 use crate::core::report::xen::Toolstack;
+use crate::system::Look;
+use crate::system::Query;
 use crate::system::{Call, System};
 
 /// The message of `xl` for a pool with another scheduler (`xl_sched.c`, `sched_domain_get`).
 const OTHER_SCHEDULER: &str = "libxl_domain_sched_params_get returned";
 
 /// The command that shows the parameters of the domain `id`. With more arguments, it sets them.
-fn sched_call(scheduler: Scheduler, id: u32) -> Call {
+fn sched_call(scheduler: Scheduler, id: u32) -> Query {
     let command = match scheduler {
         Scheduler::Credit2 => "sched-credit2",
         Scheduler::Credit => "sched-credit",
     };
-    Call::new("xl", [command, "-d", &id.to_string()])
+    Query::new("xl", [command, "-d", &id.to_string()])
 }
 
 /// The scheduler of the domain's CPU pool, and its cap. `None`: `xl` says that the pool has neither
 /// of the two. Both commands are tried, because each fails for any scheduler but its own.
 pub(crate) fn scheduler_and_cap(
-    system: &dyn System,
+    system: &dyn Look,
     id: u32,
 ) -> Result<Option<(Scheduler, u32)>, XenError> {
     for scheduler in [Scheduler::Credit2, Scheduler::Credit] {
@@ -34,9 +37,9 @@ pub(crate) fn scheduler_and_cap(
 }
 
 /// The cap of the domain `id`, in percent of one CPU; 0 is none. Fails under another scheduler.
-pub(crate) fn cap(system: &dyn System, scheduler: Scheduler, id: u32) -> Result<u32, XenError> {
+pub(crate) fn cap(system: &dyn Look, scheduler: Scheduler, id: u32) -> Result<u32, XenError> {
     let call = sched_call(scheduler, id);
-    let output = run_checked(system, Toolstack::Xl, &call)?;
+    let output = query_checked(system, Toolstack::Xl, &call)?;
     parse(&output.stdout).ok_or_else(|| XenError::Unclear(format!("{call}: shows no cap")))
 }
 
@@ -58,7 +61,7 @@ pub(crate) fn set_cap(
     id: u32,
     cap: u32,
 ) -> Result<(), XenError> {
-    let mut call = sched_call(scheduler, id);
+    let mut call = Call::from(sched_call(scheduler, id));
     call.args.extend(["-c".to_string(), cap.to_string()]);
     // A command that sets a cap dies with this process. Otherwise it could take effect after
     // another process has cleaned up, and leave the domU slowed. One that removes a cap may go on.

@@ -3,6 +3,8 @@
 
 use crate::core::report::message::Message;
 use crate::core::start::hotplug::{DRBD_MAJOR, DiskAccessMode};
+use crate::system::Look;
+use crate::system::Query;
 use crate::system::{Call, Output, System};
 use std::collections::BTreeMap;
 
@@ -101,9 +103,11 @@ pub(crate) fn domain_name(system: &dyn System, domid: u32) -> Result<Option<Stri
 
 /// Whether the domain is an HVM guest. A hotplug script can ask that, because libxl writes the type
 /// of a domain before it adds the disks.
-pub(crate) fn is_hvm(system: &dyn System, domid: u32) -> bool {
-    let call = Call::new("xenstore-read", [format!("/libxl/{domid}/type")]);
-    run(system, &call).is_ok_and(|kind| kind.trim() == "hvm")
+pub(crate) fn is_hvm(system: &dyn Look, domid: u32) -> bool {
+    let query = Query::new("xenstore-read", [format!("/libxl/{domid}/type")]);
+    query
+        .stdout_on(system)
+        .is_some_and(|kind| kind.trim() == "hvm")
 }
 
 /// The backends of all domains.

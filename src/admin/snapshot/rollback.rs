@@ -2,7 +2,6 @@
 //! removed before all are whole. A second run compares all blocks again, so it needs no records.
 
 use crate::admin::engine::command::{HostSearch, is_agreed};
-use crate::admin::engine::decide::guest::SurveyedGuest;
 use crate::admin::engine::decide::refusal::refusal;
 use crate::admin::engine::decide::snapshots::DiskToWrite;
 use crate::admin::engine::failure::{as_failure, unchanged};
@@ -12,7 +11,6 @@ use crate::admin::engine::order::SnapshotOrder;
 use crate::admin::engine::order::{AdminAnswer, AdminOrder};
 use crate::admin::engine::progress::DiskProgress;
 use crate::admin::engine::serve::steps::COPIES_FOLDER;
-use crate::admin::guest;
 use crate::admin::snapshot::decide::rollback::{self, RollbackPlan};
 use crate::admin::snapshot::decide::usable;
 use crate::cli::snapshot::RollbackArgs;

@@ -130,6 +130,7 @@ pub(super) fn watched_replicas(
 mod tests {
     use super::*;
     use crate::core::drbd::testing::resources;
+    use crate::system::Look;
     use crate::system::fake::FakeSystem;
 
     const DUMP: [&str; 9] = [

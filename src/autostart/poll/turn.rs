@@ -28,7 +28,7 @@ const RETRY_PAUSE: Duration = Duration::from_secs(2);
 pub enum AfterTurn {
     /// The daemon waits for the next turn.
     Wait {
-        /// The latest time for the next turn, by [`System::clock`].
+        /// The latest time for the next turn, by [`Look::clock`].
         until: Duration,
         /// A change of one of these resources starts the next turn earlier.
         watched: Vec<ResourceName>,

@@ -25,7 +25,7 @@ use crate::fleet::survivors;
 use crate::host::context::Context;
 use crate::host::observe::inspect::{self, HostState, InspectError};
 use crate::host::placement;
-use crate::host::store::{autostart_files, record};
+use crate::host::store::autostart_files;
 use crate::system::System;
 
 /// Why a round is run.

@@ -4,7 +4,6 @@
 use crate::core::failover::Declaration;
 use crate::core::fleet::model::Domu;
 use crate::core::lifecycle::events::PlacementEvent;
-use crate::core::protocol::lifecycle::LifecycleRequest;
 use crate::core::report::names::HostName;
 use crate::core::start::DiskDoubt;
 use crate::core::storage::DiskView;
@@ -16,7 +15,6 @@ use crate::host::context::Context;
 use crate::host::placement;
 use crate::host::stale_generations::own_entries;
 use crate::msg;
-use crate::peer::RemoteHost;
 use crate::system::To;
 use crate::system::console::RedirectedConsole;
 

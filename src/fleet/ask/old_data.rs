@@ -24,7 +24,7 @@ pub(super) fn share(system: &dyn System, fleet: &mut Fleet) {
         replicas: &here.replicas,
         metadata: &ReadAhead::default(),
     };
-    disks.learn(told);
+    disks.learn(system, told);
     let is_news = |name: &ResourceName| {
         record.old_generations(name) != here.left_behind.old_generations(name)
     };

@@ -5,15 +5,18 @@ use super::{LocalStatus, full_view, inspect_when_settled};
 use crate::core::drbd::Replica;
 use crate::core::inventory::{HostProblem, Inventory, InventoryScope, ProblemKind};
 use crate::core::report::names::{DomuName, HostName, ResourceName, add_missing};
+use crate::core::report::xen::Toolstack;
 use crate::core::view::DomuView;
 use crate::fleet::own_inventory;
 use crate::host::context::Context;
+use crate::host::observe::details;
 use crate::host::observe::inspect::{HostState, InspectError};
 use crate::host::observe::inventory::take_inventory;
 use crate::host::observe::{cluster_status, generations};
 use crate::host::remember::inspect_host;
 use crate::host::store::{notifier, record, resyncs};
 use crate::msg;
+use crate::peer::{PeerError, RemoteHost, ssh};
 use crate::system::System;
 use std::collections::HashMap;
 
@@ -29,7 +32,14 @@ pub(crate) fn inventory_for_peer(
     // The health needs the domUs' block devices, and `full_inventory` leaves those out.
     let host_state = inspect_host(context)?;
     resyncs::record_progress(context.system, &host_state.drbd.replicas);
-    take_inventory(context, &host_state, scope, Some(peer), |_| true)
+    let mut inventory = take_inventory(context.system, &host_state, scope, Some(peer), |_| true)?;
+    if let Some(health) = &mut inventory.health
+        && let Some(error) = why_asker_is_unreachable(context.system, &host_state, peer)
+    {
+        health.reverse_ssh_error = Some(error.reason());
+        health.reverse_ssh_got_no_answer = error.is_transient();
+    }
+    Ok(inventory)
 }
 
 /// What a failover here plans with. It is built like the answer to a failover elsewhere, but guests
@@ -192,4 +202,21 @@ fn unread_generation_problems(host_state: &HostState, replicas: &[Replica]) -> V
         }
     }
     problems
+}
+
+/// Why this host could not send a domU back to `asker`. Without a migration key it still can with
+/// xend, or with `xl` if root's own ssh gets there.
+fn why_asker_is_unreachable(
+    system: &dyn System,
+    host_state: &HostState,
+    asker: &HostName,
+) -> Option<PeerError> {
+    let us = &host_state.host;
+    if !ssh::has_key(system, us)
+        && (host_state.toolstack == Toolstack::Xm
+            || details::can_log_in(system, asker) == Some(true))
+    {
+        return None;
+    }
+    RemoteHost::new(system, us, asker).ping().err()
 }

@@ -16,7 +16,7 @@ use crate::host::snapshots;
 use crate::host::store::audit;
 use crate::host::store::record;
 use crate::host::store::refused_resyncs;
-use crate::host::store::{domu_lists, growing_disks, settings, write_probe};
+use crate::host::store::{domu_lists, growing_disks, settings};
 use crate::msg;
 use crate::system::System;
 
@@ -24,7 +24,7 @@ impl LocalStatus {
     /// All of them: those of the setup, of `/run`, of the stray replicas and of the table.
     pub(super) fn host_problems(&self, system: &dyn System) -> Vec<HostProblem> {
         let mut problems = self.setup_problems(system);
-        if let Some(why) = write_probe::why_unwritable(system, "/run") {
+        if let Some(why) = system.why_unwritable("/run") {
             let what = msg!("/run cannot be written ({}), so no domU can start", why);
             problems.push(HostProblem::new(ProblemKind::Unwritable, what, None));
         }

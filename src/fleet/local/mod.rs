@@ -8,7 +8,7 @@
 //! * [`host_problems`] and [`stray_replicas`] find the problems that belong to no listed domU.
 //! * [`answer`] puts it all into one inventory, for the commands that ask several hosts.
 
-mod answer;
+pub(crate) mod answer;
 mod domus;
 mod host_problems;
 mod stray_replicas;

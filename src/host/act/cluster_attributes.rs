@@ -8,8 +8,11 @@ use crate::core::cluster::attributes::{EXCEPTED, FAILED_OVER, old_data_name};
 use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, HostName, ResourceName, join};
 use crate::core::stored::state_file::Moment;
-use crate::host::observe::cluster_status::{our_config, run_tool};
+use crate::host::observe::cluster_status::TOOL_LIMIT;
+use crate::host::observe::cluster_status::our_config;
+use crate::host::programs;
 use crate::msg;
+use crate::system::Call;
 use crate::system::System;
 
 pub(crate) fn set_attribute(
@@ -102,4 +105,14 @@ pub(crate) fn end_fence(system: &dyn System, node: &HostName) -> Result<(), Mess
         "{node} may be up, so its fence no longer counts, if it had one"
     ));
     Ok(())
+}
+
+/// Runs one of Pacemaker's tools, and returns what it has printed.
+pub(crate) fn run_tool(
+    system: &dyn System,
+    program: &str,
+    words: &[&str],
+) -> Result<String, Message> {
+    let call = Call::new(program, words.iter().copied());
+    programs::run(system, &call.with_time_limit(TOOL_LIMIT))
 }

@@ -11,7 +11,7 @@
 use crate::core::report::names::{DomuName, join};
 use crate::core::report::xen::Domain;
 use crate::host::observe::login_sessions::{OWN_SCOPE_PREFIX, ends_with_its_unit};
-use crate::host::observe::programs;
+use crate::host::programs;
 use crate::system::poll::Poll;
 use crate::system::{Call, System};
 use crate::xen;

@@ -3,6 +3,7 @@
 use crate::core::paths::folder_of;
 use crate::core::report::message::Message;
 use crate::msg;
+use crate::system::Look;
 use crate::system::{Call, System};
 use std::io::{self, ErrorKind};
 use std::path::Path;
@@ -24,7 +25,7 @@ pub(crate) fn file_error(path: &str) -> impl Fn(io::Error) -> Message {
     move |why| msg!("{}: {}", path, why)
 }
 
-pub(crate) fn read(system: &dyn System, path: &str) -> Result<Option<Vec<u8>>, Message> {
+pub(crate) fn read(system: &dyn Look, path: &str) -> Result<Option<Vec<u8>>, Message> {
     match system.read(Path::new(path)) {
         Err(why) if why.kind() == ErrorKind::NotFound => Ok(None),
         read => read.map(Some).map_err(file_error(path)),

@@ -1,6 +1,7 @@
 //! Reads the addresses of this host.
 
-use crate::system::{Call, System};
+use crate::system::Look;
+use crate::system::Query;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::time::Duration;
@@ -16,7 +17,7 @@ pub(super) struct AddressHolder {
 }
 
 /// The interface of each address. `None`: that cannot be read.
-pub(super) fn read(system: &dyn System) -> Option<BTreeMap<IpAddr, AddressHolder>> {
+pub(super) fn read(system: &dyn Look) -> Option<BTreeMap<IpAddr, AddressHolder>> {
     let listed = query(system, "ip", &["-o", "address", "show"])?;
     let found = BTreeMap::from_iter(listed.lines().filter_map(parse_address));
     // Every host has its loopback.
@@ -39,7 +40,7 @@ fn parse_address(line: &str) -> Option<(IpAddr, AddressHolder)> {
 }
 
 /// What a program says about the network.
-pub(super) fn query(system: &dyn System, program: &str, words: &[&str]) -> Option<String> {
-    let call = Call::new(program, words.iter().copied());
+pub(super) fn query(system: &dyn Look, program: &str, words: &[&str]) -> Option<String> {
+    let call = Query::new(program, words.iter().copied());
     call.with_time_limit(QUERY_TIMEOUT).stdout_on(system)
 }

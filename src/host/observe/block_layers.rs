@@ -8,7 +8,7 @@
 //! [`may_contain_disk`] looks for the signatures of LVM and of cluster file systems below DRBD.
 
 use crate::core::storage::{Layer, LayerKind};
-use crate::system::System;
+use crate::system::Look;
 use std::io;
 use std::path::Path;
 use std::str::FromStr;
@@ -40,7 +40,7 @@ const LVM_TEXT_OFFSET: u64 = LVM_METADATA + 40;
 
 /// The layers below a path. It is an error only if the path itself cannot be resolved. If something
 /// further down cannot be read, that branch of the tree just ends there.
-pub(super) fn layers_below(system: &dyn System, path: &str) -> io::Result<Layer> {
+pub(super) fn layers_below(system: &dyn Look, path: &str) -> io::Result<Layer> {
     layer_at_path(system, path, 0)
 }
 
@@ -48,7 +48,7 @@ pub(super) fn layers_below(system: &dyn System, path: &str) -> io::Result<Layer>
 /// network, or one on the DRBD devices whose minors are in `suspended`. On such a file system, the
 /// links in the path are not resolved.
 pub(super) fn layers_below_without_blocking(
-    system: &dyn System,
+    system: &dyn Look,
     path: &str,
     suspended: &[u32],
 ) -> io::Result<Layer> {
@@ -65,7 +65,7 @@ pub(super) fn layers_below_without_blocking(
 /// The path of a volume that exists in the volume group of the missing disk `path`. `None` for an
 /// image: the files beside it tell nothing, because they may lie in a mount point on which nothing
 /// is mounted.
-pub(super) fn other_volume_in_group(system: &dyn System, path: &str) -> Option<String> {
+pub(super) fn other_volume_in_group(system: &dyn Look, path: &str) -> Option<String> {
     let (folder, name) = path.strip_prefix("/dev/")?.split_once('/')?;
     let mut names = system.list(&Path::new("/dev").join(folder)).ok()?;
     match folder {
@@ -90,17 +90,17 @@ fn mapped_group(name: &str) -> Option<String> {
 
 /// Whether the tools of a cluster file system are installed. Without them this host has none that
 /// could be mounted later.
-pub(super) fn has_cluster_tools(system: &dyn System) -> bool {
+pub(super) fn has_cluster_tools(system: &dyn Look) -> bool {
     let tools = ["/sbin/fsck.ocfs2", "/sbin/fsck.gfs2"];
     tools.iter().any(|it| system.access(Path::new(it)).is_ok())
 }
 
 /// Whether a volume on this DRBD device is active, or a file system on it is mounted.
-pub(super) fn has_active_volume_or_mount(system: &dyn System, minor: u32) -> bool {
+pub(super) fn has_active_volume_or_mount(system: &dyn Look, minor: u32) -> bool {
     is_held_or_mounted(system, &format!("drbd{minor}"))
 }
 
-fn is_held_or_mounted(system: &dyn System, name: &str) -> bool {
+fn is_held_or_mounted(system: &dyn Look, name: &str) -> bool {
     let is_on_it = |mount: &Mount| {
         let device = mount.device().and_then(|path| device_at(system, path));
         device.as_deref() == Some(name)
@@ -110,7 +110,7 @@ fn is_held_or_mounted(system: &dyn System, name: &str) -> bool {
 
 /// Whether this host may write to the block device, or to one of its partitions. A peer can write
 /// to a device on DRBD at any time.
-pub(crate) fn is_claimed(system: &dyn System, path: &str) -> bool {
+pub(crate) fn is_claimed(system: &dyn Look, path: &str) -> bool {
     let Some(name) = device_at(system, path) else {
         return true;
     };
@@ -121,7 +121,7 @@ pub(crate) fn is_claimed(system: &dyn System, path: &str) -> bool {
 }
 
 /// The uuid and the name of each logical volume that is active on this DRBD device.
-pub(super) fn logical_volumes_on(system: &dyn System, minor: u32) -> Vec<(String, String)> {
+pub(super) fn logical_volumes_on(system: &dyn Look, minor: u32) -> Vec<(String, String)> {
     let mut volumes = Vec::new();
     for holder in holders(system, &format!("drbd{minor}")) {
         if let Some(uuid) = device_layer(system, &holder, 0).lvm_uuid() {
@@ -133,12 +133,12 @@ pub(super) fn logical_volumes_on(system: &dyn System, minor: u32) -> Vec<(String
 }
 
 /// The kernel's names of the devices that lie directly on this one.
-fn holders(system: &dyn System, name: &str) -> Vec<String> {
+fn holders(system: &dyn Look, name: &str) -> Vec<String> {
     entries(system, &format!("{name}/holders"))
 }
 
 /// The names in a folder below [`BLOCK`].
-fn entries(system: &dyn System, folder: &str) -> Vec<String> {
+fn entries(system: &dyn Look, folder: &str) -> Vec<String> {
     let path = Path::new(BLOCK).join(folder);
     system.list(&path).unwrap_or_default()
 }
@@ -146,7 +146,7 @@ fn entries(system: &dyn System, folder: &str) -> Vec<String> {
 /// Whether a domU's disk `path` may lie on the DRBD device whose lower disk is `lower`. The lower
 /// disk is read, because that is possible in any role. For a logical volume it must hold that
 /// volume's group, and for an image any cluster file system.
-pub(super) fn may_contain_disk(system: &dyn System, lower: &str, path: &str) -> bool {
+pub(super) fn may_contain_disk(system: &dyn Look, lower: &str, path: &str) -> bool {
     // It is no path if drbd.conf has `disk none`.
     if !lower.starts_with('/') {
         return false;
@@ -165,7 +165,7 @@ pub(super) fn may_contain_disk(system: &dyn System, lower: &str, path: &str) -> 
 }
 
 /// Whether LVM's metadata on this disk is that of the group. Its text begins with the group's name.
-fn has_volume_group(system: &dyn System, lower: &str, group: &str) -> bool {
+fn has_volume_group(system: &dyn Look, lower: &str, group: &str) -> bool {
     let offset = system.read_part(Path::new(lower), LVM_TEXT_OFFSET, 8);
     let Some(offset) = offset.ok().and_then(|bytes| bytes.try_into().ok()) else {
         return false;
@@ -176,7 +176,7 @@ fn has_volume_group(system: &dyn System, lower: &str, group: &str) -> bool {
 }
 
 /// The logical sector size of a block device, in bytes.
-pub(crate) fn sector_size(system: &dyn System, path: &str) -> Option<u32> {
+pub(crate) fn sector_size(system: &dyn Look, path: &str) -> Option<u32> {
     let mut name = device_at(system, path)?;
     if attribute(system, &name, "partition").is_some() {
         name = whole_device(system, &name)?;
@@ -185,37 +185,37 @@ pub(crate) fn sector_size(system: &dyn System, path: &str) -> Option<u32> {
 }
 
 /// Whether a device zeroes blocks without being sent the zeros.
-pub(crate) fn can_write_zeroes(system: &dyn System, path: &str) -> bool {
+pub(crate) fn can_write_zeroes(system: &dyn Look, path: &str) -> bool {
     let limit_of = |name: String| attribute(system, &name, "queue/write_zeroes_max_bytes");
     let limit = device_at(system, path).and_then(limit_of);
     limit.is_some_and(|bytes| bytes != "0")
 }
 
 /// The size of a device, in sectors of 512 bytes.
-pub(crate) fn sectors_of(system: &dyn System, path: &str) -> Option<u64> {
+pub(crate) fn sectors_of(system: &dyn Look, path: &str) -> Option<u64> {
     number(system, &device_at(system, path)?, "size")
 }
 
 /// How many sectors were written to a device since it appeared.
-pub(crate) fn written_sectors(system: &dyn System, path: &str) -> Option<u64> {
+pub(crate) fn written_sectors(system: &dyn Look, path: &str) -> Option<u64> {
     let counters = attribute(system, &device_at(system, path)?, "stat")?;
     counters.split_whitespace().nth(6)?.parse().ok()
 }
 
-pub(crate) fn lies_on_drbd(system: &dyn System, path: &str) -> bool {
+pub(crate) fn lies_on_drbd(system: &dyn Look, path: &str) -> bool {
     layers_below(system, path).is_ok_and(|layer| layer.has_drbd())
 }
 
-pub(super) fn is_swap(system: &dyn System, path: &str) -> bool {
+pub(super) fn is_swap(system: &dyn Look, path: &str) -> bool {
     has_signature(system, path, SWAP)
 }
 
-fn has_signature(system: &dyn System, path: &str, (offset, signature): Signature<'_>) -> bool {
+fn has_signature(system: &dyn Look, path: &str, (offset, signature): Signature<'_>) -> bool {
     let found = system.read_part(Path::new(path), offset, signature.len());
     found.is_ok_and(|bytes| bytes == signature)
 }
 
-fn layer_at_path(system: &dyn System, path: &str, depth: usize) -> io::Result<Layer> {
+fn layer_at_path(system: &dyn Look, path: &str, depth: usize) -> io::Result<Layer> {
     let path = system.resolve(Path::new(path))?;
     if depth > MAX_DEPTH {
         return Ok(unknown_layer(&path));
@@ -227,12 +227,12 @@ fn layer_at_path(system: &dyn System, path: &str, depth: usize) -> io::Result<La
 }
 
 /// The kernel's name for the device to which a path leads.
-fn device_at(system: &dyn System, path: &str) -> Option<String> {
+fn device_at(system: &dyn Look, path: &str) -> Option<String> {
     device_name(system, &system.resolve(Path::new(path)).ok()?)
 }
 
 /// The same for a `path` that has no links in it.
-fn device_name(system: &dyn System, path: &str) -> Option<String> {
+fn device_name(system: &dyn Look, path: &str) -> Option<String> {
     let name = path.strip_prefix("/dev/")?;
     // Without udev, LVM makes a device of its own there instead of a link.
     if let Some(mapped) = name.strip_prefix("mapper/") {
@@ -245,7 +245,7 @@ fn device_name(system: &dyn System, path: &str) -> Option<String> {
 }
 
 /// The layer of a block device, with all layers below it.
-fn device_layer(system: &dyn System, name: &str, depth: usize) -> Layer {
+fn device_layer(system: &dyn Look, name: &str, depth: usize) -> Layer {
     let sectors = number(system, name, "size");
     let (kind, lower) = if let Some(minor) = drbd_minor(name) {
         (LayerKind::Drbd { minor }, Vec::new())
@@ -279,30 +279,30 @@ fn drbd_minor(name: &str) -> Option<u32> {
 }
 
 /// The device that a partition belongs to. In sysfs, the partition is a folder of it.
-fn whole_device(system: &dyn System, partition: &str) -> Option<String> {
+fn whole_device(system: &dyn Look, partition: &str) -> Option<String> {
     let folder = system.resolve(&Path::new(BLOCK).join(partition)).ok()?;
     let whole = Path::new(&folder).parent()?.file_name()?;
     Some(whole.to_string_lossy().into_owned())
 }
 
 /// The text of a block device's file in sysfs, such as `size` or `dm/name`.
-fn attribute(system: &dyn System, device: &str, name: &str) -> Option<String> {
+fn attribute(system: &dyn Look, device: &str, name: &str) -> Option<String> {
     let path = format!("{BLOCK}/{device}/{name}");
     let text = system.read_text(&path).ok()?;
     Some(text.trim_end_matches('\n').to_string())
 }
 
-fn number<N: FromStr>(system: &dyn System, device: &str, name: &str) -> Option<N> {
+fn number<N: FromStr>(system: &dyn Look, device: &str, name: &str) -> Option<N> {
     attribute(system, device, name)?.parse().ok()
 }
 
-fn mounts(system: &dyn System) -> Vec<Mount> {
+fn mounts(system: &dyn Look) -> Vec<Mount> {
     let table = system.read_text_or_empty("/proc/self/mountinfo");
     table.lines().filter_map(Mount::of_line).collect()
 }
 
 /// The layer of a file, with the device of its file system below it.
-fn file_layer(system: &dyn System, path: &str, depth: usize) -> Layer {
+fn file_layer(system: &dyn Look, path: &str, depth: usize) -> Layer {
     let mounts = mounts(system);
     let Some(mount) = mount_of(&mounts, Path::new(path)) else {
         return unknown_layer(path);

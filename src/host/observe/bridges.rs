@@ -2,7 +2,7 @@
 //! into views and the inventory, to tell whether a domU would have a network here.
 
 use crate::core::host_facts::network::{Bridge, Bridges, Uplink};
-use crate::system::System;
+use crate::system::Look;
 use std::path::Path;
 
 pub(super) const FOLDER: &str = "/sys/class/net";
@@ -17,7 +17,7 @@ const NO_ARP: u32 = 0x80;
 const KERNEL_STP: u32 = 1;
 
 /// The bridges among these interfaces.
-pub(super) fn inspect(system: &dyn System, interfaces: &[String]) -> Bridges {
+pub(super) fn inspect(system: &dyn Look, interfaces: &[String]) -> Bridges {
     let mut bridges = Bridges::new();
     for name in interfaces {
         if is_named_by_xen(name) || !has_entry(&entries(system, name), "bridge") {
@@ -35,7 +35,7 @@ pub(super) fn inspect(system: &dyn System, interfaces: &[String]) -> Bridges {
 
 /// Whether a network interface leads out of this host, by itself or through those below it. `depth`
 /// is how far below the bridge it is.
-fn uplink(system: &dyn System, name: &str, depth: usize) -> Uplink {
+fn uplink(system: &dyn Look, name: &str, depth: usize) -> Uplink {
     if is_named_by_xen(name) || is_xen_backend(system, name) {
         return Uplink::Absent;
     }
@@ -61,7 +61,7 @@ fn uplink(system: &dyn System, name: &str, depth: usize) -> Uplink {
 }
 
 /// Whether the interface is a bridge or a bond.
-pub(super) fn has_ports(system: &dyn System, name: &str) -> bool {
+pub(super) fn has_ports(system: &dyn Look, name: &str) -> bool {
     let entries = entries(system, name);
     has_entry(&entries, "bridge") || has_entry(&entries, "bonding")
 }
@@ -77,14 +77,14 @@ fn is_named_by_xen(name: &str) -> bool {
 }
 
 /// Whether the interface is the port of a guest, which can have any name with `vifname=`.
-fn is_xen_backend(system: &dyn System, name: &str) -> bool {
+fn is_xen_backend(system: &dyn Look, name: &str) -> bool {
     read_attribute(system, name, "device/nodename")
         .is_some_and(|node| node.starts_with("backend/vif/"))
 }
 
 /// The link of the interface itself. A driver that does not report its link, such as that of a
 /// tunnel, says `unknown`.
-fn own_link(system: &dyn System, name: &str) -> Uplink {
+fn own_link(system: &dyn Look, name: &str) -> Uplink {
     match read_attribute(system, name, "operstate").as_deref() {
         Some("up" | "unknown") => Uplink::Live,
         Some("down" | "lowerlayerdown" | "notpresent" | "dormant" | "testing") => Uplink::Down,
@@ -92,7 +92,7 @@ fn own_link(system: &dyn System, name: &str) -> Uplink {
     }
 }
 
-fn has_no_arp(system: &dyn System, name: &str) -> bool {
+fn has_no_arp(system: &dyn Look, name: &str) -> bool {
     let flags = read_attribute(system, name, "flags").unwrap_or_default();
     u32::from_str_radix(flags.trim_start_matches("0x"), 16).is_ok_and(|flags| flags & NO_ARP != 0)
 }
@@ -100,7 +100,7 @@ fn has_no_arp(system: &dyn System, name: &str) -> bool {
 /// How many seconds STP keeps a new port from forwarding. With the kernel's STP, a new port listens
 /// and then learns, each for the forward delay. That is in hundredths of a second. A daemon's STP
 /// (state 2) has rules of its own.
-fn stp_delay(system: &dyn System, name: &str) -> u32 {
+fn stp_delay(system: &dyn Look, name: &str) -> u32 {
     if read_numeric_attribute(system, name, "bridge/stp_state") != Some(KERNEL_STP) {
         return 0;
     }
@@ -110,7 +110,7 @@ fn stp_delay(system: &dyn System, name: &str) -> u32 {
 }
 
 /// The names in the interface's folder in sysfs.
-fn entries(system: &dyn System, name: &str) -> Vec<String> {
+fn entries(system: &dyn Look, name: &str) -> Vec<String> {
     let folder = Path::new(FOLDER).join(name);
     system.list(&folder).unwrap_or_default()
 }
@@ -119,12 +119,12 @@ fn has_entry(entries: &[String], wanted: &str) -> bool {
     entries.iter().any(|entry| entry == wanted)
 }
 
-fn read_attribute(system: &dyn System, name: &str, file: &str) -> Option<String> {
+fn read_attribute(system: &dyn Look, name: &str, file: &str) -> Option<String> {
     let bytes = system.read(&Path::new(FOLDER).join(name).join(file)).ok()?;
     Some(String::from_utf8_lossy(&bytes).trim().to_string())
 }
 
-fn read_numeric_attribute(system: &dyn System, name: &str, file: &str) -> Option<u32> {
+fn read_numeric_attribute(system: &dyn Look, name: &str, file: &str) -> Option<u32> {
     read_attribute(system, name, file)?.parse().ok()
 }
 

@@ -22,7 +22,7 @@ use crate::host::observe::inventory::BLOCK_DRBD;
 use crate::host::observe::{details, pci};
 use crate::host::store::settings;
 use crate::msg;
-use crate::system::System;
+use crate::system::Look;
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -32,7 +32,7 @@ type CpuPools = OnceCell<Option<Vec<String>>>;
 
 impl HostState {
     /// What this host can offer the domUs of its inventory, and what each would need to start here.
-    pub(crate) fn capacity(&self, system: &dyn System, inventory: &Inventory) -> StartCapacity {
+    pub(crate) fn capacity(&self, system: &dyn Look, inventory: &Inventory) -> StartCapacity {
         let mut domus = known_domus(inventory);
         // A host that knows of no domU does not look up its free memory.
         let memory = (!domus.is_empty()).then(|| self.memory_available(system));
@@ -68,7 +68,7 @@ impl HostState {
     }
 
     /// Adds what `hosts` shows, and the memory of a host that is still empty.
-    pub(crate) fn add_overview(&self, system: &dyn System, capacity: &mut StartCapacity) {
+    pub(crate) fn add_overview(&self, system: &dyn Look, capacity: &mut StartCapacity) {
         capacity.free_memory = self.memory_available(system).ok();
         capacity.xen_version = self.info.get().map(|info| info.xen_version.clone());
         capacity.drbd_version = crate::drbd::module_version(system);
@@ -77,7 +77,7 @@ impl HostState {
     /// Why the domU would not come up from this config now, whatever the gate says.
     pub(crate) fn boot_obstacle(
         &self,
-        system: &dyn System,
+        system: &dyn Look,
         domu: &DomuName,
         config: &ConfigView,
     ) -> Option<Note> {
@@ -104,7 +104,7 @@ impl HostState {
     /// What a start from the config at `path` would need, once this host has its disks on DRBD.
     pub(crate) fn needs_without_drbd_disks(
         &self,
-        system: &dyn System,
+        system: &dyn Look,
         domu: &DomuName,
         path: &str,
     ) -> DomuStartNeeds {
@@ -134,13 +134,13 @@ impl HostState {
     }
 
     /// `pv`, `pvh` or `hvm`, for a domU that runs here.
-    pub(crate) fn guest_type(&self, system: &dyn System, domu: &DomuName) -> Option<String> {
+    pub(crate) fn guest_type(&self, system: &dyn Look, domu: &DomuName) -> Option<String> {
         let domain = self.domains.iter().find(|it| it.name == domu.as_str())?;
         self.stored_config(system, domain.id)?.kind.clone()
     }
 
     /// The bridges of a domU that runs here.
-    pub(crate) fn running_bridges(&self, system: &dyn System, domu: &DomuName) -> Vec<String> {
+    pub(crate) fn running_bridges(&self, system: &dyn Look, domu: &DomuName) -> Vec<String> {
         let domain = self.domains.iter().find(|it| it.name == domu.as_str());
         let stored = domain.and_then(|it| self.stored_config(system, it.id));
         stored.map_or(Vec::new(), |it| it.bridges.clone())
@@ -149,7 +149,7 @@ impl HostState {
     /// What a start from this config would need here, and what would be in its way.
     fn start_needs(
         &self,
-        system: &dyn System,
+        system: &dyn Look,
         domu: &DomuName,
         config: &ConfigView,
         pools: &CpuPools,
@@ -188,7 +188,7 @@ impl HostState {
     /// and its placement does not allow a failover onto such disks.
     fn local_disk_refusal(
         &self,
-        system: &dyn System,
+        system: &dyn Look,
         domu: &DomuName,
         config: &ConfigView,
         disks: &[DiskView],
@@ -202,7 +202,7 @@ impl HostState {
     /// Why Xen would find no CPU for the domU.
     fn why_no_usable_cpu(
         &self,
-        system: &dyn System,
+        system: &dyn Look,
         needs: &Needs,
         pools: &CpuPools,
     ) -> Option<Message> {
@@ -228,7 +228,7 @@ impl HostState {
 
 /// Why a start from a config would fail here, apart from memory and CPUs. A missing `block-drbd` is
 /// named before any obstacle that was found when the config was read.
-fn why_start_would_fail(system: &dyn System, requirements: &ConfigRequirements) -> Option<Message> {
+fn why_start_would_fail(system: &dyn Look, requirements: &ConfigRequirements) -> Option<Message> {
     let mut disks = requirements.disks.iter();
     if disks.any(|disk| disk.promoter == Promoter::HotplugScript)
         && let Some(why) = missing_script(system)
@@ -238,7 +238,7 @@ fn why_start_would_fail(system: &dyn System, requirements: &ConfigRequirements) 
     requirements.obstacle.as_ref().map(Message::plain)
 }
 
-fn missing_script(system: &dyn System) -> Option<Message> {
+fn missing_script(system: &dyn Look) -> Option<Message> {
     let is_missing = system.access(Path::new(BLOCK_DRBD)).is_err();
     is_missing.then(|| msg!("there is no {}", BLOCK_DRBD))
 }

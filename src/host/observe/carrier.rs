@@ -9,11 +9,11 @@ use crate::core::report::message::Message;
 use crate::core::report::names::unique;
 use crate::drbd::ParsedDrbdConf;
 use crate::msg;
-use crate::system::System;
+use crate::system::Look;
 use std::path::Path;
 
 /// A warning for each address of DRBD that would go with its carrier.
-pub(crate) fn carrier_problems(system: &dyn System, conf: &ParsedDrbdConf) -> Vec<Message> {
+pub(crate) fn carrier_problems(system: &dyn Look, conf: &ParsedDrbdConf) -> Vec<Message> {
     let has_files = |folder| {
         system
             .list(Path::new(folder))
@@ -42,7 +42,7 @@ pub(crate) fn carrier_problems(system: &dyn System, conf: &ParsedDrbdConf) -> Ve
     problems
 }
 
-fn remedy_for_networkd(system: &dyn System, interface: &AddressHolder) -> Option<Message> {
+fn remedy_for_networkd(system: &dyn Look, interface: &AddressHolder) -> Option<Message> {
     let state = system.read_text_or_empty(&format!("/run/systemd/netif/links/{}", interface.index));
     let path = last_value(&state, "NETWORK_FILE")?;
     let file = Path::new(path).file_name()?.to_str()?;
@@ -72,7 +72,7 @@ fn remedy_for_networkd(system: &dyn System, interface: &AddressHolder) -> Option
     })
 }
 
-fn remedy_for_network_manager(system: &dyn System, interface: &AddressHolder) -> Option<Message> {
+fn remedy_for_network_manager(system: &dyn Look, interface: &AddressHolder) -> Option<Message> {
     let name = &interface.name;
     let state =
         system.read_text_or_empty(&format!("/run/NetworkManager/devices/{}", interface.index));

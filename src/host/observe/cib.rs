@@ -4,7 +4,9 @@
 use crate::core::paths::file_name;
 use crate::core::report::message::Message;
 use crate::msg;
-use crate::system::{Call, CallError, System};
+use crate::system::CallError;
+use crate::system::Look;
+use crate::system::Query;
 use roxmltree::{Document, Node};
 use std::io::ErrorKind;
 use std::time::Duration;
@@ -31,13 +33,13 @@ type UnreadableCib = (&'static str, String);
 
 /// The domUs that Pacemaker starts and stops, with any agent. Pacemaker itself is asked only if
 /// its file cannot be read. If that fails too, the error is that of the file.
-pub(super) fn read(system: &dyn System) -> Result<Vec<PacemakerResource>, UnreadableCib> {
+pub(super) fn read(system: &dyn Look) -> Result<Vec<PacemakerResource>, UnreadableCib> {
     let error = match read_file(system, resources) {
         Ok(resources) => return Ok(resources),
         Err(error) => error,
     };
-    let query = Call::new("cibadmin", ["--query"]).with_time_limit(Duration::from_secs(10));
-    match system.run(&query) {
+    let query = Query::new("cibadmin", ["--query"]).with_time_limit(Duration::from_secs(10));
+    match system.query(&query) {
         Ok(output) if output.is_success() => resources(&output.stdout).or(Err(error)),
         // The file is left over from a Pacemaker that was removed.
         Err(CallError::NotFound(_)) => Ok(vec![]),
@@ -46,14 +48,14 @@ pub(super) fn read(system: &dyn System) -> Result<Vec<PacemakerResource>, Unread
 }
 
 /// The ids of all resources in the CIB's file, whatever they are.
-pub(crate) fn resource_ids(system: &dyn System) -> Result<Vec<String>, Message> {
+pub(crate) fn resource_ids(system: &dyn Look) -> Result<Vec<String>, Message> {
     let ids_in = |text: &str| read_primitives(text, |_, it| it.attribute("id").map(String::from));
     read_file(system, ids_in).map_err(|(path, why)| msg!("{}: {}", path, why))
 }
 
 /// Reads the first of [`PATHS`] that exists. Without any, there are no resources.
 fn read_file<T>(
-    system: &dyn System,
+    system: &dyn Look,
     parse: impl Fn(&str) -> Result<Vec<T>, String>,
 ) -> Result<Vec<T>, UnreadableCib> {
     for path in PATHS {

@@ -9,7 +9,7 @@ use crate::core::cluster::watchdog::{
 };
 use crate::core::paths::file_name;
 use crate::host::observe::cluster_daemons::{self, QdeviceDaemon};
-use crate::system::System;
+use crate::system::Look;
 use std::path::Path;
 
 /// Debian makes this link when sbd is installed.
@@ -17,7 +17,7 @@ const SBD_LINK: &str = "/etc/systemd/system/corosync.service.requires/sbd.servic
 pub(super) const SBD_PID: &str = "/run/sbd.pid";
 pub(crate) const CIB: &str = "/var/lib/pacemaker/cib/cib.xml";
 
-pub(crate) fn read(system: &dyn System, config: &ClusterConfig, daemons: &Daemons) -> Installation {
+pub(crate) fn read(system: &dyn Look, config: &ClusterConfig, daemons: &Daemons) -> Installation {
     let corosync = daemons.corosync.as_ref();
     let has_vote = corosync.is_some_and(|it| it.has_qdevice_vote);
     let watchdog = config.has_watchdog.then(|| watchdog_device(system));
@@ -42,7 +42,7 @@ pub(crate) fn read(system: &dyn System, config: &ClusterConfig, daemons: &Daemon
 }
 
 /// Whether repeating the set-up would change the configuration of this host.
-fn is_outdated(system: &dyn System, config: &ClusterConfig) -> bool {
+fn is_outdated(system: &dyn Look, config: &ClusterConfig) -> bool {
     if system.read_text_or_empty(COROSYNC_CONF) != config.corosync_conf() {
         return true;
     }
@@ -57,24 +57,24 @@ fn is_outdated(system: &dyn System, config: &ClusterConfig) -> bool {
         && FENCING_LEVELS.iter().all(|(id, _)| cib.contains(id)))
 }
 
-pub(crate) fn sbd_settings(system: &dyn System) -> SbdSettings {
+pub(crate) fn sbd_settings(system: &dyn Look) -> SbdSettings {
     SbdSettings(system.read_text_or_empty(SBD_SETTINGS))
 }
 
-pub(crate) fn has_softdog(system: &dyn System) -> bool {
+pub(crate) fn has_softdog(system: &dyn Look) -> bool {
     system.exists("/sys/module/softdog/refcnt")
 }
 
-pub(crate) fn is_sbd_running(system: &dyn System) -> bool {
+pub(crate) fn is_sbd_running(system: &dyn Look) -> bool {
     system.exists(SBD_PID)
 }
 
 /// With a disk, sbd is somebody else's work.
-pub(crate) fn uses_sbd_without_disk(system: &dyn System) -> bool {
+pub(crate) fn uses_sbd_without_disk(system: &dyn Look) -> bool {
     (system.exists(SBD_LINK) || is_sbd_running(system)) && !sbd_settings(system).has_disk()
 }
 
-pub(crate) fn watchdog_device(system: &dyn System) -> WatchdogDevice {
+pub(crate) fn watchdog_device(system: &dyn Look) -> WatchdogDevice {
     let path = sbd_settings(system).device().to_string();
     let folder = sysfs_folder(&path);
     let identity = system.read_text_or_empty(&format!("{folder}/identity"));
@@ -92,7 +92,7 @@ pub(crate) fn watchdog_device(system: &dyn System) -> WatchdogDevice {
     }
 }
 
-pub(crate) fn watchdog_identity(system: &dyn System, device: &WatchdogDevice) -> String {
+pub(crate) fn watchdog_identity(system: &dyn Look, device: &WatchdogDevice) -> String {
     let text = system.read_text_or_empty(&format!("{}/identity", sysfs_folder(&device.path)));
     text.trim().to_string()
 }

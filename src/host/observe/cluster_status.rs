@@ -12,26 +12,29 @@ use crate::core::report::names::{HostName, ResourceName};
 use crate::drbd;
 use crate::host::observe::drbd_state::options_in_force;
 use crate::host::observe::inspect::DrbdState;
-use crate::host::observe::{cluster_daemons, cluster_installation, programs};
+use crate::host::observe::{cluster_daemons, cluster_installation};
+use crate::host::programs;
 use crate::host::store::{cluster_maintenance, fences, power_tab};
 use crate::msg;
-use crate::system::{Call, CallError, Output, System};
+use crate::system::Look;
+use crate::system::Query;
+use crate::system::{CallError, Output};
 use std::io::ErrorKind;
 use std::time::Duration;
 
 /// The time limit for each call of Pacemaker's other tools. It is short, because DRBD waits for its
 /// handlers.
-pub(super) const TOOL_LIMIT: Duration = Duration::from_secs(10);
+pub(crate) const TOOL_LIMIT: Duration = Duration::from_secs(10);
 
 /// The exit code of Pacemaker's tools if its daemons are not there.
 const NOT_CONNECTED: i32 = 102;
 
-pub(crate) fn is_running(system: &dyn System) -> bool {
+pub(crate) fn is_running(system: &dyn Look) -> bool {
     crm_mon(system).is_ok_and(|output| output.is_success())
 }
 
 /// `None`: Pacemaker is not running, or its answer is not understood.
-pub(crate) fn status(system: &dyn System) -> Option<ClusterStatus> {
+pub(crate) fn status(system: &dyn Look) -> Option<ClusterStatus> {
     ask(system).ok()
 }
 
@@ -43,7 +46,7 @@ pub(crate) enum NoStatus {
     Unresponsive,
 }
 
-pub(crate) fn ask(system: &dyn System) -> Result<ClusterStatus, NoStatus> {
+pub(crate) fn ask(system: &dyn Look) -> Result<ClusterStatus, NoStatus> {
     match crm_mon(system) {
         Ok(output) if output.code() == Some(NOT_CONNECTED) => Err(NoStatus::Stopped),
         Ok(output) => parse(&output).ok_or(NoStatus::Unresponsive),
@@ -53,13 +56,13 @@ pub(crate) fn ask(system: &dyn System) -> Result<ClusterStatus, NoStatus> {
 }
 
 /// `None`: our cluster is not set up here, or does not run here.
-pub(crate) fn own_cluster(system: &dyn System) -> Option<ClusterStatus> {
+pub(crate) fn own_cluster(system: &dyn Look) -> Option<ClusterStatus> {
     our_config(system)?;
     status(system)
 }
 
 /// What the cluster proves about a host.
-pub(crate) fn view_of_host(system: &dyn System, host: &HostName) -> ClusterView {
+pub(crate) fn view_of_host(system: &dyn Look, host: &HostName) -> ClusterView {
     // With the file of Debian's package, Pacemaker is stopped or knows no other host.
     if is_placeholder(&system.read_text_or_empty(COROSYNC_CONF)) {
         return ClusterView::NoCluster;
@@ -74,8 +77,9 @@ pub(crate) fn view_of_host(system: &dyn System, host: &HostName) -> ClusterView 
 }
 
 /// Runs `crm_mon`, which fails if Pacemaker is not running.
-fn crm_mon(system: &dyn System) -> Result<Output, CallError> {
-    system.run(&Call::new("crm_mon", ["--output-as=xml"]).with_time_limit(Duration::from_secs(20)))
+fn crm_mon(system: &dyn Look) -> Result<Output, CallError> {
+    system
+        .query(&Query::new("crm_mon", ["--output-as=xml"]).with_time_limit(Duration::from_secs(20)))
 }
 
 fn parse(output: &Output) -> Option<ClusterStatus> {
@@ -83,46 +87,42 @@ fn parse(output: &Output) -> Option<ClusterStatus> {
 }
 
 /// After an error, the caller must assume that any data is old.
-pub(crate) fn attributes(system: &dyn System) -> Result<NodeAttributes, Message> {
-    let text = run_tool(system, "cibadmin", &["--query", "--scope", "nodes"])?;
+pub(crate) fn attributes(system: &dyn Look) -> Result<NodeAttributes, Message> {
+    let text = query_tool(system, "cibadmin", &["--query", "--scope", "nodes"])?;
     NodeAttributes::parse(&text).ok_or_else(|| msg!("cannot read the cluster's configuration"))
 }
 
 /// The attributes as Pacemaker has last saved them here, for while it is stopped. `None`: the file
 /// is damaged.
-pub(crate) fn stored_attributes(system: &dyn System) -> Option<NodeAttributes> {
+pub(crate) fn stored_attributes(system: &dyn Look) -> Option<NodeAttributes> {
     match system.read_text(cluster_installation::CIB) {
         Err(why) if why.kind() == ErrorKind::NotFound => Some(NodeAttributes::default()),
         text => NodeAttributes::parse(&text.ok()?),
     }
 }
 
-/// Runs one of Pacemaker's tools, and returns what it has printed.
-pub(crate) fn run_tool(
-    system: &dyn System,
+/// Asks one of the cluster's tools, and returns what it has printed.
+pub(super) fn query_tool(
+    system: &dyn Look,
     program: &str,
     words: &[&str],
 ) -> Result<String, Message> {
-    let call = Call::new(program, words.iter().copied());
-    programs::run(system, &call.with_time_limit(TOOL_LIMIT))
+    let query = Query::new(program, words.iter().copied());
+    programs::report(system, &query.with_time_limit(TOOL_LIMIT))
 }
 
 /// What `setup ALL --cluster` has installed here. This runs no program.
-pub(crate) fn our_config(system: &dyn System) -> Option<ClusterConfig> {
+pub(crate) fn our_config(system: &dyn Look) -> Option<ClusterConfig> {
     ClusterConfig::parse(&system.read_text(COROSYNC_CONF).ok()?)
 }
 
 /// The hosts of our cluster. A host stays a member after its last disk has moved away.
-pub(crate) fn members(system: &dyn System) -> Vec<HostName> {
+pub(crate) fn members(system: &dyn Look) -> Vec<HostName> {
     our_config(system).map_or(Vec::new(), |config| config.names())
 }
 
 /// `None` if our cluster is not set up here.
-pub(crate) fn report(
-    system: &dyn System,
-    us: &HostName,
-    drbd: &DrbdState,
-) -> Option<ClusterReport> {
+pub(crate) fn report(system: &dyn Look, us: &HostName, drbd: &DrbdState) -> Option<ClusterReport> {
     let config = our_config(system)?;
     let answer = ask(system);
     let is_unresponsive = answer == Err(NoStatus::Unresponsive);
@@ -147,22 +147,22 @@ pub(crate) fn report(
 
 /// Whether Pacemaker's fencer on this host knows the devices. `crm_mon` does not show that.
 pub(crate) fn has_fence_devices(
-    system: &dyn System,
+    system: &dyn Look,
     config: &ClusterConfig,
 ) -> Result<bool, Message> {
-    let listed = run_tool(system, "stonith_admin", &["--list-registered"])?;
+    let listed = query_tool(system, "stonith_admin", &["--list-registered"])?;
     let is_listed = |device: &&str| listed.lines().any(|line| line.trim() == *device);
     Ok(config.fence_devices().iter().all(is_listed))
 }
 
 /// The resources of drbd.conf that are not [protected](is_protected).
-pub(crate) fn unprotected_resources(system: &dyn System, drbd: &DrbdState) -> Vec<ResourceName> {
+pub(crate) fn unprotected_resources(system: &dyn Look, drbd: &DrbdState) -> Vec<ResourceName> {
     unprotected_with(drbd, fencing_in_force(system, drbd, |_| false))
 }
 
 /// The same for this host's note in the cluster. What the kernel does not show stays as recorded.
 pub(crate) fn unprotected_to_record(
-    system: &dyn System,
+    system: &dyn Look,
     us: &HostName,
     drbd: &DrbdState,
     recorded: &NodeAttributes,
@@ -193,7 +193,7 @@ fn unprotected_with(drbd: &DrbdState, policies: Vec<Fencing>) -> Vec<ResourceNam
 /// of DRBD 8 without a disk: the policy belongs to the disk, and without one no write is confirmed
 /// that the peer lacks. `had_stonith` answers for one whose options cannot be read.
 pub(crate) fn fencing_in_force(
-    system: &dyn System,
+    system: &dyn Look,
     drbd: &DrbdState,
     had_stonith: impl Fn(&ResourceName) -> bool,
 ) -> Vec<Fencing> {

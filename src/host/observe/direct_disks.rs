@@ -13,7 +13,7 @@ use crate::core::report::xen::DomainDisk;
 use crate::core::storage::{DiskExtent, DiskStack, SingleHostReason};
 use crate::host::observe::block_layers;
 use crate::host::observe::inspect::HostState;
-use crate::system::System;
+use crate::system::Look;
 use std::collections::BTreeSet;
 
 impl HostState {
@@ -23,7 +23,7 @@ impl HostState {
     /// `None` if the resource is not shared, or the device cannot be examined.
     pub(super) fn stack_if_part_of_shared_resource(
         &self,
-        system: &dyn System,
+        system: &dyn Look,
         disk: &DomainDisk,
         name: &ResourceName,
     ) -> Option<DiskStack> {
@@ -40,7 +40,7 @@ impl HostState {
 
     /// Whether drbd.conf allows two Primaries for the resource, and some domU has a logical volume
     /// or an image on it.
-    fn is_shared_by_guests(&self, system: &dyn System, configured: &ResourceConfig) -> bool {
+    fn is_shared_by_guests(&self, system: &dyn Look, configured: &ResourceConfig) -> bool {
         if !configured.options.two_primaries {
             return false;
         }
@@ -54,7 +54,7 @@ impl HostState {
 
     /// The resources on which a config or a domain here has a logical volume or an image. What Dom0
     /// has mounted or activated for itself does not count. They are looked up only once.
-    fn resources_with_guests_on_top(&self, system: &dyn System) -> &BTreeSet<ResourceName> {
+    fn resources_with_guests_on_top(&self, system: &dyn Look) -> &BTreeSet<ResourceName> {
         self.lazy.with_guests_on_top.get_or_init(|| {
             let configured = &self.drbd.conf.resources;
             let mut names = BTreeSet::new();

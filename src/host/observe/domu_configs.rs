@@ -8,7 +8,8 @@ use crate::core::domu_config::{CONFIG_COPIES_FOLDER, DomuConfig};
 use crate::core::protocol::hex;
 use crate::core::report::xen::Toolstack;
 use crate::host::store::parsed_configs;
-use crate::system::{Call, System};
+use crate::system::Look;
+use crate::system::Query;
 use crate::xen::parse::xm_config;
 use crate::xen::{self, ConfigError};
 use sha2::{Digest, Sha256};
@@ -36,7 +37,7 @@ pub(crate) struct ConfigText {
 }
 
 impl ConfigText {
-    pub(crate) fn open(system: &dyn System, path: &str) -> Result<ConfigText, String> {
+    pub(crate) fn open(system: &dyn Look, path: &str) -> Result<ConfigText, String> {
         // `xl create` and `xm create` take an argument such as `a=b` for a setting, not for a file.
         if path.contains('=') {
             return Err("a file name with = in it is an assignment to the toolstack".to_string());
@@ -49,7 +50,7 @@ impl ConfigText {
     }
 
     /// The command with which the toolstack parses the file.
-    fn dry_run_call(&self, system: &dyn System, toolstack: Toolstack) -> Call {
+    fn dry_run_call(&self, system: &dyn Look, toolstack: Toolstack) -> Query {
         xen::argv::create_dry_run(toolstack, &system.real_path(&self.path))
     }
 
@@ -80,7 +81,7 @@ impl ConfigReader {
     /// plain text is read; [`xen::config`] runs it when the domU is started.
     pub(crate) fn read(
         &self,
-        system: &dyn System,
+        system: &dyn Look,
         toolstack: Toolstack,
         files: Vec<ConfigText>,
     ) -> Vec<(ConfigText, Result<DomuConfig, ConfigError>)> {
@@ -92,8 +93,8 @@ impl ConfigReader {
         let mut unparsed = Vec::from_iter(&files);
         unparsed.retain(|it| !self.is_cached(system, it) && seen_digests.insert(it.digest()));
         let call = |file: &&ConfigText| file.dry_run_call(system, toolstack);
-        let calls: Vec<Call> = unparsed.iter().map(call).collect();
-        let answers = system.run_all(&calls, MAX_PARALLEL_CALLS);
+        let calls: Vec<Query> = unparsed.iter().map(call).collect();
+        let answers = system.query_all(&calls, MAX_PARALLEL_CALLS);
         let mut failures = HashMap::new();
         for (file, answer) in unparsed.into_iter().zip(answers) {
             match xen::parse_config_output(toolstack, &file.path, answer) {
@@ -119,7 +120,7 @@ impl ConfigReader {
     }
 
     /// Whether the file was parsed before, by this process or by another since the boot.
-    fn is_cached(&self, system: &dyn System, file: &ConfigText) -> bool {
+    fn is_cached(&self, system: &dyn Look, file: &ConfigText) -> bool {
         let digest = file.digest();
         if self.0.borrow().contains_key(&digest) {
             return true;

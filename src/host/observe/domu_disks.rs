@@ -22,7 +22,7 @@ use crate::core::storage::{DiskKind, DiskView, Layer, Promoter};
 use crate::core::view::ConfigRequirements;
 use crate::host::observe::inspect::HostState;
 use crate::host::observe::{block_layers, hotplug_script};
-use crate::system::System;
+use crate::system::Look;
 use crate::xen::disks::device_clash;
 use std::io::{self, ErrorKind};
 use std::path::Path;
@@ -35,7 +35,7 @@ impl HostState {
     /// The disks of a running domain. What cannot be told of them goes into `read_errors`.
     pub(super) fn running_disks(
         &self,
-        system: &dyn System,
+        system: &dyn Look,
         disks: &[DomainDisk],
         read_errors: &mut Vec<String>,
     ) -> Vec<DiskView> {
@@ -66,11 +66,7 @@ impl HostState {
 
     /// The disks in the config of a domU that does not run. Errors in them matter only when it is
     /// started: see [`HostState::check_disk_for_start`].
-    pub(crate) fn disks_of_config(
-        &self,
-        system: &dyn System,
-        disks: &[DomainDisk],
-    ) -> Vec<DiskView> {
+    pub(crate) fn disks_of_config(&self, system: &dyn Look, disks: &[DomainDisk]) -> Vec<DiskView> {
         let mut disks = self.disks_without_guesses(system, disks);
         self.record_resources_of_absent_disks(system, &mut disks);
         disks
@@ -81,7 +77,7 @@ impl HostState {
     /// as if it named none.
     pub(crate) fn disks_without_guesses(
         &self,
-        system: &dyn System,
+        system: &dyn Look,
         disks: &[DomainDisk],
     ) -> Vec<DiskView> {
         let observed = |disk: &DomainDisk| {
@@ -97,7 +93,7 @@ impl HostState {
     /// on.
     pub(crate) fn record_resources_of_absent_disks(
         &self,
-        system: &dyn System,
+        system: &dyn Look,
         disks: &mut [DiskView],
     ) {
         for disk in disks {
@@ -110,7 +106,7 @@ impl HostState {
 
     /// Whether the disk is a writable one whose path does not exist, and so could turn out to be on
     /// a shared resource. That is never so if no resource of this host allows two Primaries.
-    pub(super) fn is_absent_disk(&self, system: &dyn System, disk: &DiskView) -> bool {
+    pub(super) fn is_absent_disk(&self, system: &dyn Look, disk: &DiskView) -> bool {
         self.may_share_a_resource()
             && disk.is_writable_disk()
             && disk.kind() == DiskKind::NotOnDrbd
@@ -124,7 +120,7 @@ impl HostState {
     /// group is there, they are those below that volume. Otherwise they are all that can be shared.
     pub(super) fn resources_for_absent_disk(
         &self,
-        system: &dyn System,
+        system: &dyn Look,
         disk: &DiskView,
         configs: &[ConfigSummary],
     ) -> Vec<ResourceName> {
@@ -146,7 +142,7 @@ impl HostState {
     /// `add_other_replicas_of_config` fills it in when the view is put together.
     pub(super) fn requirements_of_config(
         &self,
-        system: &dyn System,
+        system: &dyn Look,
         config: &DomuConfig,
     ) -> ConfigRequirements {
         let mut obstacles = Vec::from_iter(device_clash(&config.disks).map(|it| it.english()));
@@ -183,7 +179,7 @@ impl HostState {
     /// not start with this disk.
     pub(crate) fn check_disk_for_start(
         &self,
-        system: &dyn System,
+        system: &dyn Look,
         disk: &DomainDisk,
     ) -> Result<DiskView, String> {
         let drbd_use = disk.drbd_use()?;
@@ -227,7 +223,7 @@ impl HostState {
 
     /// The layers below a path, without touching a file system that may hang because DRBD has
     /// suspended the I/O below it.
-    pub(crate) fn layers_below_path(&self, system: &dyn System, path: &str) -> io::Result<Layer> {
+    pub(crate) fn layers_below_path(&self, system: &dyn Look, path: &str) -> io::Result<Layer> {
         let replicas = self.drbd.replicas.iter();
         let suspended = replicas.filter(|replica| !replica.suspended.is_empty());
         let volumes = suspended.flat_map(|it| self.drbd.configured_volumes(&it.resource));
@@ -236,7 +232,7 @@ impl HostState {
     }
 
     /// What the kernel shows below the disks of all configs and domains here that do not name DRBD.
-    pub(super) fn layers_of_all_disks(&self, system: &dyn System) -> Vec<Layer> {
+    pub(super) fn layers_of_all_disks(&self, system: &dyn Look) -> Vec<Layer> {
         let files = self.parse_all_config_files(system);
         let configs = files.iter().flat_map(|file| &file.config);
         let mut disks = Vec::from_iter(configs.flat_map(|config| &config.disks));
@@ -249,11 +245,7 @@ impl HostState {
 
     /// What the kernel shows below a disk. `None`: there is nothing to look up, because the disk
     /// names DRBD itself, is a CD, or has no path.
-    fn layers_below_disk(
-        &self,
-        system: &dyn System,
-        disk: &DomainDisk,
-    ) -> Option<io::Result<Layer>> {
+    fn layers_below_disk(&self, system: &dyn Look, disk: &DomainDisk) -> Option<io::Result<Layer>> {
         match disk.drbd_use() {
             Ok(DrbdUse::Plain(path)) if !disk.cdrom && path.starts_with('/') => {
                 Some(self.layers_below_path(system, &path))
@@ -263,7 +255,7 @@ impl HostState {
     }
 
     /// Why a disk may be on DRBD although no resource was found below it.
-    fn why_possibly_on_drbd(&self, system: &dyn System, disk: &DomainDisk) -> Option<String> {
+    fn why_possibly_on_drbd(&self, system: &dyn Look, disk: &DomainDisk) -> Option<String> {
         match self.layers_below_disk(system, disk)? {
             // A DRBD device lies below it, and drbd.conf has no resource for that device. After a
             // read error that is not certain, because drbd.conf may be what could not be read.
@@ -282,7 +274,7 @@ impl HostState {
     /// is looked up in the kernel. `may_be_on` is left to `record_resources_of_absent_disks`.
     fn disk_view(
         &self,
-        system: &dyn System,
+        system: &dyn Look,
         disk: &DomainDisk,
         mut resource: Option<ResourceName>,
     ) -> DiskView {

@@ -12,7 +12,8 @@ use crate::host::observe::block_layers::sector_size;
 use crate::host::store::arrival::CachedDrbdConf;
 use crate::host::store::autostart_files::try_boot_state;
 use crate::host::store::{growing_disks, owed_resyncs};
-use crate::system::{CallError, Output, System};
+use crate::system::Look;
+use crate::system::{CallError, Output};
 use std::cell::{LazyCell, OnceCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -40,19 +41,19 @@ pub(crate) struct DrbdState {
 }
 
 /// Reads drbd.conf and asks the kernel.
-pub(crate) fn drbd_state(system: &dyn System, host: &HostName) -> DrbdState {
+pub(crate) fn drbd_state(system: &dyn Look, host: &HostName) -> DrbdState {
     read_drbd_conf(system, host).with_current_replicas(system)
 }
 
 /// Reads drbd.conf and DRBD's version. `replicas` stays empty until [`DrbdState::with_current_replicas`].
-pub(crate) fn read_drbd_conf(system: &dyn System, host: &HostName) -> DrbdState {
-    parse_drbd_conf(system, host, system.run(&drbd::argv::dump_xml()))
+pub(crate) fn read_drbd_conf(system: &dyn Look, host: &HostName) -> DrbdState {
+    parse_drbd_conf(system, host, system.query(&drbd::argv::dump_xml()))
 }
 
 /// Like [`read_drbd_conf`], for a caller that has run [`drbd::argv::dump_xml`] itself. The version,
 /// and which devices are in 8.4 compatibility mode, are still read from the kernel.
 pub(crate) fn parse_drbd_conf(
-    system: &dyn System,
+    system: &dyn Look,
     host: &HostName,
     dump: Result<Output, CallError>,
 ) -> DrbdState {
@@ -80,11 +81,11 @@ pub(crate) fn parse_drbd_conf(
 }
 
 /// The options that the kernel has for all resources.
-pub(crate) fn options_in_force(system: &dyn System) -> ShowOutput {
-    drbd::parse_show_all(system.run(&drbd::argv::show_all()))
+pub(crate) fn options_in_force(system: &dyn Look) -> ShowOutput {
+    drbd::parse_show_all(system.query(&drbd::argv::show_all()))
 }
 
-pub(super) fn uptime(system: &dyn System) -> Option<Duration> {
+pub(super) fn uptime(system: &dyn Look) -> Option<Duration> {
     let text = system.read_text("/proc/uptime").ok()?;
     let seconds = text.split(['.', ' ']).next()?.parse().ok()?;
     Some(Duration::from_secs(seconds))
@@ -101,7 +102,7 @@ impl DrbdState {
     }
 
     /// Takes drbd.conf as `migrate2` has saved it for an arriving domU, and asks the kernel.
-    pub(crate) fn from_cached_conf(system: &dyn System, cached: CachedDrbdConf) -> DrbdState {
+    pub(crate) fn from_cached_conf(system: &dyn Look, cached: CachedDrbdConf) -> DrbdState {
         let mut state = DrbdState {
             major_version: Some(cached.major_version),
             ..DrbdState::default()
@@ -111,7 +112,7 @@ impl DrbdState {
     }
 
     /// Fills in `replicas` from the kernel. A failure goes into `read_errors`.
-    pub(crate) fn with_current_replicas(mut self, system: &dyn System) -> DrbdState {
+    pub(crate) fn with_current_replicas(mut self, system: &dyn Look) -> DrbdState {
         self.metadata = Rc::default();
         self.merged = Rc::default();
         match self.replicas_in_kernel(system) {
@@ -137,7 +138,7 @@ impl DrbdState {
     }
 
     /// Asks the kernel again. drbd.conf is not read again.
-    pub(crate) fn query_replicas(&self, system: &dyn System) -> Result<Vec<Replica>, DrbdError> {
+    pub(crate) fn query_replicas(&self, system: &dyn Look) -> Result<Vec<Replica>, DrbdError> {
         let mut replicas = self.replicas_in_kernel(system)?;
         if self.major_version == Some(DrbdVersion::V84)
             && replicas.iter().any(Replica::is_standalone)
@@ -147,7 +148,7 @@ impl DrbdState {
         Ok(replicas)
     }
 
-    fn replicas_in_kernel(&self, system: &dyn System) -> Result<Vec<Replica>, DrbdError> {
+    fn replicas_in_kernel(&self, system: &dyn Look) -> Result<Vec<Replica>, DrbdError> {
         let Some(version) = self.major_version else {
             return Ok(vec![]);
         };
@@ -162,7 +163,7 @@ impl DrbdState {
     /// are `None` if it is down, or if they cannot be read. That is not recorded in `read_errors`.
     pub(crate) fn replica_with_options(
         &self,
-        system: &dyn System,
+        system: &dyn Look,
         name: &ResourceName,
     ) -> Option<ResourceView> {
         let mut resource = self.resource_without_options(name)?;
@@ -174,7 +175,7 @@ impl DrbdState {
     /// resources, if they were read together.
     pub(crate) fn add_options(
         &self,
-        system: &dyn System,
+        system: &dyn Look,
         resource: &mut ResourceView,
         all_options: Option<&ShowOutput>,
     ) {
@@ -280,7 +281,7 @@ impl DrbdState {
 
     /// Marks the diskless peers that break no tie. Only the kernel shows that, so this runs a
     /// program if a resource with a quorum has such a peer.
-    pub(super) fn with_tiebreakers(mut self, system: &dyn System) -> DrbdState {
+    pub(super) fn with_tiebreakers(mut self, system: &dyn Look) -> DrbdState {
         let shown = LazyCell::new(|| options_in_force(system));
         for resource in self.conf.resources.iter_mut().filter(|it| it.quorum) {
             for peer in resource.peers.iter_mut().filter(|peer| peer.diskless) {

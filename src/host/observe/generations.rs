@@ -14,11 +14,11 @@ use crate::host::cut_links;
 use crate::host::observe::inspect::{DrbdState, HostState};
 use crate::host::stale_generations::{self, Disks};
 use crate::host::store::{record, resync_sources};
-use crate::system::System;
+use crate::system::Look;
 use std::cell::LazyCell;
 
 impl DrbdState {
-    pub(crate) fn disks<'a>(&'a self, system: &'a dyn System, us: &'a HostName) -> Disks<'a> {
+    pub(crate) fn disks<'a>(&'a self, system: &'a dyn Look, us: &'a HostName) -> Disks<'a> {
         Disks {
             system,
             us,
@@ -32,7 +32,7 @@ impl DrbdState {
     /// generation that cannot be read is logged, and stays `None`.
     pub(crate) fn add_generations<'a>(
         &self,
-        system: &dyn System,
+        system: &dyn Look,
         replicas: impl IntoIterator<Item = &'a mut Replica>,
     ) {
         let mut wanted: Vec<&mut Replica> = replicas.into_iter().collect();
@@ -62,7 +62,7 @@ impl DrbdState {
         }
     }
 
-    fn read_generations_into(&self, system: &dyn System, replicas: &mut [&mut Replica]) {
+    fn read_generations_into(&self, system: &dyn Look, replicas: &mut [&mut Replica]) {
         let names = unique(replicas.iter().map(|replica| replica.resource.clone()));
         let generations = self.metadata.generations(system, &names);
         for replica in replicas {
@@ -80,7 +80,7 @@ impl DrbdState {
 
 /// Disks can disagree without DRBD showing it. So the replicas get their data generations, which are
 /// compared with those of the other hosts.
-pub(crate) fn add_to_inventory(system: &dyn System, drbd: &DrbdState, inventory: &mut Inventory) {
+pub(crate) fn add_to_inventory(system: &dyn Look, drbd: &DrbdState, inventory: &mut Inventory) {
     let in_views = inventory.views.iter_mut().flat_map(replicas_of);
     drbd.add_generations(system, inventory.replicas.iter_mut().chain(in_views));
     // A failover compares these with a third host that only ssh reaches.
@@ -94,14 +94,14 @@ pub(crate) fn add_to_inventory(system: &dyn System, drbd: &DrbdState, inventory:
 
 impl HostState {
     /// The record as it was when this state first needed it.
-    pub(crate) fn left_behind(&self, system: &dyn System) -> &StaleGenerations {
+    pub(crate) fn left_behind(&self, system: &dyn Look) -> &StaleGenerations {
         self.lazy
             .left_behind
             .get_or_init(|| stale_generations::read(system))
     }
 
     /// Whether the disk has the newest data, although DRBD does not call it UpToDate.
-    pub(crate) fn is_newest_despite_drbd(&self, system: &dyn System, name: &ResourceName) -> bool {
+    pub(crate) fn is_newest_despite_drbd(&self, system: &dyn Look, name: &ResourceName) -> bool {
         let disks = self.drbd.disks(system, &self.host);
         self.drbd.is_consistent_but_newest(system, name)
             || cut_links::is_unwritten(disks, self.left_behind(system), name)

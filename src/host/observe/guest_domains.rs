@@ -4,20 +4,20 @@
 use crate::core::report::xen::Domain;
 use crate::core::storage::DiskView;
 use crate::host::observe::inspect::HostState;
-use crate::system::System;
+use crate::system::Look;
 
 /// The name that `init-xenstore-domain` gives the domain in which xenstored may run.
 const XENSTORE: &str = "Xenstore";
 
 impl HostState {
     /// Whether the domain is neither Dom0 nor a service domain.
-    pub(crate) fn is_guest(&self, system: &dyn System, domain: &Domain) -> bool {
+    pub(crate) fn is_guest(&self, system: &dyn Look, domain: &Domain) -> bool {
         domain.id != 0 && !self.is_service_domain(system, domain)
     }
 
     /// A domU of ours never is one, whatever it is called: it could run twice, or be left behind on
     /// a host that counts as empty.
-    fn is_service_domain(&self, system: &dyn System, domain: &Domain) -> bool {
+    fn is_service_domain(&self, system: &dyn Look, domain: &Domain) -> bool {
         if domain.name.parse().is_ok_and(|domu| self.has_entry(&domu)) {
             return false;
         }
@@ -34,14 +34,14 @@ impl HostState {
     }
 
     /// Whether the domain has a disk on DRBD, by its config or as it runs.
-    pub(crate) fn is_on_drbd(&self, system: &dyn System, domain: &Domain) -> bool {
+    pub(crate) fn is_on_drbd(&self, system: &dyn Look, domain: &Domain) -> bool {
         let mut running = self.domains_with_disks(system);
         self.has_config_on_drbd(system, &domain.name)
             || running
                 .any(|(it, disks)| it.id == domain.id && disks.iter().any(DiskView::is_on_drbd))
     }
 
-    pub(crate) fn has_config_on_drbd(&self, system: &dyn System, name: &str) -> bool {
+    pub(crate) fn has_config_on_drbd(&self, system: &dyn Look, name: &str) -> bool {
         let mut configs = self.all_configs(system).iter();
         configs.any(|it| it.domu.as_str() == name && it.is_on_drbd())
     }

@@ -5,7 +5,7 @@ use crate::core::config::settings::shell_value;
 use crate::core::inventory::xendomains::{NoShutdownReason, OPENRC_LOCAL, SHUTDOWN_ALL_SETTING};
 use crate::host::observe::conflicts::{shuts_domus_down, starts_at_boot};
 use crate::host::observe::xendomains::SETTINGS_FILES;
-use crate::system::System;
+use crate::system::Look;
 use std::path::Path;
 
 const SERVICE: &str = "xendomains";
@@ -14,7 +14,7 @@ const SERVICE: &str = "xendomains";
 const DEBIAN_HELPER: &str = "xen-init-list";
 
 /// Why nothing shuts the domUs down. `None`: something does, or it cannot be told.
-pub(super) fn why_no_shutdown(system: &dyn System) -> Option<NoShutdownReason> {
+pub(super) fn why_no_shutdown(system: &dyn Look) -> Option<NoShutdownReason> {
     // Pacemaker stops its own domUs.
     if shuts_domus_down(system) || starts_at_boot(system, &["pacemaker"]) == Some(true) {
         return None;
@@ -47,7 +47,7 @@ fn leave_domus_running(settings: &str) -> bool {
 }
 
 /// The command that enables xendomains. `None`: it is enabled, or the init system is not known.
-fn command_to_enable(system: &dyn System) -> Option<String> {
+fn command_to_enable(system: &dyn Look) -> Option<String> {
     let mut links = Vec::new();
     for folder in ["/etc/rc2.d", "/etc/rc3.d"] {
         links.extend(system.list(Path::new(folder)).unwrap_or_default());
@@ -66,7 +66,7 @@ fn command_to_enable(system: &dyn System) -> Option<String> {
 }
 
 /// Whether one of the administrator's scripts for OpenRC shuts domUs down.
-fn has_local_shutdown(system: &dyn System) -> bool {
+fn has_local_shutdown(system: &dyn Look) -> bool {
     let names = system.list(Path::new(OPENRC_LOCAL)).unwrap_or_default();
     names
         .iter()

@@ -4,18 +4,15 @@
 use crate::core::inventory::{ConfigSummary, Health, InventoryScope, SectorSize};
 use crate::core::login::{self, AUTHORIZED_KEYS};
 use crate::core::report::names::{HostName, ResourceName, unique};
-use crate::core::report::xen::Toolstack;
 use crate::drbd;
-use crate::host::context::Context;
 use crate::host::observe::block_layers::sector_size;
-use crate::host::observe::details;
 use crate::host::observe::inspect::{DrbdState, HostState, InspectError, ViewPurpose};
 use crate::host::observe::nested_groups;
 use crate::host::observe::xendomains::Xendomains;
 use crate::host::observe::{carrier, conflicts, hotplug_script, login_sessions};
 use crate::host::store::{audit, autostart_files};
-use crate::peer::{PeerError, RemoteHost, ssh};
-use crate::system::{Call, System};
+use crate::system::Look;
+use crate::system::Query;
 use std::path::Path;
 use std::time::Duration;
 
@@ -25,7 +22,7 @@ pub(crate) const DISABLE_SENDPAGE_PARAMETER: &str = "/sys/module/drbd/parameters
 const USERMODE_HELPER_PARAMETER: &str = "/sys/module/drbd/parameters/usermode_helper";
 
 /// The module's `usermode_helper`, unless it is ours and exists.
-pub(crate) fn foreign_helper(system: &dyn System) -> Option<String> {
+pub(crate) fn foreign_helper(system: &dyn Look) -> Option<String> {
     let text = system.read_text(USERMODE_HELPER_PARAMETER).ok()?;
     // The kernel adds one line end. A second one is part of the path.
     let path = Path::new(text.strip_suffix('\n').unwrap_or(&text));
@@ -34,16 +31,14 @@ pub(crate) fn foreign_helper(system: &dyn System) -> Option<String> {
 }
 
 /// Gathers the facts for `check`. `scope` has the domUs that are checked, each with the resources
-/// that it is known to have. `asker` is the peer that asks, if any: this host tests whether it can
-/// reach that peer in turn.
+/// that it is known to have. `asker` is the peer that asks, if any.
 pub(super) fn inspect(
-    context: Context<'_>,
+    system: &dyn Look,
     host_state: &HostState,
     scope: &InventoryScope,
     configs: &[ConfigSummary],
     asker: Option<&HostName>,
 ) -> Result<Health, InspectError> {
-    let system = context.system;
     let drbd = &host_state.drbd;
     let mut views = Vec::new();
     for (domu, known) in &scope.domus {
@@ -78,8 +73,6 @@ pub(super) fn inspect(
     let keys = system.read_text_or_empty(AUTHORIZED_KEYS);
     // `None` if there is no `block-drbd` at all.
     let block_drbd_is_ours = hotplug_script::is_from_xen_drbd(system);
-    let reverse_ssh_error =
-        asker.and_then(|asker| why_asker_is_unreachable(system, host_state, asker));
     let mut config_problems = host_state.faulty_config_problems(system, &views, &[]);
     config_problems.extend(host_state.rival_config_problems(system, |_| true));
     Ok(Health {
@@ -116,15 +109,16 @@ pub(super) fn inspect(
         daemon_died: boot_state.version > 0
             && boot_state.wants_a_daemon()
             && system.lock_holder(autostart_files::DAEMON).is_none(),
-        reverse_ssh_error: reverse_ssh_error.as_ref().map(PeerError::reason),
-        reverse_ssh_got_no_answer: reverse_ssh_error.is_some_and(|error| error.is_transient()),
+        // The answer to a peer adds these.
+        reverse_ssh_error: None,
+        reverse_ssh_got_no_answer: false,
         views,
     })
 }
 
 /// Those of the named resources, and of the shared ones below the configs.
 fn sector_sizes(
-    system: &dyn System,
+    system: &dyn Look,
     drbd: &DrbdState,
     configs: &[ConfigSummary],
     names: &[&ResourceName],
@@ -143,29 +137,12 @@ fn sector_sizes(
     sizes
 }
 
-/// Why this host could not send a domU back to `asker`. Without a migration key it still can with
-/// xend, or with `xl` if root's own ssh gets there.
-fn why_asker_is_unreachable(
-    system: &dyn System,
-    host_state: &HostState,
-    asker: &HostName,
-) -> Option<PeerError> {
-    let us = &host_state.host;
-    if !ssh::has_key(system, us)
-        && (host_state.toolstack == Toolstack::Xm
-            || details::can_log_in(system, asker) == Some(true))
-    {
-        return None;
-    }
-    RemoteHost::new(system, us, asker).ping().err()
-}
-
 /// Whether a change of the state file would fail. This writes nothing.
-pub(crate) fn is_etc_xen_unwritable(system: &dyn System) -> bool {
+pub(crate) fn is_etc_xen_unwritable(system: &dyn Look) -> bool {
     is_read_only(system, "/etc/xen") || is_full(system, "/etc/xen")
 }
 
-fn is_read_only(system: &dyn System, path: &str) -> bool {
+fn is_read_only(system: &dyn Look, path: &str) -> bool {
     let text = system.read_text_or_empty("/proc/mounts");
     let mounts = text.lines().filter_map(|line| {
         let words: Vec<&str> = line.split(' ').collect();
@@ -182,9 +159,9 @@ fn is_read_only(system: &dyn System, path: &str) -> bool {
     options.is_some_and(|options| options.split(',').any(|word| word == "ro"))
 }
 
-fn is_full(system: &dyn System, path: &str) -> bool {
+fn is_full(system: &dyn Look, path: &str) -> bool {
     let output =
-        system.run(&Call::new("df", ["-P", path]).with_time_limit(Duration::from_secs(10)));
+        system.query(&Query::new("df", ["-P", path]).with_time_limit(Duration::from_secs(10)));
     output.is_ok_and(|output| shows_no_space(&output.stdout))
 }
 
@@ -204,7 +181,7 @@ fn shows_no_space(df: &str) -> bool {
 }
 
 /// A boolean parameter of a kernel module.
-fn boolean_parameter(system: &dyn System, path: &str) -> Option<bool> {
+fn boolean_parameter(system: &dyn Look, path: &str) -> Option<bool> {
     match system.read_text(path).ok()?.trim() {
         "Y" | "1" => Some(true),
         "N" | "0" => Some(false),

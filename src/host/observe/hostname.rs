@@ -4,27 +4,32 @@ use crate::core::report::message::Message;
 use crate::core::report::names::HostName;
 use crate::host::observe::inspect::InspectError;
 use crate::msg;
-use crate::system::{Call, System};
+use crate::system::Look;
+use crate::system::Query;
 
 /// `uname -n`: the name by which DRBD finds the `on` section of this host in drbd.conf.
-pub(crate) fn host(system: &dyn System) -> Result<HostName, InspectError> {
+pub(crate) fn host(system: &dyn Look) -> Result<HostName, InspectError> {
     read(system).map_err(|why| InspectError::Other(msg!("the name of this host: {}", why)))
 }
 
-fn read(system: &dyn System) -> Result<HostName, Message> {
+fn read(system: &dyn Look) -> Result<HostName, Message> {
     let name = match system.read_text("/proc/sys/kernel/hostname") {
         Ok(name) => name,
         // With `--root` there may be no `/proc`.
-        Err(_) => system.run(&Call::new("hostname", [] as [&str; 0]))?.stdout,
+        Err(_) => {
+            system
+                .query(&Query::new("hostname", [] as [&str; 0]))?
+                .stdout
+        }
     };
     Ok(name.trim().parse()?)
 }
 
 /// `hostname -f`, or the short name if the resolver knows no longer one.
-pub(crate) fn fqdn(system: &dyn System, host: &HostName) -> String {
+pub(crate) fn fqdn(system: &dyn Look, host: &HostName) -> String {
     let in_hosts = name_in(&system.read_text_or_empty("/etc/hosts"), host);
     let ask_resolver = || {
-        let output = system.run(&call_for_fqdn(system, host)?).ok()?;
+        let output = system.query(&call_for_fqdn(system, host)?).ok()?;
         Some(output.stdout.trim().to_string())
     };
     let found = in_hosts.or_else(ask_resolver);
@@ -33,9 +38,9 @@ pub(crate) fn fqdn(system: &dyn System, host: &HostName) -> String {
 }
 
 /// `None` if a name in `/etc/hosts` saves running it.
-pub(super) fn call_for_fqdn(system: &dyn System, host: &HostName) -> Option<Call> {
+pub(super) fn call_for_fqdn(system: &dyn Look, host: &HostName) -> Option<Query> {
     let in_hosts = name_in(&system.read_text_or_empty("/etc/hosts"), host);
-    in_hosts.is_none().then(|| Call::new("hostname", ["-f"]))
+    in_hosts.is_none().then(|| Query::new("hostname", ["-f"]))
 }
 
 /// The canonical name of `host` in the text of `/etc/hosts`: the first name in the first line that

@@ -2,7 +2,7 @@
 //! drbd-utils. They do not accept the same disks.
 
 use crate::host::observe::inventory::BLOCK_DRBD;
-use crate::system::System;
+use crate::system::Look;
 use std::path::Path;
 
 /// The line by which our `block-drbd` is recognised. `symlinks.sh` writes it into the script. This
@@ -10,7 +10,7 @@ use std::path::Path;
 const MARK: &[u8] = b"# block-drbd of xen-drbd.";
 
 /// Whether the script is xen-drbd's `block-drbd`. `None` if there is no such file.
-pub(crate) fn is_from_xen_drbd(system: &dyn System) -> Option<bool> {
+pub(crate) fn is_from_xen_drbd(system: &dyn Look) -> Option<bool> {
     let script = system.read(Path::new(BLOCK_DRBD)).ok()?;
     Some(script.windows(MARK.len()).any(|part| part == MARK))
 }

@@ -7,7 +7,7 @@
 
 use crate::core::report::names::DomuName;
 use crate::host::observe::inspect::HostState;
-use crate::system::System;
+use crate::system::Look;
 use crate::xen;
 
 /// How the names of the scopes begin that this program makes for the processes of domUs.
@@ -25,7 +25,7 @@ const HARMLESS_UNITS: [&str; 5] = [
 
 /// Whether systemd may kill a process with the unit in which it was started: a login session, a
 /// timer's service, cron. `process` is a pid, or `self`.
-pub(crate) fn ends_with_its_unit(system: &dyn System, process: &str) -> bool {
+pub(crate) fn ends_with_its_unit(system: &dyn Look, process: &str) -> bool {
     let groups = system.read_text_or_empty(&format!("/proc/{process}/cgroup"));
     unit_of(&groups)
         .is_some_and(|unit| !unit.starts_with(OWN_SCOPE_PREFIX) && !HARMLESS_UNITS.contains(&unit))
@@ -40,7 +40,7 @@ fn unit_of(groups: &str) -> Option<&str> {
 }
 
 /// Whether a process belongs to a login session. `process` is a pid, or `self`.
-pub(crate) fn is_in_login_session(system: &dyn System, process: &str) -> bool {
+pub(crate) fn is_in_login_session(system: &dyn Look, process: &str) -> bool {
     let groups = system.read_text_or_empty(&format!("/proc/{process}/cgroup"));
     groups.contains(":/user.slice/")
 }
@@ -48,7 +48,7 @@ pub(crate) fn is_in_login_session(system: &dyn System, process: &str) -> bool {
 /// The domUs among the wanted ones whose qemu is in a login session. A domU without a qemu outlives
 /// the session.
 pub(crate) fn domus_in_login_session(
-    system: &dyn System,
+    system: &dyn Look,
     host_state: &HostState,
     is_wanted: impl Fn(&DomuName) -> bool,
 ) -> Vec<DomuName> {
@@ -70,7 +70,7 @@ pub(crate) fn domus_in_login_session(
 
 /// Whether the qemu of a domain that is being created will be in a login session. Only a
 /// hotplug script can ask this, because it is in the session of the `xl` that has called it.
-pub(crate) fn will_have_qemu_in_login(system: &dyn System, domid: u32) -> bool {
+pub(crate) fn will_have_qemu_in_login(system: &dyn Look, domid: u32) -> bool {
     is_in_login_session(system, "self") && xen::store::is_hvm(system, domid)
 }
 

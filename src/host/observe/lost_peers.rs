@@ -6,7 +6,7 @@ use crate::core::report::names::{HostName, ResourceName};
 use crate::core::view::DomuView;
 use crate::drbd::get_gi;
 use crate::host::observe::inspect::DrbdState;
-use crate::system::System;
+use crate::system::Look;
 use std::collections::BTreeMap;
 
 impl DrbdState {
@@ -19,7 +19,7 @@ impl DrbdState {
     /// The generations of these resources. One that cannot be read or trusted is left out.
     pub(crate) fn generations(
         &self,
-        system: &dyn System,
+        system: &dyn Look,
         names: &[ResourceName],
     ) -> BTreeMap<ResourceName, DataGeneration> {
         let mut names = names.to_vec();
@@ -38,7 +38,7 @@ impl DrbdState {
     /// Shows a host that DRBD has lost how old the idle replicas here are.
     pub(crate) fn add_generations_for_lost_peer(
         &self,
-        system: &dyn System,
+        system: &dyn Look,
         peer: &HostName,
         view: &mut DomuView,
     ) {

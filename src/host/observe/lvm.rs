@@ -7,8 +7,9 @@
 //! group, then its own, both without dashes.
 
 use crate::core::storage::{Layer, LayerKind, LogicalVolume, MappingFault, VolumeArea};
-use crate::host::observe::programs;
-use crate::system::{Call, System};
+use crate::host::programs;
+use crate::system::Look;
+use crate::system::Query;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The options of `pvs`. With `--readonly` it reads the disks themselves, and waits for no lock
@@ -26,13 +27,13 @@ type VolumesByUuid = BTreeMap<String, LogicalVolume>;
 
 /// Compares mappings with the metadata, which it reads once.
 pub(crate) struct MappingCheck<'a> {
-    system: &'a dyn System,
+    system: &'a dyn Look,
     /// LVM's metadata, by the device filter with which it was read. `None`: all devices.
     metadata: BTreeMap<Option<String>, Result<VolumesByUuid, String>>,
 }
 
 impl<'a> MappingCheck<'a> {
-    pub(crate) fn new(system: &'a dyn System) -> Self {
+    pub(crate) fn new(system: &'a dyn Look) -> Self {
         MappingCheck {
             system,
             metadata: BTreeMap::new(),
@@ -62,7 +63,7 @@ impl<'a> MappingCheck<'a> {
         uuid: &str,
         lower: &[Layer],
     ) -> Result<Option<MappingFault>, String> {
-        let text = output(self.system, &Call::new("dmsetup", ["table", name]))?;
+        let text = output(self.system, &Query::new("dmsetup", ["table", name]))?;
         let table = parse_dmsetup_table(&text).ok_or("dmsetup: its output is not understood")?;
         let mut filter = drbd_device_filter(lower);
         // Not every physical volume has a copy of the metadata. If these have none, it can only be
@@ -85,13 +86,13 @@ impl<'a> MappingCheck<'a> {
                 args.extend(["--config", filter]);
             }
             // With lvmlockd, `--readonly` still asks for locks. LVM 2.02 lacks the further option.
-            let without_locks = Call::new("pvs", [&["--nolocking"], &args[..]].concat());
+            let without_locks = Query::new("pvs", [&["--nolocking"], &args[..]].concat());
             let text = match output(self.system, &without_locks) {
                 Err(why)
                     if why.contains("unrecognized option")
                         || why.contains("parsing of command line") =>
                 {
-                    output(self.system, &Call::new("pvs", args))?
+                    output(self.system, &Query::new("pvs", args))?
                 }
                 text => text?,
             };
@@ -123,8 +124,8 @@ fn has_group_of(volumes: &VolumesByUuid, uuid: &str) -> bool {
         .any(|other| other.get(..GROUP_PART_LENGTH) == group)
 }
 
-fn output(system: &dyn System, call: &Call) -> Result<String, String> {
-    programs::run(system, call).map_err(|why| why.english())
+fn output(system: &dyn Look, call: &Query) -> Result<String, String> {
+    programs::report(system, call).map_err(|why| why.english())
 }
 
 /// Reads `dmsetup table NAME`. A plain volume has only linear and striped segments, so any other is

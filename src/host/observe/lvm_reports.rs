@@ -3,14 +3,16 @@
 use crate::core::report::message::Message;
 use crate::core::report::size::Size;
 use crate::core::storage::lvm::{LvmVolume, VolumeName};
-use crate::host::observe::programs::output_of;
+use crate::host::programs::output_of;
 use crate::msg;
-use crate::system::{Call, CallError, System};
+use crate::system::Look;
+use crate::system::Query;
+use crate::system::{Call, CallError};
 use std::path::Path;
 
 const BLOCK_DEVICES: &str = "/sys/class/block";
 
-pub(crate) fn without_drbd_devices(system: &dyn System, mut call: Call) -> Call {
+pub(crate) fn without_drbd_devices(system: &dyn Look, mut call: Call) -> Call {
     call.args.extend(filter_option(system));
     call
 }
@@ -18,12 +20,12 @@ pub(crate) fn without_drbd_devices(system: &dyn System, mut call: Call) -> Call 
 /// Keeps a command of LVM off the disks of guests. A volume group there may have the name of one of
 /// ours, and a suspended disk would hang the scan. The option replaces the operator's own
 /// `global_filter`, so it repeats that.
-pub(crate) fn filter_option(system: &dyn System) -> [String; 2] {
+pub(crate) fn filter_option(system: &dyn Look) -> [String; 2] {
     filter_option_with(system, "")
 }
 
 /// The same with a further setting of `devices`, because LVM takes only one `--config`.
-pub(crate) fn filter_option_with(system: &dyn System, setting: &str) -> [String; 2] {
+pub(crate) fn filter_option_with(system: &dyn Look, setting: &str) -> [String; 2] {
     let mut patterns = Vec::new();
     for device in system.list(Path::new(BLOCK_DEVICES)).unwrap_or_default() {
         // A shared resource has active volumes on it.
@@ -40,9 +42,9 @@ pub(crate) fn filter_option_with(system: &dyn System, setting: &str) -> [String;
 }
 
 /// The patterns of the operator's `global_filter`, with their quotes and commas.
-fn own_filter(system: &dyn System) -> Option<String> {
+fn own_filter(system: &dyn Look) -> Option<String> {
     system.access(Path::new("/etc/lvm/lvm.conf")).ok()?;
-    let setting = Call::new("lvmconfig", ["devices/global_filter"]).stdout_on(system)?;
+    let setting = Query::new("lvmconfig", ["devices/global_filter"]).stdout_on(system)?;
     let patterns = setting
         .trim()
         .strip_prefix("global_filter=")?
@@ -61,7 +63,7 @@ pub(crate) fn filled(fields: &[&str], position: usize) -> Option<String> {
     Some(field.to_string())
 }
 
-pub(crate) fn volumes(system: &dyn System) -> Result<Vec<LvmVolume>, Message> {
+pub(crate) fn volumes(system: &dyn Look) -> Result<Vec<LvmVolume>, Message> {
     let columns =
         "vg_name,lv_name,lv_attr,lv_size,origin_size,lv_tags,pool_lv,data_percent,lv_uuid";
     report(system, "lvs", columns, |fields| {
@@ -101,15 +103,18 @@ pub(crate) fn volumes(system: &dyn System) -> Result<Vec<LvmVolume>, Message> {
 }
 
 pub(crate) fn report<T>(
-    system: &dyn System,
+    system: &dyn Look,
     program: &str,
     columns: &str,
     read_row: fn(&[&str]) -> Option<T>,
 ) -> Result<Vec<T>, Message> {
     let format = "--noheadings --nosuffix --units b --separator |";
     let options = format.split(' ').chain(["-o", columns]);
-    let call = without_drbd_devices(system, Call::new(program, options));
-    let text = match system.run(&call) {
+    let call = Query::new(
+        program,
+        options.map(String::from).chain(filter_option(system)),
+    );
+    let text = match system.query(&call) {
         Err(CallError::NotFound(_)) => return Ok(Vec::new()),
         output => output_of(&call, output?)?,
     };

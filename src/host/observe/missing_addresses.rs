@@ -11,7 +11,7 @@ use crate::core::drbd::{Connection, DrbdVersion, Replica};
 use crate::core::report::names::ResourceName;
 use crate::drbd::kernel_log;
 use crate::host::store::boot_record::{self, GivenUp};
-use crate::system::System;
+use crate::system::Look;
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -21,7 +21,7 @@ impl DrbdState {
     /// has given up or is down. It runs no program unless one is down, or StandAlone on DRBD 8.4.
     pub(super) fn find_missing_addresses(
         &self,
-        system: &dyn System,
+        system: &dyn Look,
         replicas: &mut [Replica],
     ) -> BTreeMap<ResourceName, IpAddr> {
         if self.major_version == Some(DrbdVersion::V84) {
@@ -45,7 +45,7 @@ impl DrbdState {
     }
 }
 
-fn mark_given_up(system: &dyn System, replicas: &mut [Replica]) {
+fn mark_given_up(system: &dyn Look, replicas: &mut [Replica]) {
     let logged = LazyCell::new(|| kernel_log::lacked_address(system));
     let recorded = LazyCell::new(|| boot_record::read(system).given_up.clone());
     for replica in replicas.iter_mut().filter(|it| it.is_standalone()) {

@@ -36,7 +36,6 @@ mod missing_addresses;
 mod nested_groups;
 mod pci;
 pub(crate) mod placement;
-pub(crate) mod programs;
 pub(crate) mod readiness;
 pub(crate) mod renames;
 mod shared_resources;

@@ -4,12 +4,13 @@
 use crate::core::inventory::{ConfigSummary, NestedGroup};
 use crate::host::observe::inspect::DrbdState;
 use crate::host::observe::xendomains::resolved;
-use crate::system::{Call, System};
+use crate::system::Look;
+use crate::system::Query;
 use std::path::Path;
 use std::time::Duration;
 
 pub(super) fn find(
-    system: &dyn System,
+    system: &dyn Look,
     drbd: &DrbdState,
     configs: &[ConfigSummary],
 ) -> Vec<NestedGroup> {
@@ -19,8 +20,8 @@ pub(super) fn find(
         return Vec::new();
     }
     let options = ["--readonly", "--noheadings", "-o", "pv_name,vg_name"];
-    let call = Call::new("pvs", options).with_time_limit(Duration::from_secs(10));
-    let Ok(output) = system.run(&call) else {
+    let call = Query::new("pvs", options).with_time_limit(Duration::from_secs(10));
+    let Ok(output) = system.query(&call) else {
         return Vec::new();
     };
 

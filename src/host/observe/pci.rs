@@ -2,7 +2,7 @@
 
 use crate::core::report::message::Message;
 use crate::msg;
-use crate::system::System;
+use crate::system::Look;
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::path::Path;
@@ -12,7 +12,7 @@ const FOLDER: &str = "/sys/bus/pci/devices";
 /// The vendor and model of the device at each address, such as `0x8086:0x1521` for `03:00.0`. The
 /// error names the first one that is not there, or cannot be read.
 pub(super) fn models(
-    system: &dyn System,
+    system: &dyn Look,
     addresses: &[String],
 ) -> Result<BTreeMap<String, String>, Message> {
     let mut models = BTreeMap::new();
@@ -26,7 +26,7 @@ pub(super) fn models(
     Ok(models)
 }
 
-fn model_at(system: &dyn System, address: &str) -> std::io::Result<String> {
+fn model_at(system: &dyn Look, address: &str) -> std::io::Result<String> {
     // The name in sysfs begins with the PCI segment, which the address lacks.
     let mut names = system.list(Path::new(FOLDER))?.into_iter();
     let name = names

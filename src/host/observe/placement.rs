@@ -24,7 +24,7 @@ use crate::core::stored::state_file::StateEntry;
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::HostState;
 use crate::host::store::{domu_lists, domu_lock, domu_records, migrate_tab, state_file};
-use crate::system::System;
+use crate::system::Look;
 use std::collections::BTreeMap;
 
 impl HostState {
@@ -32,7 +32,7 @@ impl HostState {
     /// `config_path` is the config from which this host would start it.
     pub(crate) fn placement(
         &self,
-        system: &dyn System,
+        system: &dyn Look,
         domu: &DomuName,
         config_path: Option<&str>,
     ) -> Placement {
@@ -70,7 +70,7 @@ impl HostState {
     /// the state file say nothing. For any other domU the lists are not read.
     pub(super) fn listed_homes_of_domain(
         &self,
-        system: &dyn System,
+        system: &dyn Look,
         domu: &DomuName,
     ) -> Vec<HostName> {
         if !self.has_domain(domu) || self.records_of_files(domu).home().is_some() {
@@ -90,7 +90,7 @@ impl HostState {
     /// own under that name, on none of them.
     pub(crate) fn has_own_namesake(
         &self,
-        system: &dyn System,
+        system: &dyn Look,
         domu: &DomuName,
         resources_there: &[&ResourceName],
     ) -> bool {
@@ -103,7 +103,7 @@ impl HostState {
     }
 
     /// The home of a domU that was started here although it is another host's, by that host's list.
-    fn home_of_started_domu(&self, system: &dyn System, domu: &DomuName) -> Option<HostName> {
+    fn home_of_started_domu(&self, system: &dyn Look, domu: &DomuName) -> Option<HostName> {
         let listed_homes = self.listed_homes_of_domain(system, domu);
         let placement = Placement::resolve(&[HostRecords {
             listed_homes: listed_homes.iter().collect(),
@@ -114,7 +114,7 @@ impl HostState {
 
     /// The domUs that this host has for another one although no migration has brought them: those
     /// that it has taken over, and those that were started here.
-    pub(crate) fn domus_of_other_homes(&self, system: &dyn System) -> Vec<DomuName> {
+    pub(crate) fn domus_of_other_homes(&self, system: &dyn Look) -> Vec<DomuName> {
         let mut domus: Vec<DomuName> = self.takeovers_in_force(system).keys().cloned().collect();
         for domu in self.domains.iter().filter_map(|it| domu_of(&it.name)) {
             if self.home_of_started_domu(system, &domu).is_some() {
@@ -148,7 +148,7 @@ impl HostState {
     }
 
     /// The list of this host's domUs, as the last sync has saved it.
-    pub(crate) fn own_list(&self, system: &dyn System) -> &DomuList {
+    pub(crate) fn own_list(&self, system: &dyn Look) -> &DomuList {
         self.lazy
             .own_list
             .get_or_init(|| domu_lists::read_own(system).list)
@@ -157,7 +157,7 @@ impl HostState {
     /// The config of the domU in the last list of that peer.
     pub(crate) fn config_kept_from(
         &self,
-        system: &dyn System,
+        system: &dyn Look,
         peer: &HostName,
         domu: &DomuName,
     ) -> Option<KeptConfig> {
@@ -173,7 +173,7 @@ impl HostState {
 
     /// The lists that other hosts have sent. That of a host which is no longer in drbd.conf, as
     /// after a rename or a retirement, is left out.
-    pub(crate) fn received_lists(&self, system: &dyn System) -> &ReceivedLists {
+    pub(crate) fn received_lists(&self, system: &dyn Look) -> &ReceivedLists {
         self.lazy.received_lists.get_or_init(|| {
             let mut lists = domu_lists::all_received(system);
             let resources = &self.drbd.conf.resources;
@@ -183,7 +183,7 @@ impl HostState {
     }
 
     /// Whether the list of another host says that the domU is in that host's table.
-    pub(crate) fn has_other_home(&self, system: &dyn System, domu: &DomuName) -> bool {
+    pub(crate) fn has_other_home(&self, system: &dyn Look, domu: &DomuName) -> bool {
         InOtherLists::of(self.received_lists(system), domu) == InOtherLists::AtOtherHome
     }
 
@@ -191,7 +191,7 @@ impl HostState {
     ///
     /// A domU that has moved elsewhere is left out, but its takeover is not deleted here. The other
     /// host may be Primary only for a start that then fails, and the takeover then counts again.
-    pub(crate) fn takeovers_in_force(&self, system: &dyn System) -> &BTreeMap<DomuName, Takeover> {
+    pub(crate) fn takeovers_in_force(&self, system: &dyn Look) -> &BTreeMap<DomuName, Takeover> {
         self.lazy.taken_over.get_or_init(|| {
             let mut found = domu_records::takeovers(system);
             found.retain(|domu, _| !self.has_moved_elsewhere(system, domu));
@@ -203,21 +203,21 @@ impl HostState {
     ///
     /// A domU that is still being moved has not left yet. So its takeover stays in force: a move
     /// that fails still needs it, and one that succeeds passes it on.
-    pub(crate) fn has_moved_elsewhere(&self, system: &dyn System, domu: &DomuName) -> bool {
+    pub(crate) fn has_moved_elsewhere(&self, system: &dyn Look, domu: &DomuName) -> bool {
         !self.has_domain(domu)
             && !self.is_migrating_or_locked(system, domu)
             && self.is_written_elsewhere(system, domu)
     }
 
     /// Whether the domU has an unfinished migration, or a process holds its lock for any purpose.
-    pub(crate) fn is_migrating_or_locked(&self, system: &dyn System, domu: &DomuName) -> bool {
+    pub(crate) fn is_migrating_or_locked(&self, system: &dyn Look, domu: &DomuName) -> bool {
         let entry = self.state_file.state_entry(domu);
         entry.is_some_and(StateEntry::is_unfinished)
             || system.lock_holder(&domu_lock::lock_name(domu)).is_some()
     }
 
     /// Whether at least one writable disk in the domU's config is Primary on a peer, and not here.
-    pub(crate) fn is_written_elsewhere(&self, system: &dyn System, domu: &DomuName) -> bool {
+    pub(crate) fn is_written_elsewhere(&self, system: &dyn Look, domu: &DomuName) -> bool {
         let (_, disks) = self.find_config(system, domu);
         own_resources_of(disks.iter().filter(|disk| disk.writable))
             .into_iter()
@@ -226,7 +226,7 @@ impl HostState {
     }
 
     /// Whether the domU has writable disks of its own, and all are Secondary on all their hosts.
-    pub(crate) fn is_unused_everywhere(&self, system: &dyn System, domu: &DomuName) -> bool {
+    pub(crate) fn is_unused_everywhere(&self, system: &dyn Look, domu: &DomuName) -> bool {
         let (_, disks) = self.find_config(system, domu);
         let names = own_resources_of(disks.iter().filter(|disk| disk.writable));
         let is_unused = |name: &&ResourceName| {
@@ -242,7 +242,7 @@ impl HostState {
     ///
     /// Any saved takeover counts, whatever DRBD shows. Without one, a domU that was started here
     /// may go to its home.
-    pub(crate) fn fallback_hosts(&self, system: &dyn System, domu: &DomuName) -> Vec<HostName> {
+    pub(crate) fn fallback_hosts(&self, system: &dyn Look, domu: &DomuName) -> Vec<HostName> {
         let Some(takeover) = domu_records::read(system, domu).takeover else {
             return Vec::from_iter(self.home_of_started_domu(system, domu));
         };
@@ -257,7 +257,7 @@ impl HostState {
 /// Answers a question about the table and the state file, without an inspection of the host. False
 /// if they cannot be read.
 pub(crate) fn ask_files(
-    system: &dyn System,
+    system: &dyn Look,
     domu: &DomuName,
     question: impl FnOnce(&HostRecords<'_>) -> bool,
 ) -> bool {

@@ -12,9 +12,9 @@ use crate::core::stored::state_file::Moment;
 use crate::host::store::fences::failed_fence;
 use crate::host::store::switch_checks::SwitchChecks;
 use crate::host::store::{power_tab, settings};
-use crate::system::System;
+use crate::system::Look;
 
-pub(crate) fn read(system: &dyn System, us: &HostName, members: &[HostName]) -> Readiness {
+pub(crate) fn read(system: &dyn Look, us: &HostName, members: &[HostName]) -> Readiness {
     let settings = settings::read_without_warnings(system, SettingsFile::Migrate);
     let mut readiness = Readiness {
         has_one_network: cluster_status::our_config(system).is_some_and(|it| it.has_one_network()),

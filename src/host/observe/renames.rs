@@ -9,13 +9,13 @@ use crate::host::observe::inspect::{DrbdState, HostState};
 use crate::host::store::{domu_lists, record};
 use crate::msg;
 use crate::peer::ssh;
-use crate::system::System;
+use crate::system::Look;
 use std::path::Path;
 
 const KEY_FOLDER: &str = "/root/.ssh";
 
 /// The problem that `setup --renamed-from` seems to be missing here, for this host or a peer.
-pub(crate) fn problem(system: &dyn System, state: &HostState) -> Option<HostProblem> {
+pub(crate) fn problem(system: &dyn Look, state: &HostState) -> Option<HostProblem> {
     let (old, new) = &match own_old_name(system, &state.host) {
         Some(old) => (old, state.host.clone()),
         None => names_of_renamed_peer(system, state)?,
@@ -26,7 +26,7 @@ pub(crate) fn problem(system: &dyn System, state: &HostState) -> Option<HostProb
 }
 
 /// The name of the migration key, if there is none for this host's present name.
-pub(crate) fn own_old_name(system: &dyn System, us: &HostName) -> Option<HostName> {
+pub(crate) fn own_old_name(system: &dyn Look, us: &HostName) -> Option<HostName> {
     if ssh::has_key(system, us) {
         return None;
     }
@@ -34,7 +34,7 @@ pub(crate) fn own_old_name(system: &dyn System, us: &HostName) -> Option<HostNam
 }
 
 /// A peer with a key that has left drbd.conf without a move, and one without a key that is in it.
-fn names_of_renamed_peer(system: &dyn System, state: &HostState) -> Option<(HostName, HostName)> {
+fn names_of_renamed_peer(system: &dyn Look, state: &HostState) -> Option<(HostName, HostName)> {
     let new = peers_without_key(system, &state.drbd).pop()?;
     let former = record::known(system).former_replicas.clone();
     let old = domu_lists::all_received(system).into_keys().find(|host| {
@@ -46,7 +46,7 @@ fn names_of_renamed_peer(system: &dyn System, state: &HostState) -> Option<(Host
 
 /// The peers in drbd.conf that have no line in authorized_keys here. Tiebreakers are left out,
 /// because they need no key.
-pub(crate) fn peers_without_key(system: &dyn System, drbd: &DrbdState) -> Vec<HostName> {
+pub(crate) fn peers_without_key(system: &dyn Look, drbd: &DrbdState) -> Vec<HostName> {
     let keys = system.read_text_or_empty(AUTHORIZED_KEYS);
     let hosts = drbd.peer_names().filter_map(|name| name.parse().ok());
     hosts
@@ -55,7 +55,7 @@ pub(crate) fn peers_without_key(system: &dyn System, drbd: &DrbdState) -> Vec<Ho
 }
 
 /// The hosts after which a migration key here is named.
-pub(crate) fn names_of_keys(system: &dyn System) -> Vec<HostName> {
+pub(crate) fn names_of_keys(system: &dyn Look) -> Vec<HostName> {
     let mut names = Vec::new();
     for file in system.list(Path::new(KEY_FOLDER)).unwrap_or_default() {
         if let Some(name) = file.strip_prefix("xen-migrate-")

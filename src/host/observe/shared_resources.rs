@@ -16,7 +16,7 @@ use crate::core::storage::{DiskKind, DiskStack, DiskView};
 use crate::core::view::{DomuView, ResourceView};
 use crate::host::observe::block_layers;
 use crate::host::observe::inspect::{DrbdState, HostState};
-use crate::system::System;
+use crate::system::Look;
 use crate::xen;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -47,7 +47,7 @@ impl HostState {
     /// and are not just the disk of a domU in `configs`.
     pub(super) fn shareable_resources(
         &self,
-        system: &dyn System,
+        system: &dyn Look,
         path: &str,
         configs: &[ConfigSummary],
     ) -> Vec<ResourceName> {
@@ -76,7 +76,7 @@ impl HostState {
     /// The advice that makes those resources usable on which a missing disk of this domU may lie.
     pub(crate) fn advice_for_missing_disk(
         &self,
-        system: &dyn System,
+        system: &dyn Look,
         domu: &DomuName,
     ) -> Vec<Advice> {
         let config = self.config_of(system, domu);
@@ -123,12 +123,12 @@ impl HostState {
 // The domUs on top of the resources.
 impl HostState {
     /// Whether a config here has a disk on a shared resource.
-    pub(crate) fn has_shared_guests(&self, system: &dyn System) -> bool {
+    pub(crate) fn has_shared_guests(&self, system: &dyn Look) -> bool {
         self.may_share_a_resource() && self.domus_on_shared_resources(system).next().is_some()
     }
 
     /// Whether some domU has a volume or an image on this resource, by its config or its domain.
-    pub(crate) fn has_guest_on_top(&self, system: &dyn System, name: &ResourceName) -> bool {
+    pub(crate) fn has_guest_on_top(&self, system: &dyn Look, name: &ResourceName) -> bool {
         // The domUs are searched only on a host that may have a shared resource, or if this
         // resource may be in a split brain. A resource with one Primary can have guests on top too,
         // and the advice for its split brain must spare them.
@@ -149,7 +149,7 @@ impl HostState {
     /// advice for a split brain must spare them.
     pub(crate) fn guests_while_disconnected(
         &self,
-        system: &dyn System,
+        system: &dyn Look,
         is_wanted: impl Fn(&ResourceName) -> bool,
     ) -> BTreeMap<ResourceName, Vec<DomuName>> {
         let mut found = BTreeMap::new();
@@ -163,7 +163,7 @@ impl HostState {
     }
 
     /// The domUs here that write to a disk on top of this resource, sorted by name.
-    fn guests_on(&self, system: &dyn System, name: &ResourceName) -> Vec<DomuName> {
+    fn guests_on(&self, system: &dyn Look, name: &ResourceName) -> Vec<DomuName> {
         let is_on_it = |disk: &DiskView| {
             let mut below = disk.stack.iter().flat_map(|stack| &stack.resources);
             disk.resource.is_none() && disk.writable && below.any(|resource| resource == name)
@@ -182,7 +182,7 @@ impl HostState {
     ///
     /// This is checked only where a resource may be shared. DRBD does not show there that the domU
     /// is in use, so another host could take it for stopped, and start it.
-    pub(super) fn has_just_rebooted(&self, system: &dyn System, view: &DomuView) -> bool {
+    pub(super) fn has_just_rebooted(&self, system: &dyn Look, view: &DomuView) -> bool {
         view.domains.is_empty()
             && self.may_share_a_resource()
             && xen::has_waiting_monitor(system, view.domu.as_str())
@@ -192,7 +192,7 @@ impl HostState {
 /// Whether the resource is just the disk of a domU in `configs`, so that the missing disk `path`
 /// cannot lie on it.
 fn is_only_a_domus_disk(
-    system: &dyn System,
+    system: &dyn Look,
     resource: &ResourceConfig,
     path: &str,
     configs: &[ConfigSummary],

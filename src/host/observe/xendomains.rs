@@ -14,7 +14,8 @@ use crate::core::inventory::xendomains::{
 use crate::core::paths::file_name;
 use crate::host::observe::config_search::is_named_after;
 use crate::host::observe::guest_shutdown;
-use crate::system::{System, quoted};
+use crate::system::Look;
+use crate::system::quoted;
 use std::path::Path;
 
 /// Where Xen and Debian have xendomains keep the memory images.
@@ -44,7 +45,7 @@ struct Setting {
 }
 
 impl Xendomains {
-    pub(super) fn inspect(system: &dyn System) -> Xendomains {
+    pub(super) fn inspect(system: &dyn Look) -> Xendomains {
         let save_setting = setting(system, SAVE_SETTING);
         let auto_setting = setting(system, AUTO_SETTING);
         // Debian's script restores with any value that is not empty, even with `false`. So only an
@@ -65,7 +66,7 @@ impl Xendomains {
     }
 
     /// What `check` needs to know about the domUs of these configs.
-    pub(super) fn view(&self, system: &dyn System, configs: &[ConfigSummary]) -> XendomainsView {
+    pub(super) fn view(&self, system: &dyn Look, configs: &[ConfigSummary]) -> XendomainsView {
         let save = self.save_setting.as_ref().filter(|it| !it.value.is_empty());
         let mut observed = XendomainsView {
             saving_set_in: save.map(|setting| setting.file.to_string()),
@@ -86,7 +87,7 @@ impl Xendomains {
     /// drbd-auto.
     pub(super) fn how_to_stop_autostart(
         &self,
-        system: &dyn System,
+        system: &dyn Look,
         path: &str,
         boot: Option<&str>,
     ) -> AutoFolderFix {
@@ -105,18 +106,18 @@ impl Xendomains {
 }
 
 /// The memory images that xendomains would restore.
-pub(crate) fn saved_images(system: &dyn System) -> Vec<String> {
+pub(crate) fn saved_images(system: &dyn Look) -> Vec<String> {
     Xendomains::inspect(system).images
 }
 
 /// How many seconds xendomains is to wait for a domU that shuts down.
-pub(crate) fn shutdown_wait(system: &dyn System) -> Option<u64> {
+pub(crate) fn shutdown_wait(system: &dyn Look) -> Option<u64> {
     let wait = setting(system, "XENDOMAINS_STOP_MAXWAIT")?;
     wait.value.parse().ok()
 }
 
 /// The settings file that makes xendomains run a plain `xl migrate` at shutdown.
-pub(super) fn migration_set_in(system: &dyn System) -> Option<&'static str> {
+pub(super) fn migration_set_in(system: &dyn Look) -> Option<&'static str> {
     let target = setting(system, "XENDOMAINS_MIGRATE")?;
     (!target.value.is_empty()).then_some(target.file)
 }
@@ -124,7 +125,7 @@ pub(super) fn migration_set_in(system: &dyn System) -> Option<&'static str> {
 /// The config that the file `path` of the auto folder stands for: one that has this file or the
 /// target of this link, or else one after whose domU the file is named.
 fn find_config<'a>(
-    system: &dyn System,
+    system: &dyn Look,
     configs: &'a [ConfigSummary],
     path: &str,
 ) -> Option<&'a ConfigSummary> {
@@ -144,7 +145,7 @@ struct ConfigFile<'a> {
 }
 
 impl<'a> ConfigFile<'a> {
-    fn at(system: &dyn System, path: &'a str) -> ConfigFile<'a> {
+    fn at(system: &dyn Look, path: &'a str) -> ConfigFile<'a> {
         let folder = resolved(system, Path::new(path).parent().unwrap_or(Path::new("/")));
         let target = resolved(system, Path::new(&folder).join(file_name(path)));
         ConfigFile {
@@ -188,7 +189,7 @@ fn command_to_take_out(auto: &ConfigFile<'_>, boot: Option<&ConfigFile<'_>>) -> 
 }
 
 /// The setting `name` from the settings files. If both have it, a value that is not empty wins.
-fn setting(system: &dyn System, name: &str) -> Option<Setting> {
+fn setting(system: &dyn Look, name: &str) -> Option<Setting> {
     let mut found = Vec::new();
     for file in SETTINGS_FILES {
         if let Some(value) = shell_value(&system.read_text_or_empty(file), name) {
@@ -202,7 +203,7 @@ fn setting(system: &dyn System, name: &str) -> Option<Setting> {
 
 /// The paths in the folder that a setting names, or in `usual` if it is not set. An empty value
 /// names no folder.
-fn files_in(system: &dyn System, setting: Option<&Setting>, usual: &str) -> Vec<String> {
+fn files_in(system: &dyn Look, setting: Option<&Setting>, usual: &str) -> Vec<String> {
     let folder = setting
         .map_or(usual, |setting| &setting.value)
         .trim_end_matches('/');
@@ -219,7 +220,7 @@ fn files_in(system: &dyn System, setting: Option<&Setting>, usual: &str) -> Vec<
 }
 
 /// The path without symbolic links, or as it is if it cannot be resolved.
-pub(super) fn resolved(system: &dyn System, path: impl AsRef<Path>) -> String {
+pub(super) fn resolved(system: &dyn Look, path: impl AsRef<Path>) -> String {
     let path = path.as_ref();
     system.resolve(path).unwrap_or(path.display().to_string())
 }

@@ -9,6 +9,7 @@
 //! whether a host is up.
 
 pub(crate) mod before_joining;
+pub(crate) mod inquiries;
 mod probe;
 pub(crate) mod roles;
 pub(crate) mod signs_of_life;

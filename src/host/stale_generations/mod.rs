@@ -15,10 +15,11 @@ use crate::core::stored::state_file::Moment;
 use crate::drbd::DrbdError;
 use crate::drbd::get_gi::ReadAhead;
 use crate::host::store::record;
+use crate::system::Look;
 use crate::system::System;
 
 /// What can be read of them. A start takes them from a [`record::WholeRecord`].
-pub(crate) fn read(system: &dyn System) -> StaleGenerations {
+pub(crate) fn read(system: &dyn Look) -> StaleGenerations {
     record::known(system).left_behind.clone()
 }
 
@@ -33,7 +34,7 @@ fn change(
 /// The replicas of this host, and the way to their metadata.
 #[derive(Clone, Copy)]
 pub(crate) struct Disks<'a> {
-    pub system: &'a dyn System,
+    pub system: &'a dyn Look,
     pub us: &'a HostName,
     pub configured: &'a [ResourceConfig],
     pub replicas: &'a [Replica],
@@ -138,6 +139,7 @@ impl<'a> Disks<'a> {
     /// whether that was news.
     pub(crate) fn learn<'t>(
         self,
+        system: &dyn System,
         told: impl IntoIterator<Item = (&'t HostName, StaleGenerations)>,
     ) -> bool {
         let mut news = StaleGenerations::default();
@@ -165,7 +167,7 @@ impl<'a> Disks<'a> {
         if merged == known {
             return false;
         }
-        let saved = change(self.system, |all, _| all.merge(&news));
+        let saved = change(system, |all, _| all.merge(&news));
         self.system.log_error(saved);
         true
     }

@@ -11,6 +11,7 @@ use crate::core::stored::stale_generations::{Entry, EntryCause, OldGeneration};
 use crate::drbd::get_gi::ReadAhead;
 use crate::host::observe::inspect::HostState;
 use crate::host::store::record;
+use crate::system::Look;
 use crate::system::System;
 
 pub(crate) fn record_all(system: &dyn System, entries: Vec<Entry>) -> Result<(), Message> {
@@ -26,7 +27,7 @@ pub(crate) fn record_all(system: &dyn System, entries: Vec<Entry>) -> Result<(),
 
 /// What the host of this link was left with, if the disk here is ahead of it.
 pub(crate) fn left_with(
-    system: &dyn System,
+    system: &dyn Look,
     metadata: &ReadAhead,
     (replica, file): (&Replica, &ResourceConfig),
     link: &DrbdLink<'_>,
@@ -80,25 +81,26 @@ impl Disks<'_> {
     /// Records the hosts that miss the writes to these replicas, and returns each with its resource.
     pub(crate) fn record_hosts_left_behind(
         self,
+        system: &dyn System,
         replicas: &[&Replica],
     ) -> Vec<(ResourceName, HostName)> {
         let of_replica = |it: &&Replica| self.hosts_left_behind(&it.resource);
         let found = Vec::from_iter(replicas.iter().flat_map(of_replica));
         let left = found.iter().map(|it| it.data.clone());
         let links = left.map(|it| (it.resource, it.host)).collect();
-        self.system.log_error(record_all(self.system, found));
+        system.log_error(record_all(system, found));
         links
     }
 
     /// For the timer: records the hosts that miss writes, and ends the entries that are of no more use.
     /// `is_all_read`: drbd.conf and the kernel have shown all resources.
-    pub(crate) fn bring_record_up_to_date(self, is_all_read: bool) {
+    pub(crate) fn bring_record_up_to_date(self, system: &dyn System, is_all_read: bool) {
         let of_replica = |it: &Replica| self.hosts_left_behind(&it.resource);
         let found = Vec::from_iter(self.replicas.iter().flat_map(of_replica));
         let is_configured =
             |name: &ResourceName| self.configured.iter().any(|it| it.resource == *name);
         let newer = self.newer_generations(&read(self.system));
-        let _ = change(self.system, |record, now| {
+        let _ = change(system, |record, now| {
             record.retain(|entry| !is_all_read || is_configured(&entry.data.resource));
             self.end_outgrown(record, &newer, true);
             for entry in &found {
@@ -113,13 +115,17 @@ impl Disks<'_> {
             })
         };
         if is_all_read && self.configured.iter().all(is_settled) {
-            record::forget_lost_change(self.system);
+            record::forget_lost_change(system);
         }
     }
 
     /// Records the generations here from which the asker has gone on. The replicas have their
     /// `data_generation`. It fails unless a reboot would leave the records, or a sign of them.
-    pub(crate) fn record_outdated(self, request: &OutdateRequest) -> Result<(), Message> {
+    pub(crate) fn record_outdated(
+        self,
+        system: &dyn System,
+        request: &OutdateRequest,
+    ) -> Result<(), Message> {
         let mut found = Vec::new();
         for replica in self.replicas {
             let name = &replica.resource;
@@ -139,7 +145,7 @@ impl Disks<'_> {
                 found.push(Entry::new(EntryCause::Absent, data));
             }
         }
-        record_all(self.system, found)
+        record_all(system, found)
     }
 }
 
@@ -187,8 +193,7 @@ pub(crate) fn record_failover(
 
 /// Records the forks of these resources. DRBD shows one only until it connects, which at a boot may be
 /// before anything else runs. So they are recorded while the guest still runs, too.
-pub(crate) fn record_forks(disks: Disks<'_>, names: &[ResourceName]) {
-    let system = disks.system;
+pub(crate) fn record_forks(system: &dyn System, disks: Disks<'_>, names: &[ResourceName]) {
     let mut forks = Vec::new();
     let known = read(system);
     for name in names {
@@ -221,6 +226,6 @@ pub(crate) fn record_forks_of_running_domus(system: &dyn System, here: &HostStat
         let names = Vec::from_iter(running.flat_map(|it| it.resources.clone()));
         let metadata = &here.drbd.metadata_of(&names);
         let disks = here.drbd.disks(system, &here.host);
-        record_forks(Disks { metadata, ..disks }, &names);
+        record_forks(system, Disks { metadata, ..disks }, &names);
     }
 }

@@ -14,20 +14,20 @@ use crate::host::store::{
     state_file,
 };
 use crate::msg;
-use crate::system::System;
+use crate::system::Look;
 use serde::de::DeserializeOwned;
 use std::io::ErrorKind;
 use std::path::Path;
 
 /// Checks files, and collects those that fail.
 pub(super) struct FileAudit<'a> {
-    pub system: &'a dyn System,
+    pub system: &'a dyn Look,
     failed: Vec<DamagedFile>,
 }
 
 /// Reads the files of all modules, and returns those that are damaged or unreadable. Caches are
 /// not among them: they are written anew.
-pub(crate) fn damaged_files(system: &dyn System) -> Vec<DamagedFile> {
+pub(crate) fn damaged_files(system: &dyn Look) -> Vec<DamagedFile> {
     let mut audit = FileAudit {
         system,
         failed: Vec::new(),

@@ -14,6 +14,7 @@ use crate::host::act::services::{discard, write};
 use crate::host::store::brief_lock::brief_lock;
 use crate::host::store::last_migration::LastMigration;
 use crate::host::store::record::LOCK_WAIT_IN_HANDLER;
+use crate::system::Look;
 use crate::system::System;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
@@ -64,7 +65,7 @@ thread_local! {
     static LAST_READ: RefCell<(Vec<u8>, Rc<BootRecord>)> = RefCell::default();
 }
 
-pub(crate) fn read(system: &dyn System) -> Rc<BootRecord> {
+pub(crate) fn read(system: &dyn Look) -> Rc<BootRecord> {
     let Ok(text) = system.read(Path::new(PATH)) else {
         return Rc::new(from_former_files(system));
     };
@@ -112,7 +113,7 @@ fn former_path(key: &str) -> String {
     format!("/run/xen-migrate/{key}.json")
 }
 
-fn from_former_files(system: &dyn System) -> BootRecord {
+fn from_former_files(system: &dyn Look) -> BootRecord {
     let mut parts = Map::new();
     for key in FORMER_FILES {
         if let Ok(part) = serde_json::from_str(&system.read_text_or_empty(&former_path(key))) {

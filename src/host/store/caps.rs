@@ -5,7 +5,7 @@
 use crate::core::pause::cap::CapRecord;
 use crate::core::report::names::DomuName;
 use crate::host::store::json_file::JsonFile;
-use crate::system::System;
+use crate::system::Look;
 use crate::xen::scheduler;
 
 pub(super) const FOLDER: &str = "/run/xen-migrate";
@@ -17,7 +17,7 @@ pub(crate) fn record(domu: &DomuName) -> JsonFile<CapRecord> {
 
 /// Whether the domain `id` still has a cap that a migration has set. If there is a record and the
 /// scheduler cannot be asked, it counts as having one.
-pub(crate) fn is_set(system: &dyn System, domu: &DomuName, id: u32) -> bool {
+pub(crate) fn is_set(system: &dyn Look, domu: &DomuName, id: u32) -> bool {
     let Some(record) = record(domu).known(system) else {
         return false;
     };

@@ -3,7 +3,7 @@
 use crate::core::cluster::maintenance::ClusterMaintenance;
 use crate::core::stored::state_file::Moment;
 use crate::host::store::json_file::JsonFile;
-use crate::system::System;
+use crate::system::Look;
 
 pub(crate) const PATH: &str = "/var/lib/xen-migrate/cluster-maintenance.json";
 
@@ -16,7 +16,7 @@ pub(crate) const fn record(path: &'static str) -> JsonFile<ClusterMaintenance> {
 }
 
 /// A damaged file counts as a maintenance without an end. The work may still be going on.
-pub(crate) fn read(system: &dyn System) -> Option<ClusterMaintenance> {
+pub(crate) fn read(system: &dyn Look) -> Option<ClusterMaintenance> {
     [RUNTIME_PATH, PATH].into_iter().find_map(|path| {
         let endless = ClusterMaintenance {
             until: Moment(0),

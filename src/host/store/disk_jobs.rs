@@ -6,6 +6,7 @@ use crate::core::report::message::Message;
 use crate::core::report::names::HostName;
 use crate::core::storage::lvm::VolumeName;
 use crate::host::store::record;
+use crate::system::Look;
 use crate::system::System;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -18,7 +19,7 @@ pub(crate) fn read<T: DeserializeOwned>(system: &dyn System, name: &str) -> Opti
     T::deserialize(record::known(system).disk_jobs.get(name)?).ok()
 }
 
-pub(crate) fn read_all<T: DeserializeOwned>(system: &dyn System) -> Vec<T> {
+pub(crate) fn read_all<T: DeserializeOwned>(system: &dyn Look) -> Vec<T> {
     let record = record::known(system);
     let jobs = record.disk_jobs.values();
     jobs.filter_map(|job| T::deserialize(job).ok()).collect()
@@ -33,7 +34,7 @@ pub(crate) fn save(system: &dyn System, name: &str, job: &impl Serialize) -> Res
 }
 
 /// The jobs for an inventory. A move renames the volumes of its old host on the way.
-pub(crate) fn with_old_volumes(system: &dyn System, us: &HostName) -> Vec<UnfinishedDisk> {
+pub(crate) fn with_old_volumes(system: &dyn Look, us: &HostName) -> Vec<UnfinishedDisk> {
     let mut jobs: Vec<UnfinishedDisk> = read_all(system);
     for job in &mut jobs {
         let own = job.leaving_site().filter(|it| it.host == *us).cloned();

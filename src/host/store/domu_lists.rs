@@ -17,6 +17,7 @@ use crate::host::store::audit::FileAudit;
 use crate::host::store::brief_lock::brief_lock;
 use crate::host::store::json_file::{JsonFile, owners};
 use crate::msg;
+use crate::system::Look;
 use crate::system::{LockError, LockGuard, System};
 use std::time::Duration;
 
@@ -42,7 +43,7 @@ pub(crate) fn lock_own(system: &dyn System) -> Result<Box<dyn LockGuard + '_>, L
     brief_lock(system, "own-list", "sending the list of domUs", limit)
 }
 
-pub(crate) fn read_own(system: &dyn System) -> OwnList {
+pub(crate) fn read_own(system: &dyn Look) -> OwnList {
     OWN_LIST.known(system).unwrap_or_default()
 }
 
@@ -90,11 +91,11 @@ pub(crate) fn problems(system: &dyn System) -> Vec<HostProblem> {
 }
 
 /// Whether the timer has run since the boot.
-pub(crate) fn has_timer_run(system: &dyn System) -> bool {
+pub(crate) fn has_timer_run(system: &dyn Look) -> bool {
     system.exists(&LAST_TIMER_RUN.path)
 }
 
-pub(crate) fn is_timer_running(system: &dyn System) -> bool {
+pub(crate) fn is_timer_running(system: &dyn Look) -> bool {
     let now = Moment::from(system.now());
     let last_run = LAST_TIMER_RUN.known(system);
     last_run.is_some_and(|last| now.0.abs_diff(last.0) <= TIMER_RUNS_WITHIN_SECONDS)
@@ -115,11 +116,11 @@ fn configs_file(host: &HostName) -> JsonFile<ConfigTexts> {
 }
 
 /// The hosts as their files spell them. One that has gained or lost its domain may have two lists.
-fn senders(system: &dyn System) -> Vec<HostName> {
+fn senders(system: &dyn Look) -> Vec<HostName> {
     owners(system, RECEIVED_FOLDER, ".list")
 }
 
-pub(crate) fn all_received(system: &dyn System) -> ReceivedLists {
+pub(crate) fn all_received(system: &dyn Look) -> ReceivedLists {
     let mut lists = ReceivedLists::new();
     for host in senders(system) {
         if let Some(list) = read_received(system, &host) {
@@ -151,7 +152,7 @@ pub(crate) fn domus_on<'a>(
     found
 }
 
-pub(crate) fn read_received(system: &dyn System, host: &HostName) -> Option<DomuList> {
+pub(crate) fn read_received(system: &dyn Look, host: &HostName) -> Option<DomuList> {
     list_file(host).known(system)
 }
 

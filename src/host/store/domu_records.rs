@@ -8,10 +8,11 @@ use crate::core::report::message::Message;
 use crate::core::report::names::DomuName;
 use crate::core::stored::domu_record::{DomuRecord, StopMark, Takeover};
 use crate::host::store::record;
+use crate::system::Look;
 use crate::system::System;
 use std::collections::BTreeMap;
 
-pub(crate) fn read(system: &dyn System, domu: &DomuName) -> DomuRecord {
+pub(crate) fn read(system: &dyn Look, domu: &DomuName) -> DomuRecord {
     let recorded = record::known(system).domus.get(domu).cloned();
     recorded.unwrap_or_default()
 }
@@ -44,14 +45,14 @@ pub(crate) fn remove(system: &dyn System, domu: &DomuName) -> Result<(), Message
 }
 
 /// The last `stop` or `start` of each domU, as far as this host knows.
-pub(crate) fn marks(system: &dyn System) -> BTreeMap<DomuName, StopMark> {
+pub(crate) fn marks(system: &dyn Look) -> BTreeMap<DomuName, StopMark> {
     let record = record::known(system);
     let all = record.domus.iter();
     all.filter_map(|(domu, recorded)| Some((domu.clone(), recorded.mark.clone()?)))
         .collect()
 }
 
-pub(crate) fn takeovers(system: &dyn System) -> BTreeMap<DomuName, Takeover> {
+pub(crate) fn takeovers(system: &dyn Look) -> BTreeMap<DomuName, Takeover> {
     let record = record::known(system);
     let all = record.domus.iter();
     all.filter_map(|(domu, recorded)| Some((domu.clone(), recorded.takeover.clone()?)))

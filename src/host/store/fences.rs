@@ -11,6 +11,7 @@ use crate::core::report::names::HostName;
 use crate::core::stored::state_file::Moment;
 use crate::host::act::services::write;
 use crate::host::store::json_file::JsonFile;
+use crate::system::Look;
 use crate::system::System;
 use std::path::Path;
 
@@ -48,7 +49,7 @@ pub(crate) fn set_watching(system: &dyn System, is_watching: bool) -> Result<(),
     }
 }
 
-pub(crate) fn read(system: &dyn System) -> Vec<FenceRecord> {
+pub(crate) fn read(system: &dyn Look) -> Vec<FenceRecord> {
     RECORD.known(system).unwrap_or_default()
 }
 

@@ -13,6 +13,7 @@ use crate::core::stored::former_replica::FormerReplica;
 use crate::core::view::verify_is_owed;
 use crate::host::store::disk_jobs;
 use crate::host::store::json_file::{JsonFile, owners};
+use crate::system::Look;
 use crate::system::System;
 use serde::{Deserialize, Serialize};
 
@@ -38,7 +39,7 @@ struct SignsOfAttach {
 }
 
 impl SignsOfAttach {
-    fn read(system: &dyn System, minor: u32) -> SignsOfAttach {
+    fn read(system: &dyn Look, minor: u32) -> SignsOfAttach {
         let text = |path: &str| system.read_text_or_empty(path);
         SignsOfAttach {
             boot: text(BOOT_ID),
@@ -52,12 +53,12 @@ fn record(resource: &ResourceName) -> JsonFile<GrowingDisk> {
     JsonFile::at(format!("{FOLDER}/{resource}.json"))
 }
 
-pub(crate) fn is_growing(system: &dyn System, resource: &ResourceName) -> bool {
+pub(crate) fn is_growing(system: &dyn Look, resource: &ResourceName) -> bool {
     !matches!(record(resource).read(system), Ok(None))
 }
 
 /// The command that makes the verify, if one is owed. With a damaged file it is.
-pub(crate) fn owed_verify(system: &dyn System, resource: &ResourceName) -> Option<String> {
+pub(crate) fn owed_verify(system: &dyn Look, resource: &ResourceName) -> Option<String> {
     let Ok(disk) = record(resource).read(system) else {
         return Some(OwnCommand::Disks.to_string());
     };

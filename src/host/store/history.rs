@@ -30,7 +30,7 @@ pub(crate) const NO_REQUESTER: &str = "system";
 pub(crate) struct HistoryRecorder<'a> {
     system: &'a dyn System,
     record: HistoryRecord,
-    /// When `begin` was called, by [`System::clock`].
+    /// When `begin` was called, by [`Look::clock`].
     began: Duration,
     is_cancelled: bool,
 }

@@ -5,6 +5,7 @@ use crate::core::report::message::{Message, ToMessage};
 use crate::host::act::services::{delete, read, write};
 use crate::host::observe::hostname;
 use crate::msg;
+use crate::system::Look;
 use crate::system::System;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -41,7 +42,7 @@ impl<T> JsonFile<T> {
 
 impl<T: DeserializeOwned> JsonFile<T> {
     /// `None`: there is no such file. The error says why it is unreadable.
-    pub(crate) fn read(&self, system: &dyn System) -> Result<Option<T>, Message> {
+    pub(crate) fn read(&self, system: &dyn Look) -> Result<Option<T>, Message> {
         let path = &self.path;
         let Some(bytes) = read(system, path)? else {
             return Ok(None);
@@ -53,7 +54,7 @@ impl<T: DeserializeOwned> JsonFile<T> {
     }
 
     /// The content, if it can be read. No permission may rest on `None`.
-    pub(crate) fn known(&self, system: &dyn System) -> Option<T> {
+    pub(crate) fn known(&self, system: &dyn Look) -> Option<T> {
         self.read(system).ok().flatten()
     }
 }
@@ -87,7 +88,7 @@ pub(crate) fn refusal(system: &dyn System, why: Note) -> Message {
 }
 
 /// The domUs, hosts or resources that have a file such as `web.json` in a folder.
-pub(super) fn owners<N: FromStr>(system: &dyn System, folder: &str, ending: &str) -> Vec<N> {
+pub(super) fn owners<N: FromStr>(system: &dyn Look, folder: &str, ending: &str) -> Vec<N> {
     let files = system.list(Path::new(folder)).unwrap_or_default();
     let names = files.iter().filter_map(|file| file.strip_suffix(ending));
     names.filter_map(|name| name.parse().ok()).collect()

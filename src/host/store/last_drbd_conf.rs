@@ -5,6 +5,7 @@ use crate::core::report::message::Message;
 use crate::core::report::names::ResourceName;
 use crate::drbd::ParsedDrbdConf;
 use crate::host::store::json_file::JsonFile;
+use crate::system::Look;
 use crate::system::System;
 use serde::{Deserialize, Serialize};
 
@@ -16,7 +17,7 @@ struct StoredConf {
     with_our_handler: Vec<ResourceName>,
 }
 
-pub(crate) fn read(system: &dyn System) -> Option<ParsedDrbdConf> {
+pub(crate) fn read(system: &dyn Look) -> Option<ParsedDrbdConf> {
     let stored = RECORD.known(system)?;
     Some(ParsedDrbdConf {
         resources: stored.resources,

@@ -10,6 +10,7 @@ use crate::core::stored::state_file::Moment;
 use crate::host::store::audit::{FileAudit, at_line};
 use crate::host::store::shutdown_mark;
 use crate::msg;
+use crate::system::Look;
 use crate::system::{System, shortened};
 use std::io;
 use std::path::Path;
@@ -22,7 +23,7 @@ const PATH: &str = "/var/lib/xen-migrate/maintenance";
 /// Describes the maintenance, if there is one: `in maintenance until 2026-12-21T18:00:00Z (new
 /// fan)`. If the file or the time in it cannot be read, the host counts as in maintenance, without
 /// an end.
-pub(crate) fn description(system: &dyn System) -> Option<String> {
+pub(crate) fn description(system: &dyn Look) -> Option<String> {
     let text = match system.read(Path::new(PATH)) {
         Err(why) if why.kind() == io::ErrorKind::NotFound => return None,
         Err(why) => return Some(format!("in maintenance ({PATH}: {why})")),
@@ -58,7 +59,7 @@ pub(crate) fn end(system: &dyn System) -> io::Result<()> {
 
 /// Why no domU may migrate here, and `xen-drbd-auto` starts none: this host shuts down or is in
 /// maintenance. `None` if it takes domUs.
-pub(crate) fn why_host_refuses_domus(system: &dyn System) -> Option<Message> {
+pub(crate) fn why_host_refuses_domus(system: &dyn Look) -> Option<Message> {
     let down = shutdown_mark::why_shutting_down(system).map(|who| shutdown_mark::refusal(&who));
     down.or_else(|| description(system).map(|state| msg!("the host is {}", state)))
 }

@@ -6,6 +6,7 @@ use crate::core::report::advice::{Advice, Note};
 use crate::core::report::names::HostName;
 use crate::host::observe::inspect::InspectError;
 use crate::msg;
+use crate::system::Look;
 use crate::system::System;
 use std::io;
 use std::path::Path;
@@ -17,7 +18,7 @@ pub(crate) fn suggest_similar_host(system: &dyn System, typed: &HostName) -> Opt
 
 /// Reads the table. A missing table is empty. Entries with errors are left out, and listed in
 /// `faults`.
-pub(crate) fn read(system: &dyn System) -> Result<Table, InspectError> {
+pub(crate) fn read(system: &dyn Look) -> Result<Table, InspectError> {
     Ok(match read_entries(system, migrate_tab::PATH)? {
         Some(text) => migrate_tab::parse(&text),
         None => Table {
@@ -28,10 +29,7 @@ pub(crate) fn read(system: &dyn System) -> Result<Table, InspectError> {
 }
 
 /// The text of a table or a state file, unless it has too many entries. `None` if it is missing.
-pub(super) fn read_entries(
-    system: &dyn System,
-    path: &str,
-) -> Result<Option<String>, InspectError> {
+pub(super) fn read_entries(system: &dyn Look, path: &str) -> Result<Option<String>, InspectError> {
     let faulty = |what, see| InspectError::FaultyFile(Note::new(what, [Advice::See(see)]));
     let text = match system.read(Path::new(path)) {
         Ok(bytes) => plain_text::normalized_text(&bytes),

@@ -41,4 +41,3 @@ pub(crate) mod shutdown_list;
 pub(crate) mod shutdown_mark;
 pub(crate) mod state_file;
 pub(crate) mod switch_checks;
-pub(crate) mod write_probe;

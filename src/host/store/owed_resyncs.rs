@@ -6,6 +6,7 @@ use crate::core::replication::forgotten_writes::owed_resync_paths;
 use crate::core::report::message::Message;
 use crate::core::report::names::ResourceName;
 use crate::host::act::services::{delete_or_log, write};
+use crate::system::Look;
 use crate::system::System;
 
 pub(crate) fn remember(system: &dyn System, name: &ResourceName) -> Result<(), Message> {
@@ -19,14 +20,14 @@ pub(crate) fn forget(system: &dyn System, name: &ResourceName) {
     }
 }
 
-fn is_recorded(system: &dyn System, replica: &Replica) -> bool {
+fn is_recorded(system: &dyn Look, replica: &Replica) -> bool {
     let paths = owed_resync_paths(&replica.resource);
     replica.is_up() && paths.iter().any(|it| system.exists(it))
 }
 
 /// Shows the disks that have a record as Inconsistent, so that no host takes them for good. Whoever
 /// has promoted such a disk by hand has accepted its data.
-pub(crate) fn apply(system: &dyn System, replicas: &mut [Replica]) {
+pub(crate) fn apply(system: &dyn Look, replicas: &mut [Replica]) {
     for replica in replicas {
         if replica.role == Role::Primary
             || is_inconsistent(replica)

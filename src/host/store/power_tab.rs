@@ -5,14 +5,14 @@ use crate::core::power::{POWER_TAB, PowerTable, table};
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::message::Message;
 use crate::msg;
-use crate::system::System;
+use crate::system::Look;
 use std::io::{self, ErrorKind};
 use std::path::Path;
 
 const MAX_SHOWN_FAULTS: usize = 10;
 
 /// The table, which is empty without the file. An error begins with the file's name.
-pub(crate) fn read(system: &dyn System) -> Result<PowerTable, Note> {
+pub(crate) fn read(system: &dyn Look) -> Result<PowerTable, Note> {
     let path = Path::new(POWER_TAB);
     let unreadable = |why: io::Error| Note::from(msg!("{}: {}", POWER_TAB, why.to_string()));
     let access = match system.access(path) {

@@ -10,6 +10,7 @@
 
 use crate::core::drbd::{Peer, Replica};
 use crate::drbd::{argv, parse_show_all};
+use crate::system::Look;
 use crate::system::System;
 use std::path::{Path, PathBuf};
 
@@ -31,7 +32,7 @@ pub(crate) fn forget(system: &dyn System, resource: &str, peer_node_id: u32) {
     let _ = system.remove(&path(resource, &peer_node_id.to_string()));
 }
 
-pub(crate) fn has_any(system: &dyn System, resource: &str) -> bool {
+pub(crate) fn has_any(system: &dyn Look, resource: &str) -> bool {
     let files = system.list(Path::new(FOLDER)).unwrap_or_default();
     files.iter().any(|it| it.starts_with(&prefix(resource)))
 }
@@ -49,7 +50,7 @@ pub(crate) fn settle(system: &dyn System, replica: &Replica) {
 }
 
 /// The names of the connections whose marks a cancelled resync explains.
-pub(crate) fn of(system: &dyn System, replica: &Replica) -> Vec<String> {
+pub(crate) fn of(system: &dyn Look, replica: &Replica) -> Vec<String> {
     let mut sources = Vec::new();
     if !has_any(system, replica.resource.as_str()) {
         return sources;
@@ -63,9 +64,9 @@ pub(crate) fn of(system: &dyn System, replica: &Replica) -> Vec<String> {
     sources
 }
 
-fn paths<'a>(system: &dyn System, replica: &'a Replica) -> Vec<(&'a Peer, PathBuf)> {
+fn paths<'a>(system: &dyn Look, replica: &'a Replica) -> Vec<(&'a Peer, PathBuf)> {
     let name = replica.resource.as_str();
-    let shown = parse_show_all(system.run(&argv::show_all()));
+    let shown = parse_show_all(system.query(&argv::show_all()));
     let mut paths = Vec::new();
     for peer in &replica.peers {
         for id in shown.peer_node_ids(name, Some(&peer.name)) {

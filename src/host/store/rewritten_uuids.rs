@@ -7,11 +7,12 @@
 use crate::core::report::names::{HostName, ResourceName};
 use crate::core::stored::absence::RewrittenUuids;
 use crate::host::store::record;
+use crate::system::Look;
 use crate::system::System;
 
 /// The alias for this resource and the absent peer `host`.
 pub(crate) fn find(
-    system: &dyn System,
+    system: &dyn Look,
     resource: &ResourceName,
     host: &HostName,
 ) -> Option<RewrittenUuids> {

@@ -7,6 +7,7 @@ use crate::core::report::message::Message;
 use crate::host::context::Context;
 use crate::host::observe::hostname;
 use crate::msg;
+use crate::system::Look;
 use crate::system::System;
 use std::io;
 use std::path::Path;
@@ -47,7 +48,7 @@ pub(crate) fn read(context: Context<'_>, file: SettingsFile) -> HostSettings {
 }
 
 /// Like `read`, but prints no warnings. It is for a command that does not use the settings itself.
-pub(crate) fn read_without_warnings(system: &dyn System, file: SettingsFile) -> HostSettings {
+pub(crate) fn read_without_warnings(system: &dyn Look, file: SettingsFile) -> HostSettings {
     let (settings, _faults) = file.parse(&read_text(system, file).unwrap_or_default());
     settings
 }
@@ -71,7 +72,7 @@ pub(crate) fn errors(system: &dyn System) -> Vec<Message> {
 }
 
 /// The text of a file. A missing one counts as empty.
-fn read_text(system: &dyn System, file: SettingsFile) -> io::Result<String> {
+fn read_text(system: &dyn Look, file: SettingsFile) -> io::Result<String> {
     match system.read(Path::new(file.path())) {
         Ok(bytes) => Ok(plain_text::normalized_text(&bytes)),
         Err(why) if why.kind() == io::ErrorKind::NotFound => Ok(String::new()),

@@ -18,6 +18,7 @@ use crate::host::store::audit::{FileAudit, at_line};
 use crate::host::store::brief_lock::brief_lock;
 use crate::host::store::{migrate_tab, shutdown_mark};
 use crate::msg;
+use crate::system::Look;
 use crate::system::System;
 use std::fmt::Display;
 use std::io;
@@ -36,7 +37,7 @@ const IN_MEMORY: &str = "/run/xen-migrate/migrate-status.txt";
 const LOCK_NAME: &str = "record";
 
 /// Whether the last change could not be written to `/etc/xen`.
-pub(crate) fn is_only_in_memory(system: &dyn System) -> bool {
+pub(crate) fn is_only_in_memory(system: &dyn Look) -> bool {
     !system.read_text_or_empty(IN_MEMORY).is_empty()
 }
 
@@ -44,7 +45,7 @@ pub(crate) fn is_only_in_memory(system: &dyn System) -> bool {
 /// both are missing, the state file is empty.
 ///
 /// It is an error if there are only foreign files, unless they are harmless ([`are_harmless`]).
-pub(crate) fn read(system: &dyn System, us: &HostName) -> Result<StateFile, InspectError> {
+pub(crate) fn read(system: &dyn Look, us: &HostName) -> Result<StateFile, InspectError> {
     let (mut foreign, mut last_error) = (Vec::new(), None);
     for path in paths(system) {
         let Some(content) = read_file(system, path)? else {
@@ -115,7 +116,7 @@ fn foreign_file_error(path: &str, writer: &HostName, us: &HostName) -> InspectEr
 }
 
 /// The state file and its duplicate, in the order in which they count.
-fn paths(system: &dyn System) -> [&'static str; 2] {
+fn paths(system: &dyn Look) -> [&'static str; 2] {
     if is_only_in_memory(system) {
         [IN_MEMORY, DUPLICATE_PATH]
     } else {
@@ -180,7 +181,7 @@ pub(crate) fn duplicate_matches(system: &dyn System) -> bool {
 }
 
 /// Reads and parses a state file. `None` if it does not exist.
-fn read_file(system: &dyn System, path: &str) -> Result<Option<StateFile>, InspectError> {
+fn read_file(system: &dyn Look, path: &str) -> Result<Option<StateFile>, InspectError> {
     let Some(text) = migrate_tab::read_entries(system, path)? else {
         return Ok(None);
     };

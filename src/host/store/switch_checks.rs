@@ -6,6 +6,7 @@ use crate::core::power::{FencingLevel, PowerTable};
 use crate::core::protocol::hex;
 use crate::core::report::message::Message;
 use crate::host::store::json_file::JsonFile;
+use crate::system::Look;
 use crate::system::System;
 use sha2::{Digest, Sha256};
 use std::collections::BTreeMap;
@@ -17,7 +18,7 @@ const RECORD: JsonFile<BTreeMap<String, LevelCheck>> =
 pub(crate) struct SwitchChecks(BTreeMap<String, LevelCheck>);
 
 impl SwitchChecks {
-    pub(crate) fn read(system: &dyn System) -> SwitchChecks {
+    pub(crate) fn read(system: &dyn Look) -> SwitchChecks {
         SwitchChecks(RECORD.known(system).unwrap_or_default())
     }
 

@@ -15,8 +15,9 @@ use crate::host::disk_doubts;
 use crate::host::local_disks;
 use crate::host::observe::hostname;
 use crate::host::peers::before_joining;
-use crate::host::stale_generations::{self, Disks};
+use crate::host::stale_generations::Disks;
 use crate::host::start_facts;
+use crate::host::store::record;
 use crate::host::store::{autostart_files, domu_lock, state_file};
 use crate::hotplug::remove::DOM0_ID;
 use crate::hotplug::resource::LockedResource;
@@ -203,8 +204,10 @@ impl NewDisk<'_> {
             ..drbd.disks(system, us)
         };
         // This script asks no other host, so only the record of this one counts.
-        let mut doubts = disk_doubts::by_record(system, |record| {
-            let old_data = disk_doubts::old_data_doubt(disks, record, &record.left_behind, name);
+        let is_writable = || record::is_writable(system);
+        let doubts = disk_doubts::by_record(system, |record| {
+            let old_data =
+                disk_doubts::old_data_doubt(disks, record, &record.left_behind, name, &is_writable);
             let mut doubts = Vec::from_iter(old_data);
             doubts.extend(disk_doubts::filled_peers(record, &[name], &[]));
             doubts.extend(disk_doubts::unverified_disks(

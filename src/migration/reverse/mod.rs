@@ -28,7 +28,8 @@ use crate::core::stored::history::Operation;
 use crate::core::view::{DomuView, ignored_checks};
 use crate::host::context::Context;
 use crate::host::observe::inspect::{HostState, ViewPurpose};
-use crate::host::observe::{conflicts, details, hostname};
+use crate::host::observe::{conflicts, hostname};
+use crate::host::peers::inquiries::inquire_for_migration;
 use crate::host::store::history::HistoryRecorder;
 use crate::migration::fetch;
 use crate::migration::search::{DomuSearchResult, find};
@@ -163,7 +164,7 @@ fn migration_to_check(
     target.domu_lock_holder = None;
     // The checks also need details that no view has, such as the CPUID.
     let us = &host_state.host;
-    details::inquire_for_migration(system, us, &found.peer, &mut source, &mut target);
+    inquire_for_migration(system, us, &found.peer, &mut source, &mut target);
     let (is_reverse, transfer) = (true, context.migrate_flags.transfer());
     let migration = Migration::planned(&source, us, is_reverse, transfer, system.now().into());
     Ok((source, target, migration))

@@ -23,8 +23,8 @@ use crate::core::stored::state_file::{MigrationState, Moment};
 use crate::core::view::{DomuView, ignored_checks};
 use crate::host::act::connections::stuck;
 use crate::host::context::Context;
-use crate::host::observe::details;
 use crate::host::observe::inspect::HostState;
+use crate::host::peers::inquiries::inquire_for_migration;
 use crate::migration::session::{BothViews, Session};
 use crate::migration::{checks, cold, events, peer_options, replicas, reverse, search, session};
 use crate::msg;
@@ -109,7 +109,7 @@ pub(super) fn inspect(session: &mut Session<'_>) -> CommandResult<BothViews> {
     }
     // Add what a view leaves out because it is seldom needed, such as the guest's CPUID.
     if let (Some(peer), Some(Ok(there))) = (&session.peer, &mut there) {
-        details::inquire_for_migration(session.context.system, &session.us, peer, &mut here, there);
+        inquire_for_migration(session.context.system, &session.us, peer, &mut here, there);
     }
     Ok((here, there))
 }

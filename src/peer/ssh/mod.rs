@@ -20,6 +20,7 @@ use crate::core::login::key_lines::{KeyRights, has_narrow_key, rights_of};
 use crate::core::login::{AUTHORIZED_KEYS, USUAL_PORT};
 use crate::core::report::names::HostName;
 use crate::core::stored::state_file::Moment;
+use crate::system::Look;
 use crate::system::{Call, System};
 use std::path::Path;
 
@@ -41,15 +42,15 @@ const WHY_NO_LOGIN: &str = "IgnoreUnknown=LogVerbose LogVerbose=packet.c:sshpkt_
 
 /// The rights that the peer's key has here, if it has a line. `setup ALL` gives both directions the
 /// same.
-pub(crate) fn rights_of_peer(system: &dyn System, peer: &HostName) -> Option<KeyRights> {
+pub(crate) fn rights_of_peer(system: &dyn Look, peer: &HostName) -> Option<KeyRights> {
     rights_of(&authorized_keys(system)?, peer)
 }
 
-pub(crate) fn has_narrow_keys(system: &dyn System) -> bool {
+pub(crate) fn has_narrow_keys(system: &dyn Look) -> bool {
     authorized_keys(system).is_some_and(|file| has_narrow_key(&file))
 }
 
-fn authorized_keys(system: &dyn System) -> Option<String> {
+fn authorized_keys(system: &dyn Look) -> Option<String> {
     let path = system.resolve(Path::new(AUTHORIZED_KEYS)).ok()?;
     system.read_text(&path).ok()
 }
@@ -63,7 +64,7 @@ pub(crate) fn key_path(host: &HostName) -> String {
     format!("/root/.ssh/xen-migrate-{host}")
 }
 
-pub(crate) fn has_key(system: &dyn System, host: &HostName) -> bool {
+pub(crate) fn has_key(system: &dyn Look, host: &HostName) -> bool {
     system.read(Path::new(&key_path(host))).is_ok()
 }
 

@@ -30,6 +30,7 @@ use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::report::message::{Message, ToMessage};
 use crate::core::report::names::{HostName, join, unique};
+use crate::host::act::cluster_attributes::run_tool;
 use crate::host::context::Context;
 use crate::host::observe::cluster_status;
 use crate::host::store::settings;
@@ -362,7 +363,7 @@ fn install(
     for node in &status.nodes {
         if !config.has_member(&node.name) {
             let words = ["--force", "--remove", node.name.as_str()];
-            cluster_status::run_tool(system, "crm_node", &words).map_err(failed)?;
+            run_tool(system, "crm_node", &words).map_err(failed)?;
         }
     }
     configure_pacemaker(context, config)?;
@@ -431,7 +432,7 @@ fn forget_watchdog(setup: &mut FleetSetup<'_>, config: &ClusterConfig) -> Comman
     for (id, _) in FENCING_LEVELS {
         let level = format!("<fencing-level id=\"{id}\"/>");
         let words = ["--delete", "--xml-text", &level];
-        cluster_status::run_tool(context.system, "cibadmin", &words).map_err(failed)?;
+        run_tool(context.system, "cibadmin", &words).map_err(failed)?;
     }
     configure_pacemaker(context, config)
 }
@@ -446,7 +447,7 @@ fn configure_pacemaker(context: Context<'_>, config: &ClusterConfig) -> CommandR
         "--xml-text",
         &xml,
     ];
-    cluster_status::run_tool(context.system, "cibadmin", &words).map_err(failed)?;
+    run_tool(context.system, "cibadmin", &words).map_err(failed)?;
     Ok(())
 }
 

@@ -64,7 +64,7 @@ pub(crate) fn receive_list(
         previous_list: domu_lists::read_received(system, peer).unwrap_or_default(),
     };
     let disks = host_state.drbd.disks(system, &host_state.host);
-    disks.learn([(peer, transfer.left_behind.clone())]);
+    disks.learn(system, [(peer, transfer.left_behind.clone())]);
     let _ = record::remember(system, |record| {
         record.filled_peers.retain(|(_, host)| host != peer);
     });

@@ -15,9 +15,10 @@ mod signaling;
 pub(crate) use holders::{has_exited, holder};
 pub(crate) use signaling::send_signal;
 
+use super::Look;
 use crate::system::files::{self, FileInFolder};
 use crate::system::real::{RealSystem, steady_now};
-use crate::system::{Call, LockError, LockGuard, System};
+use crate::system::{Call, LockError, LockGuard};
 use fs2::FileExt;
 use holders::read_holder;
 use rustix::fs::OFlags;

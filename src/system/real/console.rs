@@ -4,6 +4,7 @@ use super::RealSystem;
 use crate::core::report::message::Message;
 use crate::core::stored::state_file::Moment;
 use crate::messages::Language;
+use crate::system::Look;
 use crate::system::signals::can_read_now;
 use crate::system::{Console, System, To, progress_bar};
 use indicatif::ProgressDrawTarget;

@@ -16,6 +16,7 @@ use crate::system::{
     Background, Call, CallError, CallResult, FileAccess, Flow, LockError, LockGuard, LockHolder,
     LockSignal, ProgramEvent, SleepEnd, StreamFollower, StreamStage, System, Task, To, WorkerEvent,
 };
+use crate::system::{Look, Traceless};
 use crate::system::{
     background, blocks, files, lock, memory_stream, process, relay, service, tasks, wait, watch,
     workers, xenstore,
@@ -85,6 +86,72 @@ impl RealSystem {
     }
 }
 
+impl Look for RealSystem {
+    fn traceless(&self) -> Traceless<'_> {
+        Traceless::of(self)
+    }
+
+    fn now(&self) -> SystemTime {
+        SystemTime::now()
+    }
+
+    fn clock(&self) -> Duration {
+        self.started.elapsed()
+    }
+
+    fn real_path(&self, path: &str) -> String {
+        self.below_root(Path::new(path))
+            .to_string_lossy()
+            .into_owned()
+    }
+
+    fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
+        files::read(&self.below_root(path))
+    }
+
+    fn access(&self, path: &Path) -> io::Result<FileAccess> {
+        files::access(&self.below_root(path))
+    }
+
+    fn resolve(&self, path: &Path) -> io::Result<String> {
+        files::resolve(&self.below_root(path), self.root.as_deref())
+    }
+
+    fn read_part(&self, path: &Path, offset: u64, length: usize) -> io::Result<Vec<u8>> {
+        blocks::read_part(&self.below_root(path), offset, length)
+    }
+
+    fn list(&self, folder: &Path) -> io::Result<Vec<String>> {
+        files::list(&self.below_root(folder))
+    }
+
+    fn lock_holder(&self, name: &str) -> Option<LockHolder> {
+        lock::holder(self, name)
+    }
+
+    fn has_aes(&self) -> bool {
+        memory_stream::has_aes()
+    }
+
+    fn read_xenstore(&self, keys: &[String]) -> Option<Vec<String>> {
+        xenstore::read(&self.below_root(Path::new(xenstore::SOCKET)), keys)
+    }
+
+    /// Sends a line to `/dev/log`, like syslog(3), but without the time, which the log adds. It is
+    /// no error if there is no log.
+    fn log(&self, line: &str) {
+        // With a line break, text from a peer could forge another line.
+        let line = line.replace(char::is_control, " ");
+        // <30> is facility daemon (3), severity info (6).
+        let text = format!("<30>{}[{}]: {line}", self.syslog_tag, std::process::id());
+        if let Ok(socket) = UnixDatagram::unbound() {
+            // If the log's queue is full, the line is lost rather than the migration delayed.
+            let _ = socket.set_nonblocking(true);
+            let _ = socket.send_to(text.as_bytes(), self.below_root(Path::new("/dev/log")));
+        }
+    }
+}
+
 impl System for RealSystem {
     #[expect(
         clippy::disallowed_methods,
@@ -92,12 +159,6 @@ impl System for RealSystem {
     )]
     fn sleep_uninterrupted(&self, time: Duration) {
         std::thread::sleep(time);
-    }
-
-    fn real_path(&self, path: &str) -> String {
-        self.below_root(Path::new(path))
-            .to_string_lossy()
-            .into_owned()
     }
 
     fn run(&self, call: &Call) -> CallResult {
@@ -169,29 +230,14 @@ impl System for RealSystem {
         files::read_limited(io::stdin().lock(), limit as u64)
     }
 
-    fn read_xenstore(&self, keys: &[String]) -> Option<Vec<String>> {
-        xenstore::read(&self.below_root(Path::new(xenstore::SOCKET)), keys)
-    }
-
     fn write_xenstore(&self, pairs: &[[String; 2]]) -> bool {
         xenstore::write(&self.below_root(Path::new(xenstore::SOCKET)), pairs).is_some()
-    }
-
-    fn has_aes(&self) -> bool {
-        memory_stream::has_aes()
     }
 
     #[expect(
         clippy::disallowed_methods,
         reason = "this is the wall clock of System"
     )]
-    fn now(&self) -> SystemTime {
-        SystemTime::now()
-    }
-
-    fn clock(&self) -> Duration {
-        self.started.elapsed()
-    }
 
     fn sleep(&self, time: Duration) -> SleepEnd {
         // The time is limited to a year, because a very long one would overflow the clock.
@@ -212,32 +258,12 @@ impl System for RealSystem {
         rand::random_range(0..below.max(1))
     }
 
-    fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
-        files::read(&self.below_root(path))
-    }
-
-    fn access(&self, path: &Path) -> io::Result<FileAccess> {
-        files::access(&self.below_root(path))
-    }
-
-    fn resolve(&self, path: &Path) -> io::Result<String> {
-        files::resolve(&self.below_root(path), self.root.as_deref())
-    }
-
-    fn read_part(&self, path: &Path, offset: u64, length: usize) -> io::Result<Vec<u8>> {
-        blocks::read_part(&self.below_root(path), offset, length)
-    }
-
     fn write_part(&self, path: &Path, offset: u64, bytes: &[u8]) -> io::Result<()> {
         blocks::write_part(&self.below_root(path), offset, bytes)
     }
 
     fn copy_differences(&self, source: &Path, target: &Path, part: Range<u64>) -> io::Result<u64> {
         blocks::copy_differences(&self.below_root(source), &self.below_root(target), part)
-    }
-
-    fn list(&self, folder: &Path) -> io::Result<Vec<String>> {
-        files::list(&self.below_root(folder))
     }
 
     fn replace(&self, path: &Path, text: &[u8]) -> io::Result<()> {
@@ -257,10 +283,6 @@ impl System for RealSystem {
 
     fn lock(&self, name: &str, purpose: &str) -> Result<Box<dyn LockGuard>, LockError> {
         lock::take(self, name, purpose)
-    }
-
-    fn lock_holder(&self, name: &str) -> Option<LockHolder> {
-        lock::holder(self, name)
     }
 
     fn is_stop_requested(&self) -> bool {
@@ -317,20 +339,6 @@ impl System for RealSystem {
         };
         std::env::var("JOURNAL_STREAM") == Ok(format!("{}:{}", stdout.st_dev, stdout.st_ino))
     }
-
-    /// Sends a line to `/dev/log`, like syslog(3), but without the time, which the log adds. It is
-    /// no error if there is no log.
-    fn log(&self, line: &str) {
-        // With a line break, text from a peer could forge another line.
-        let line = line.replace(char::is_control, " ");
-        // <30> is facility daemon (3), severity info (6).
-        let text = format!("<30>{}[{}]: {line}", self.syslog_tag, std::process::id());
-        if let Ok(socket) = UnixDatagram::unbound() {
-            // If the log's queue is full, the line is lost rather than the migration delayed.
-            let _ = socket.set_nonblocking(true);
-            let _ = socket.send_to(text.as_bytes(), self.below_root(Path::new("/dev/log")));
-        }
-    }
 }
 
 /// The time limits of [`RealSystem`]. Tests use shorter ones.
@@ -373,7 +381,7 @@ impl Default for Timeouts {
     }
 }
 
-/// The steady clock, for time limits inside `system`. [`System::now`] is the wall clock.
+/// The steady clock, for time limits inside `system`. [`Look::now`] is the wall clock.
 #[expect(
     clippy::disallowed_methods,
     reason = "this is the steady clock of System"

@@ -16,6 +16,7 @@ mod memory;
 
 use self::answers::Answers;
 use self::memory::MemoryStream;
+use super::Look;
 use crate::core::protocol::{REFUSAL_PREFIX, STOPPED_AS_ASKED};
 use crate::system::memory_stream::receiver;
 use crate::system::process;

@@ -1,5 +1,6 @@
 //! Files that exist, are special or endless, or cannot be written.
 
+use crate::system::Look;
 use crate::system::System;
 use crate::system::tests::{RealSystem, another, mode_of, run_sh, sh, system, until_true};
 use std::fs;

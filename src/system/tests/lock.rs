@@ -4,6 +4,7 @@
     reason = "some processes must not be among our programs"
 )]
 
+use crate::system::Look;
 use crate::system::lock::DAEMON_LOCK;
 use crate::system::tests::{
     RealSystem, alive, another, kill, mode_of, run_sh, sh, system, until, until_true,

@@ -6,6 +6,7 @@ use crate::core::memory_stream::options::WireOptions;
 use crate::core::memory_stream::pace::MAX_IN_FLIGHT;
 use crate::core::memory_stream::stream::{example, example_of};
 use crate::core::pause::{MemoryCopyEvent, StreamControl};
+use crate::system::Look;
 use crate::system::memory_stream::sender::{XlPipes, send_between};
 use crate::system::relay::relay_framed_stream;
 use crate::system::tests::*;

@@ -10,6 +10,7 @@ pub(crate) mod tasks;
 mod watch;
 pub(crate) mod workers;
 
+use super::Look;
 use crate::system::real::{RealSystem, Timeouts};
 use crate::system::{Call, Console, Flow, Input, SleepEnd, System, To};
 use std::env;

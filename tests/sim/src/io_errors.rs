@@ -12,6 +12,7 @@ use xen_drbd::system::{
     Call, CallError, FileAccess, Flow, LockError, LockGuard, LockHolder, LockSignal, Output,
     ProgramEvent, SleepEnd, StreamStage, System, Task, To, WorkerEvent,
 };
+use xen_drbd::system::{Look, Traceless};
 
 /// More programs than any command has a reason to run, even one that waits for minutes.
 const FOR_EVER: u32 = 20_000;
@@ -103,7 +104,23 @@ impl WithErrors<'_> {
     }
 }
 
-impl System for WithErrors<'_> {
+impl Look for WithErrors<'_> {
+    fn traceless(&self) -> Traceless<'_> {
+        Traceless::of(self)
+    }
+
+    fn now(&self) -> SystemTime {
+        self.system.now()
+    }
+
+    fn clock(&self) -> Duration {
+        self.system.clock()
+    }
+
+    fn real_path(&self, path: &str) -> String {
+        self.system.real_path(path)
+    }
+
     fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
         let unreadable = self.errors.state().unreadable.clone();
         match &unreadable {
@@ -112,6 +129,32 @@ impl System for WithErrors<'_> {
         }
     }
 
+    fn access(&self, path: &Path) -> io::Result<FileAccess> {
+        self.system.access(path)
+    }
+
+    fn resolve(&self, path: &Path) -> io::Result<String> {
+        self.system.resolve(path)
+    }
+
+    fn read_part(&self, path: &Path, offset: u64, length: usize) -> io::Result<Vec<u8>> {
+        self.system.read_part(path, offset, length)
+    }
+
+    fn list(&self, folder: &Path) -> io::Result<Vec<String>> {
+        self.system.list(folder)
+    }
+
+    fn lock_holder(&self, name: &str) -> Option<LockHolder> {
+        self.system.lock_holder(name)
+    }
+
+    fn log(&self, line: &str) {
+        self.system.log(line);
+    }
+}
+
+impl System for WithErrors<'_> {
     fn read_input(&self, limit: usize) -> io::Result<Vec<u8>> {
         self.system.read_input(limit)
     }
@@ -152,15 +195,6 @@ impl System for WithErrors<'_> {
         }
         self.system.run_all(calls, max_parallel)
     }
-    fn access(&self, path: &Path) -> io::Result<FileAccess> {
-        self.system.access(path)
-    }
-    fn resolve(&self, path: &Path) -> io::Result<String> {
-        self.system.resolve(path)
-    }
-    fn read_part(&self, path: &Path, offset: u64, length: usize) -> io::Result<Vec<u8>> {
-        self.system.read_part(path, offset, length)
-    }
     fn write_part(&self, path: &Path, offset: u64, bytes: &[u8]) -> io::Result<()> {
         self.system.write_part(path, offset, bytes)
     }
@@ -182,12 +216,6 @@ impl System for WithErrors<'_> {
         self.errors.count(call);
         self.system.relay(call, gate)
     }
-    fn now(&self) -> SystemTime {
-        self.system.now()
-    }
-    fn clock(&self) -> Duration {
-        self.system.clock()
-    }
     fn sleep(&self, time: Duration) -> SleepEnd {
         self.system.sleep(time)
     }
@@ -197,17 +225,8 @@ impl System for WithErrors<'_> {
     fn random_below(&self, below: u64) -> u64 {
         self.system.random_below(below)
     }
-    fn real_path(&self, path: &str) -> String {
-        self.system.real_path(path)
-    }
-    fn list(&self, folder: &Path) -> io::Result<Vec<String>> {
-        self.system.list(folder)
-    }
     fn remove(&self, path: &Path) -> io::Result<()> {
         self.system.remove(path)
-    }
-    fn lock_holder(&self, name: &str) -> Option<LockHolder> {
-        self.system.lock_holder(name)
     }
     fn take_reload_request(&self) -> bool {
         self.system.take_reload_request()
@@ -242,8 +261,5 @@ impl System for WithErrors<'_> {
     }
     fn is_stop_requested(&self) -> bool {
         self.system.is_stop_requested()
-    }
-    fn log(&self, line: &str) {
-        self.system.log(line);
     }
 }

@@ -19,6 +19,7 @@ use xen_drbd::system::{
     LockGuard, LockHolder, LockHolderState, LockSignal, Output, ProgramEvent, SleepEnd,
     StreamStage, System, Task, To, WorkerEvent,
 };
+use xen_drbd::system::{Look, Traceless};
 
 /// When simulated time begins: 2026-01-01 00:00:00 UTC.
 const BEGINNING: u64 = 1_767_225_600;
@@ -325,72 +326,9 @@ impl Background for Delayed<'_> {
     }
 }
 
-impl System for SimSystem<'_> {
-    fn run(&self, call: &Call) -> Result<Output, CallError> {
-        let mut nobody = |_: ProgramEvent<'_>| Flow::Continue;
-        let watcher = self.watcher(call, &mut nobody);
-        self.call(call, &watcher, false, None)
-    }
-
-    fn start_in_background(&self, call: &Call) -> Box<dyn Background + '_> {
-        let mut nobody = |_: ProgramEvent<'_>| Flow::Continue;
-        let watcher = self.watcher(call, &mut nobody);
-        Box::new(Delayed {
-            lab: self.lab,
-            due: self.lab.clock() + START_TIME,
-            answer: Some(self.call_after(0, call, &watcher, false, None)),
-        })
-    }
-
-    /// Runs the calls one after the other, unless [`Lab::run_side_by_side`] was called. The journal
-    /// says how many would run in parallel.
-    fn run_all(&self, calls: &[Call], most: usize) -> Vec<Result<Output, CallError>> {
-        if calls.is_empty() {
-            return vec![];
-        }
-        let together: Vec<&str> = calls
-            .iter()
-            .take(most)
-            .map(|call| call.program.as_str())
-            .collect();
-        self.lab.with(|f| {
-            f.log(format!(
-                "{}[{}] {} at once: {}",
-                self.host,
-                self.pid,
-                together.len(),
-                together.join(", ")
-            ))
-        });
-        if self.lab.is_side_by_side() && calls.len() > 1 {
-            return side_by_side::run_all(self.lab, &self.host, self.pid, calls, most);
-        }
-        calls.iter().map(|call| self.run(call)).collect()
-    }
-
-    fn watch(
-        &self,
-        call: &Call,
-        seen: &mut dyn FnMut(ProgramEvent<'_>) -> Flow,
-    ) -> Result<Output, CallError> {
-        let watcher = self.watcher(call, seen);
-        self.call(call, &watcher, true, None)
-    }
-
-    fn relay(
-        &self,
-        call: &Call,
-        gate: &mut dyn FnMut(StreamStage) -> Flow,
-    ) -> Result<Output, CallError> {
-        let mut nobody = |_: ProgramEvent<'_>| Flow::Continue;
-        let watcher = self.watcher(call, &mut nobody);
-        let keeper = Relay {
-            lab: self.lab,
-            host: &self.host,
-            pid: self.pid,
-            gate: RefCell::new(gate),
-        };
-        self.call(call, &watcher, false, Some(&keeper))
+impl Look for SimSystem<'_> {
+    fn traceless(&self) -> Traceless<'_> {
+        Traceless::of(self)
     }
 
     fn now(&self) -> SystemTime {
@@ -400,36 +338,6 @@ impl System for SimSystem<'_> {
 
     fn clock(&self) -> Duration {
         Duration::from_millis(self.lab.clock())
-    }
-
-    fn sleep(&self, time: Duration) -> SleepEnd {
-        let what = format!("nap {} ms", time.as_millis());
-        let number = self.lab.begin(&self.host, self.pid, &what);
-        let until = self.lab.clock() + time.as_millis() as Millis;
-        while self.lab.clock() < until && !self.is_stop_requested() {
-            // In steps of a second at most, so that a signal ends the sleep in time.
-            self.lab.pass((until - self.lab.clock()).min(1000));
-            self.lab.run_daemons();
-            self.lab.exit_if_killed(&self.host, self.pid);
-        }
-        self.lab.finish(number, &self.host, self.pid, &what);
-        if self.is_stop_requested() {
-            SleepEnd::Interrupted
-        } else {
-            SleepEnd::Elapsed
-        }
-    }
-
-    fn sleep_uninterrupted(&self, time: Duration) {
-        let what = format!("rest {} ms", time.as_millis());
-        let number = self.lab.begin(&self.host, self.pid, &what);
-        self.lab.pass(time.as_millis() as Millis);
-        self.lab.run_daemons();
-        self.lab.finish(number, &self.host, self.pid, &what);
-    }
-
-    fn random_below(&self, below: u64) -> u64 {
-        self.lab.with(|f| f.random_below(below))
     }
 
     fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
@@ -498,6 +406,125 @@ impl System for SimSystem<'_> {
         Ok(part.ok_or(io::ErrorKind::UnexpectedEof)?.to_vec())
     }
 
+    fn list(&self, folder: &Path) -> io::Result<Vec<String>> {
+        let folder = folder.to_string_lossy();
+        match programs::virtual_folder(self.lab, &self.host, &folder) {
+            Some(names) => Ok(names),
+            None => self.lab.with(|f| f.host(&self.host).files.list(&folder)),
+        }
+    }
+
+    fn lock_holder(&self, name: &str) -> Option<LockHolder> {
+        self.lab
+            .with(|f| f.host(&self.host).locks.get(name).map(holder_of))
+    }
+
+    fn log(&self, line: &str) {
+        self.lab.with(|f| {
+            f.log(format!("{}[{}] log: {line}", self.host, self.pid));
+            f.host_mut(&self.host).syslog.push(line.to_string());
+        });
+    }
+}
+
+impl System for SimSystem<'_> {
+    fn run(&self, call: &Call) -> Result<Output, CallError> {
+        let mut nobody = |_: ProgramEvent<'_>| Flow::Continue;
+        let watcher = self.watcher(call, &mut nobody);
+        self.call(call, &watcher, false, None)
+    }
+
+    fn start_in_background(&self, call: &Call) -> Box<dyn Background + '_> {
+        let mut nobody = |_: ProgramEvent<'_>| Flow::Continue;
+        let watcher = self.watcher(call, &mut nobody);
+        Box::new(Delayed {
+            lab: self.lab,
+            due: self.lab.clock() + START_TIME,
+            answer: Some(self.call_after(0, call, &watcher, false, None)),
+        })
+    }
+
+    /// Runs the calls one after the other, unless [`Lab::run_side_by_side`] was called. The journal
+    /// says how many would run in parallel.
+    fn run_all(&self, calls: &[Call], most: usize) -> Vec<Result<Output, CallError>> {
+        if calls.is_empty() {
+            return vec![];
+        }
+        let together: Vec<&str> = calls
+            .iter()
+            .take(most)
+            .map(|call| call.program.as_str())
+            .collect();
+        self.lab.with(|f| {
+            f.log(format!(
+                "{}[{}] {} at once: {}",
+                self.host,
+                self.pid,
+                together.len(),
+                together.join(", ")
+            ))
+        });
+        if self.lab.is_side_by_side() && calls.len() > 1 {
+            return side_by_side::run_all(self.lab, &self.host, self.pid, calls, most);
+        }
+        calls.iter().map(|call| self.run(call)).collect()
+    }
+
+    fn watch(
+        &self,
+        call: &Call,
+        seen: &mut dyn FnMut(ProgramEvent<'_>) -> Flow,
+    ) -> Result<Output, CallError> {
+        let watcher = self.watcher(call, seen);
+        self.call(call, &watcher, true, None)
+    }
+
+    fn relay(
+        &self,
+        call: &Call,
+        gate: &mut dyn FnMut(StreamStage) -> Flow,
+    ) -> Result<Output, CallError> {
+        let mut nobody = |_: ProgramEvent<'_>| Flow::Continue;
+        let watcher = self.watcher(call, &mut nobody);
+        let keeper = Relay {
+            lab: self.lab,
+            host: &self.host,
+            pid: self.pid,
+            gate: RefCell::new(gate),
+        };
+        self.call(call, &watcher, false, Some(&keeper))
+    }
+
+    fn sleep(&self, time: Duration) -> SleepEnd {
+        let what = format!("nap {} ms", time.as_millis());
+        let number = self.lab.begin(&self.host, self.pid, &what);
+        let until = self.lab.clock() + time.as_millis() as Millis;
+        while self.lab.clock() < until && !self.is_stop_requested() {
+            // In steps of a second at most, so that a signal ends the sleep in time.
+            self.lab.pass((until - self.lab.clock()).min(1000));
+            self.lab.run_daemons();
+            self.lab.exit_if_killed(&self.host, self.pid);
+        }
+        self.lab.finish(number, &self.host, self.pid, &what);
+        if self.is_stop_requested() {
+            SleepEnd::Interrupted
+        } else {
+            SleepEnd::Elapsed
+        }
+    }
+
+    fn sleep_uninterrupted(&self, time: Duration) {
+        let what = format!("rest {} ms", time.as_millis());
+        let number = self.lab.begin(&self.host, self.pid, &what);
+        self.lab.pass(time.as_millis() as Millis);
+        self.lab.run_daemons();
+        self.lab.finish(number, &self.host, self.pid, &what);
+    }
+
+    fn random_below(&self, below: u64) -> u64 {
+        self.lab.with(|f| f.random_below(below))
+    }
+
     fn write_part(&self, path: &Path, offset: u64, bytes: &[u8]) -> io::Result<()> {
         assert_eq!(offset, 0, "only the first block of a device is simulated");
         let (device, what) = (path.to_string_lossy(), format!("write {}", path.display()));
@@ -516,14 +543,6 @@ impl System for SimSystem<'_> {
         self.lab.exit_if_killed(&self.host, self.pid);
         self.lab
             .with(|f| f.copy_from_snapshot(&self.host, &source, &target, &part))
-    }
-
-    fn list(&self, folder: &Path) -> io::Result<Vec<String>> {
-        let folder = folder.to_string_lossy();
-        match programs::virtual_folder(self.lab, &self.host, &folder) {
-            Some(names) => Ok(names),
-            None => self.lab.with(|f| f.host(&self.host).files.list(&folder)),
-        }
     }
 
     fn read_input(&self, limit: usize) -> io::Result<Vec<u8>> {
@@ -620,11 +639,6 @@ impl System for SimSystem<'_> {
                 pid: self.pid,
             })),
         }
-    }
-
-    fn lock_holder(&self, name: &str) -> Option<LockHolder> {
-        self.lab
-            .with(|f| f.host(&self.host).locks.get(name).map(holder_of))
     }
 
     fn take_reload_request(&self) -> bool {
@@ -753,13 +767,6 @@ impl System for SimSystem<'_> {
                 .process(self.pid)
                 .is_some_and(|p| p.stopping || p.stop_at.is_some_and(|t| t <= clock))
         })
-    }
-
-    fn log(&self, line: &str) {
-        self.lab.with(|f| {
-            f.log(format!("{}[{}] log: {line}", self.host, self.pid));
-            f.host_mut(&self.host).syslog.push(line.to_string());
-        });
     }
 }
 

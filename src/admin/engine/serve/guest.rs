@@ -13,7 +13,7 @@ use crate::core::report::stored_note::StoredMessage;
 use crate::host::act::services::{delete, keep_copy, read, write};
 use crate::host::context::Context;
 use crate::host::observe::inspect::host_state;
-use crate::host::observe::programs::output_of;
+use crate::host::programs::output_of;
 use crate::lifecycle::forget::forget_removed;
 use crate::system::{Call, CallError, System};
 use crate::{msg, standby, xen};

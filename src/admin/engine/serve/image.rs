@@ -9,7 +9,7 @@ use crate::core::storage::lvm::VolumeName;
 use crate::core::storage::superblock::Superblock;
 use crate::host::act::services::file_error;
 use crate::host::observe::block_layers::{is_claimed, sector_size, sectors_of, written_sectors};
-use crate::host::observe::programs::query;
+use crate::host::programs::query;
 use crate::host::store::growing_disks::BOOT_ID;
 use crate::msg;
 use crate::system::{System, quoted};

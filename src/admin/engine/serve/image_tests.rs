@@ -3,7 +3,8 @@
 use super::{image, qemu_image};
 use crate::admin::engine::decide::job::DiskImage;
 use crate::core::report::size::{MIB, Size};
-use crate::host::observe::programs::query;
+use crate::host::programs::query;
+use crate::system::Look;
 use crate::system::real::RealSystem;
 use crate::system::{Call, Confinement, System};
 use std::fs;

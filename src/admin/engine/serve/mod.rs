@@ -35,7 +35,6 @@ use crate::host::observe::hostname;
 use crate::host::observe::inspect::drbd_state;
 use crate::host::store::brief_lock::brief_lock;
 use crate::host::store::json_file::refusal;
-use crate::host::store::write_probe;
 use crate::host::store::{dead_hosts, disk_jobs, growing_disks, record, remembered_fleet};
 use crate::peer::root_program::is_silence;
 use crate::system::{Call, LockError, LockGuard, System, To};
@@ -175,7 +174,7 @@ fn save(system: &dyn System, jobs: &[DiskJob]) -> Result<(), Message> {
     // The record would take a job on a full disk, where only one that has begun should go on.
     let is_new = |job: &DiskJob| others.iter().all(|it| it.id != job.id);
     if jobs.iter().any(is_new)
-        && let Some(why) = write_probe::why_unwritable(system, steps::COPIES_FOLDER)
+        && let Some(why) = system.why_unwritable(steps::COPIES_FOLDER)
     {
         return Err(msg!("{}: {}", steps::COPIES_FOLDER, why));
     }

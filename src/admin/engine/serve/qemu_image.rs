@@ -6,7 +6,7 @@ use crate::admin::engine::decide::image_file::refers_to_another_file;
 use crate::admin::engine::decide::job::{DiskImage, ImageFormat};
 use crate::core::report::message::Message;
 use crate::core::report::size::{MIB, Size};
-use crate::host::observe::programs::output_of;
+use crate::host::programs::output_of;
 use crate::msg;
 use crate::system::{Call, CallError, Confinement, Output, SecondFile, System};
 use serde::Deserialize;

@@ -12,7 +12,7 @@ use crate::core::paths::{file_name, folder_of};
 use crate::core::report::message::Message;
 use crate::host::act::services::read;
 use crate::host::observe::hostname;
-use crate::host::observe::programs::output_of;
+use crate::host::programs::output_of;
 use crate::system::{Call, Input, System};
 use crate::{drbd, msg};
 use glob::Pattern;
@@ -48,7 +48,7 @@ fn check_conf(system: &dyn System, job: &DiskJob, change: &FileChange) -> Result
     if !conf.included.contains(&change.path) {
         return Err(msg!("no include of {} is seen to lead to it", DRBD_CONF));
     }
-    let mut call = drbd::argv::dump_xml();
+    let mut call = Call::from(drbd::argv::dump_xml());
     call.args.splice(0..0, ["-c".to_string(), "-".to_string()]);
     call.stdin = Input::Bytes(text.to_bytes());
     let us = hostname::host(system)?;

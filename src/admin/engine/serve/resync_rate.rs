@@ -13,7 +13,7 @@ use crate::core::report::message::Message;
 use crate::core::report::names::ResourceName;
 use crate::host::act::services::{delete, read, write};
 use crate::host::observe::hostname;
-use crate::host::observe::programs::query;
+use crate::host::programs::query;
 use crate::system::System;
 
 /// It has the names of the options that we have set.

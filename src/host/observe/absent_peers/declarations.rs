@@ -16,18 +16,18 @@ use crate::core::stored::state_file::StateEntry;
 use crate::host::observe::hostname;
 use crate::host::observe::inspect::DrbdState;
 use crate::host::store::{dead_hosts, record, state_file};
-use crate::system::System;
+use crate::system::Look;
 
 impl DrbdState {
     /// The hosts that were declared dead here, and that DRBD does not show to be up.
-    pub(crate) fn declared_dead_hosts(&self, system: &dyn System) -> Vec<DeadHost> {
+    pub(crate) fn declared_dead_hosts(&self, system: &dyn Look) -> Vec<DeadHost> {
         let mut declared = dead_hosts::read(system);
         declared.retain(|dead| self.sign_of_life(system, dead).is_none());
         declared
     }
 
     /// Describes the evidence in DRBD that a host which was declared dead has been up, if any.
-    pub(crate) fn sign_of_life(&self, system: &dyn System, dead: &DeadHost) -> Option<String> {
+    pub(crate) fn sign_of_life(&self, system: &dyn Look, dead: &DeadHost) -> Option<String> {
         if let Some(name) = self.resource_connected_to(&dead.host) {
             return Some(format!("DRBD {name} is connected to it"));
         }
@@ -44,7 +44,7 @@ impl DrbdState {
     /// * A migration disconnects an absent host while it lasts. So nothing counts during one.
     fn failed_handshake<'a>(
         &self,
-        system: &dyn System,
+        system: &dyn Look,
         dead: &'a DeadHost,
     ) -> Option<&'a ResourceName> {
         let is_standalone_to_it =
@@ -68,7 +68,7 @@ impl DrbdState {
     /// read, so nothing shows that it has lapsed.
     pub(crate) fn valid_dead_declarations(
         &self,
-        system: &dyn System,
+        system: &dyn Look,
         is_wanted: impl Fn(&ResourceName) -> bool,
     ) -> Vec<DeadHost> {
         let mut found = Vec::new();
@@ -91,7 +91,7 @@ impl DrbdState {
     /// bitmap UUIDs at the declaration and those of now, which `check_still_counts` compares.
     pub(crate) fn dead_peers(
         &self,
-        system: &dyn System,
+        system: &dyn Look,
         declarations: &[DeadHost],
         resources: &[&ResourceName],
     ) -> Vec<DiskDeclaration> {
@@ -113,7 +113,7 @@ impl DrbdState {
     }
 
     /// The replicas that this host has lost, and of which DRBD shows that they are down.
-    pub(crate) fn lost_replicas(&self, system: &dyn System) -> LostReplicas {
+    pub(crate) fn lost_replicas(&self, system: &dyn Look) -> LostReplicas {
         let mut lost = record::known(system).lost_replicas.clone();
         lost.names.retain(|name| {
             self.read_errors.is_empty() && !self.kernel_replica(name).is_some_and(|it| it.is_up())
@@ -125,7 +125,7 @@ impl DrbdState {
     /// ahead of it, and it has kept no volume with later writes.
     pub(crate) fn blank_peers(
         &self,
-        system: &dyn System,
+        system: &dyn Look,
         host: &HostName,
         lost: &LostReplicas,
         resources: &[&ResourceName],
@@ -150,11 +150,7 @@ impl DrbdState {
     /// Whether a disk that DRBD calls only Consistent has the data that count. That is so if it is
     /// ahead of all absent hosts, and each of them has a declaration that still counts for it. The
     /// answer is no for an UpToDate disk.
-    pub(crate) fn is_consistent_but_newest(
-        &self,
-        system: &dyn System,
-        name: &ResourceName,
-    ) -> bool {
+    pub(crate) fn is_consistent_but_newest(&self, system: &dyn Look, name: &ResourceName) -> bool {
         if !self.is_ahead_of_absent_peers(system, name) {
             return false;
         }

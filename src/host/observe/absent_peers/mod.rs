@@ -14,7 +14,7 @@ use crate::core::stored::absence::AbsentPeer;
 use crate::core::stored::dead_host::BitmapUuids;
 use crate::host::observe::inspect::DrbdState;
 use crate::host::store::rewritten_uuids;
-use crate::system::System;
+use crate::system::Look;
 use std::collections::BTreeMap;
 
 impl DrbdState {
@@ -29,7 +29,7 @@ impl DrbdState {
     /// disk here is ahead of it.
     pub(crate) fn bitmap_uuids(
         &self,
-        system: &dyn System,
+        system: &dyn Look,
         name: &ResourceName,
         host: &HostName,
     ) -> Option<BitmapUuids> {
@@ -41,7 +41,7 @@ impl DrbdState {
     /// that is not ahead of the host is left out.
     pub(crate) fn bitmap_uuids_of_each(
         &self,
-        system: &dyn System,
+        system: &dyn Look,
         names: &[&ResourceName],
         host: &HostName,
     ) -> BTreeMap<ResourceName, BitmapUuids> {
@@ -52,7 +52,7 @@ impl DrbdState {
     }
 
     /// What the metadata has about each host with a disk that DRBD is trying to connect to.
-    pub(crate) fn absent_peers(&self, system: &dyn System, name: &ResourceName) -> Vec<AbsentPeer> {
+    pub(crate) fn absent_peers(&self, system: &dyn Look, name: &ResourceName) -> Vec<AbsentPeer> {
         let absent = self.absent_links(name);
         let hosts = absent.iter().filter_map(DrbdLink::host);
         Vec::from_iter(hosts.flat_map(|host| self.read_absent_peer(system, &[name], host)))
@@ -62,7 +62,7 @@ impl DrbdState {
     /// be read, or the host is not absent.
     fn read_absent_peer(
         &self,
-        system: &dyn System,
+        system: &dyn Look,
         names: &[&ResourceName],
         host: &HostName,
     ) -> Vec<AbsentPeer> {
@@ -120,7 +120,7 @@ impl DrbdState {
     /// The absent hosts that the disk has gone on without.
     pub(crate) fn absent_hosts_left_behind(
         &self,
-        system: &dyn System,
+        system: &dyn Look,
         name: &ResourceName,
     ) -> Vec<HostName> {
         let mut peers = self.absent_peers(system, name);
@@ -134,11 +134,7 @@ impl DrbdState {
     /// cannot tell who has the newest data. This function is for that case only, and is false for
     /// an UpToDate disk. Being ahead does not prove that the disk is the newest: in a split brain,
     /// both sides are ahead.
-    pub(crate) fn is_ahead_of_absent_peers(
-        &self,
-        system: &dyn System,
-        name: &ResourceName,
-    ) -> bool {
+    pub(crate) fn is_ahead_of_absent_peers(&self, system: &dyn Look, name: &ResourceName) -> bool {
         let Some(replica) = self.kernel_replica(name) else {
             return false;
         };

@@ -10,7 +10,7 @@ use crate::core::report::names::{DomuName, ResourceName, add_missing};
 use crate::core::storage::{DiskView, own_resources_of, shared_resources_of};
 use crate::host::observe::inspect::HostState;
 use crate::msg;
-use crate::system::System;
+use crate::system::Look;
 
 /// What all config files of this host define.
 #[derive(Debug)]
@@ -41,16 +41,16 @@ impl ConfigIndex {
 
 impl HostState {
     /// Every domU that has a config that counts. The files are read once.
-    pub(crate) fn all_configs(&self, system: &dyn System) -> &[ConfigSummary] {
+    pub(crate) fn all_configs(&self, system: &dyn Look) -> &[ConfigSummary] {
         &self.config_index(system).configs
     }
 
     /// The one among them that is for this domU.
-    pub(crate) fn config_of(&self, system: &dyn System, domu: &DomuName) -> Option<&ConfigSummary> {
+    pub(crate) fn config_of(&self, system: &dyn Look, domu: &DomuName) -> Option<&ConfigSummary> {
         self.config_index(system).config_of(domu)
     }
 
-    pub(super) fn config_index(&self, system: &dyn System) -> &ConfigIndex {
+    pub(super) fn config_index(&self, system: &dyn Look) -> &ConfigIndex {
         self.lazy.config_index.get_or_init(|| {
             let files = self.parse_all_config_files(system);
             let rivals = self.all_rivals(system, &files);
@@ -68,7 +68,7 @@ impl HostState {
     /// Parses every config file, in the order of the search.
     pub(in crate::host::observe) fn parse_all_config_files(
         &self,
-        system: &dyn System,
+        system: &dyn Look,
     ) -> Vec<ParsedFile> {
         let known = Vec::from_iter(self.domus_with_entry());
         self.parse_files(system, &config_paths(system, &known), |_| true)
@@ -78,7 +78,7 @@ impl HostState {
     /// counts.
     fn summarize_configs(
         &self,
-        system: &dyn System,
+        system: &dyn Look,
         mut files: Vec<ParsedFile>,
         rivals: &[RivalConfigs],
     ) -> Vec<ConfigSummary> {
@@ -148,10 +148,7 @@ impl HostState {
 
     /// The domUs that do not run here and cannot use their disk on a shared resource, each with the
     /// reason. Either the disk is not there, or only one host at a time can use it.
-    pub(crate) fn domus_with_unusable_disk(
-        &self,
-        system: &dyn System,
-    ) -> Vec<(&DomuName, Message)> {
+    pub(crate) fn domus_with_unusable_disk(&self, system: &dyn Look) -> Vec<(&DomuName, Message)> {
         let mut found = Vec::new();
         for config in self.all_configs(system) {
             if self.has_domain(&config.domu) {
@@ -170,7 +167,7 @@ impl HostState {
     /// The domUs whose configs have a disk on a shared resource.
     pub(crate) fn domus_on_shared_resources(
         &self,
-        system: &dyn System,
+        system: &dyn Look,
     ) -> impl Iterator<Item = &DomuName> {
         let configs = self.all_configs(system).iter();
         let configs = configs.filter(|config| !config.shared_resources.is_empty());
@@ -178,7 +175,7 @@ impl HostState {
     }
 
     /// Each DRBD resource that a config uses, with its domU.
-    pub(crate) fn resource_owners(&self, system: &dyn System) -> Vec<(ResourceName, DomuName)> {
+    pub(crate) fn resource_owners(&self, system: &dyn Look) -> Vec<(ResourceName, DomuName)> {
         let mut owners = Vec::new();
         for config in self.all_configs(system) {
             for name in &config.resources {

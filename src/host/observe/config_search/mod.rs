@@ -24,7 +24,7 @@ use crate::core::storage::DiskView;
 use crate::core::view::ConfigView;
 use crate::host::observe::domu_configs::FOLDERS;
 use crate::host::observe::inspect::HostState;
-use crate::system::System;
+use crate::system::Look;
 use parsed_file::{ParsedFile, may_be_for};
 use std::io::ErrorKind;
 use std::path::Path;
@@ -49,7 +49,7 @@ impl HostState {
     /// which none counts.
     pub(crate) fn find_config(
         &self,
-        system: &dyn System,
+        system: &dyn Look,
         domu: &DomuName,
     ) -> (Option<ConfigView>, Vec<DiskView>) {
         if let Some((config, disks)) = self.config_from_cache(system, domu) {
@@ -78,7 +78,7 @@ impl HostState {
         (faulty, Vec::new())
     }
 
-    fn has_own_boot_file(&self, system: &dyn System, files: &[ParsedFile], of: &DomuName) -> bool {
+    fn has_own_boot_file(&self, system: &dyn Look, files: &[ParsedFile], of: &DomuName) -> bool {
         let mut for_boot = files
             .iter()
             .filter(|it| folder_of(it.path()) == BOOT_FOLDER);
@@ -87,7 +87,7 @@ impl HostState {
 
     /// The files that define the domU, and the unreadable ones that are named after it. Copies
     /// from peers are left out, and so is a rival that does not count: it may be another guest's.
-    pub(crate) fn config_files_of_domu(&self, system: &dyn System, domu: &DomuName) -> Vec<String> {
+    pub(crate) fn config_files_of_domu(&self, system: &dyn Look, domu: &DomuName) -> Vec<String> {
         let mut paths = config_paths(system, &[domu]);
         paths.retain(|path| folder_of(path) != domu_config::CONFIG_COPIES_FOLDER);
         let files = self.files_for(system, &paths, domu);
@@ -105,7 +105,7 @@ impl HostState {
     }
 
     /// Those of the files at `paths` that define the domU, or are meant to.
-    fn files_for(&self, system: &dyn System, paths: &[String], domu: &DomuName) -> Vec<ParsedFile> {
+    fn files_for(&self, system: &dyn Look, paths: &[String], domu: &DomuName) -> Vec<ParsedFile> {
         let mut files = self.parse_files(system, paths, |file| may_be_for(file, domu));
         files.retain(|file| file.is_for(domu));
         files
@@ -114,7 +114,7 @@ impl HostState {
     /// The domU's config among its `files`. `None`: none of them is valid.
     fn choose_config(
         &self,
-        system: &dyn System,
+        system: &dyn Look,
         domu: &DomuName,
         files: &[ParsedFile],
     ) -> Option<FoundConfig> {
@@ -133,7 +133,7 @@ impl HostState {
     }
 
     /// The files in which to search for a domU's config.
-    fn paths_to_search(&self, system: &dyn System, domu: &DomuName) -> Vec<String> {
+    fn paths_to_search(&self, system: &dyn Look, domu: &DomuName) -> Vec<String> {
         let index = self.lazy.config_index.get();
         let may_be_found = index.is_none_or(|index| index.mentions(domu));
         // If all configs were read and none is for the domU, only a file that was left out then, or
@@ -148,7 +148,7 @@ impl HostState {
 
     /// Finds the config by [`HostState::all_configs`], if that was called before. Otherwise looking
     /// at 1,000 domUs would open 1,000 files for each of them. `None`: the caller has to search.
-    fn config_from_cache(&self, system: &dyn System, domu: &DomuName) -> Option<FoundConfig> {
+    fn config_from_cache(&self, system: &dyn Look, domu: &DomuName) -> Option<FoundConfig> {
         let index = self.lazy.config_index.get()?;
         let path = &index.config_of(domu)?.path;
         // `all_configs` skips `/etc/xen/DOMU` unless the table or the state file has the domU. A
@@ -169,7 +169,7 @@ impl HostState {
     /// What a view has of a config file, and the disks in it.
     fn observe_config(
         &self,
-        system: &dyn System,
+        system: &dyn Look,
         file: &ParsedFile,
         rivals: Option<RivalConfigs>,
     ) -> FoundConfig {
@@ -202,7 +202,7 @@ fn unusable_config(file: &ParsedFile, why: String, rivals: Option<RivalConfigs>)
 
 /// Whether any of the folders has a file `DOMU`, `DOMU.cfg` or `DOMU.conf`, even an unreadable one.
 /// Unlike [`is_named_after`], this does not find a name with a number in front.
-fn has_file_with_exact_name(system: &dyn System, domu: &DomuName) -> bool {
+fn has_file_with_exact_name(system: &dyn Look, domu: &DomuName) -> bool {
     let in_folder = |folder| CONFIG_EXTENSIONS.map(|end| format!("{folder}/{domu}{end}"));
     FOLDERS.into_iter().flat_map(in_folder).any(|path| {
         let text = system.read(Path::new(&path));
@@ -221,7 +221,7 @@ pub(super) fn stem(path: &str) -> &str {
 /// The files that may be configs, in the order of the search. `/etc/xen` holds other
 /// files as well: there, a file without `.cfg` or `.conf` must be named like one of the `known`
 /// domUs.
-fn config_paths(system: &dyn System, known: &[&DomuName]) -> Vec<String> {
+fn config_paths(system: &dyn Look, known: &[&DomuName]) -> Vec<String> {
     let mut paths = Vec::new();
     for folder in FOLDERS {
         let may_be_config = |name: &str| {

@@ -7,7 +7,7 @@ use crate::core::domu_config::DomuConfig;
 use crate::core::report::names::DomuName;
 use crate::host::observe::domu_configs::ConfigText;
 use crate::host::observe::inspect::HostState;
-use crate::system::System;
+use crate::system::Look;
 use std::path::Path;
 
 #[derive(Debug, Clone)]
@@ -19,7 +19,7 @@ pub(in crate::host::observe) struct ParsedFile {
 
 impl HostState {
     /// The config at `path`. `None` if it cannot be read, or has an error.
-    pub(crate) fn read_config(&self, system: &dyn System, path: &str) -> Option<DomuConfig> {
+    pub(crate) fn read_config(&self, system: &dyn Look, path: &str) -> Option<DomuConfig> {
         let mut files = self.parse_files(system, &[path.to_string()], |_| true);
         files.pop()?.config.ok()
     }
@@ -28,7 +28,7 @@ impl HostState {
     /// folders are left out.
     pub(super) fn parse_files(
         &self,
-        system: &dyn System,
+        system: &dyn Look,
         paths: &[String],
         is_wanted: impl Fn(&ConfigText) -> bool,
     ) -> Vec<ParsedFile> {

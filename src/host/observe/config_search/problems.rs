@@ -1,6 +1,7 @@
 //! Names the config files of this host that no start would use, for `status` and `check`.
 
 use crate::core::drbd::ResourceConfig;
+use crate::system::Look;
 use std::io::ErrorKind;
 use std::path::Path;
 
@@ -17,7 +18,6 @@ use crate::core::view::DomuView;
 use crate::host::observe::domu_configs::FOLDERS;
 use crate::host::observe::inspect::HostState;
 use crate::msg;
-use crate::system::System;
 
 fn config_fault(what: Message) -> HostProblem {
     HostProblem::new(ProblemKind::ConfigFault, what, None)
@@ -28,7 +28,7 @@ impl HostState {
     /// the boot folder has the disk of another.
     pub(crate) fn rival_config_problems(
         &self,
-        system: &dyn System,
+        system: &dyn Look,
         is_wanted: impl Fn(&DomuName) -> bool,
     ) -> Vec<HostProblem> {
         let all = self.config_index(system).rivals.iter();
@@ -45,7 +45,7 @@ impl HostState {
     /// `why_disks_are_foreign` for the disks of this config.
     pub(crate) fn why_config_is_foreign(
         &self,
-        system: &dyn System,
+        system: &dyn Look,
         config: &ConfigSummary,
     ) -> Option<Message> {
         // The file is read again only if another domU has used one of its resources.
@@ -63,7 +63,7 @@ impl HostState {
     /// that the other one needs at boot.
     pub(crate) fn why_disks_are_foreign(
         &self,
-        system: &dyn System,
+        system: &dyn Look,
         domu: &DomuName,
         path: &str,
         disks: &[DiskView],
@@ -97,7 +97,7 @@ impl HostState {
 
     /// Whether the domU's config has these disks, or may have. After a rename, a list still has
     /// the old name, and no config has.
-    fn still_has(&self, system: &dyn System, domu: &DomuName, wanted: &UsedDisks) -> bool {
+    fn still_has(&self, system: &dyn Look, domu: &DomuName, wanted: &UsedDisks) -> bool {
         let (config, disks) = self.find_config(system, domu);
         config.is_some_and(|config| config.read_error.is_some())
             || wanted.is_part_of(&UsedDisks::of(&disks))
@@ -108,7 +108,7 @@ impl HostState {
     /// configuration come first.
     pub(crate) fn faulty_config_problems(
         &self,
-        system: &dyn System,
+        system: &dyn Look,
         views: &[DomuView],
         reported: &[String],
     ) -> Vec<HostProblem> {
@@ -126,7 +126,7 @@ impl HostState {
     /// The error of each folder and each file that may hide a domU on DRBD.
     pub(crate) fn unreadable_configs(
         &self,
-        system: &dyn System,
+        system: &dyn Look,
         is_left_out: &dyn Fn(&str) -> bool,
     ) -> Vec<Message> {
         let mut errors = Vec::new();
@@ -150,10 +150,7 @@ impl HostState {
 
     /// The path and the error of each config outside the boot folder that leaves its domU without
     /// one that counts.
-    pub(crate) fn unusable_configs_outside_boot(
-        &self,
-        system: &dyn System,
-    ) -> Vec<(String, String)> {
+    pub(crate) fn unusable_configs_outside_boot(&self, system: &dyn Look) -> Vec<(String, String)> {
         let index = self.config_index(system);
         let mut found = Vec::new();
         for file in &index.faulty {
@@ -173,7 +170,7 @@ impl HostState {
 
     /// Whether a faulty file may be the config of a domU on DRBD. `/etc/xen` also has files such as
     /// `xl.conf`, and the configs of other guests.
-    fn may_be_on_drbd(&self, system: &dyn System, file: &ParsedFile) -> bool {
+    fn may_be_on_drbd(&self, system: &dyn Look, file: &ParsedFile) -> bool {
         // A template has a placeholder where a config has a resource.
         let text = String::from_utf8_lossy(&file.text.bytes);
         let is_in_text = |it: &ResourceConfig| {

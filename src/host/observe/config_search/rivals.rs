@@ -9,23 +9,23 @@ use crate::core::report::names::DomuName;
 use crate::core::stored::domu_list::{DomuList, ListedDomu};
 use crate::host::observe::domu_configs::FOLDERS;
 use crate::host::observe::inspect::HostState;
-use crate::system::System;
+use crate::system::Look;
 use std::collections::BTreeMap;
 
 impl HostState {
     /// The rivals among these config files.
-    pub(crate) fn rivals_at(&self, system: &dyn System, paths: &[String]) -> Vec<RivalConfigs> {
+    pub(crate) fn rivals_at(&self, system: &dyn Look, paths: &[String]) -> Vec<RivalConfigs> {
         self.all_rivals(system, &self.parse_files(system, paths, |_| true))
     }
 
     /// The rivals among all config files.
-    pub(crate) fn rivals_in_all_folders(&self, system: &dyn System) -> &[RivalConfigs] {
+    pub(crate) fn rivals_in_all_folders(&self, system: &dyn Look) -> &[RivalConfigs] {
         &self.config_index(system).rivals
     }
 
     /// Whether a file that defines the domU may be a clone of its config: it has neither the domU's
     /// name, nor that of the file from which the domU last ran.
-    pub(crate) fn may_be_clone(&self, system: &dyn System, path: &str, domu: &DomuName) -> bool {
+    pub(crate) fn may_be_clone(&self, system: &dyn Look, path: &str, domu: &DomuName) -> bool {
         if is_named_after(path, domu) {
             return false;
         }
@@ -37,7 +37,7 @@ impl HostState {
     /// all be clones.
     pub(super) fn may_all_be_clones<'f>(
         &self,
-        system: &dyn System,
+        system: &dyn Look,
         domu: &DomuName,
         files: impl IntoIterator<Item = &'f ParsedFile>,
     ) -> bool {
@@ -46,11 +46,7 @@ impl HostState {
     }
 
     /// The rivals for each domU. `files` are in the order of the search.
-    pub(super) fn all_rivals(
-        &self,
-        system: &dyn System,
-        files: &[ParsedFile],
-    ) -> Vec<RivalConfigs> {
+    pub(super) fn all_rivals(&self, system: &dyn Look, files: &[ParsedFile]) -> Vec<RivalConfigs> {
         let mut by_domu: BTreeMap<DomuName, Vec<&ParsedFile>> = BTreeMap::new();
         let mut faulty = Vec::new();
         for file in files {
@@ -84,7 +80,7 @@ impl HostState {
     /// choice to make, and the first valid one counts.
     pub(super) fn rivals_of(
         &self,
-        system: &dyn System,
+        system: &dyn Look,
         domu: &DomuName,
         files: &[&ParsedFile],
     ) -> Option<RivalConfigs> {
@@ -118,7 +114,7 @@ impl HostState {
     /// The disks of the domU's domain here, or else what each list says that it last ran on.
     /// Without any list there are none: the next boot would not know them, and `check` has to
     /// choose as that does.
-    fn last_used_disks(&self, system: &dyn System, domu: &DomuName) -> Vec<UsedDisks> {
+    fn last_used_disks(&self, system: &dyn Look, domu: &DomuName) -> Vec<UsedDisks> {
         let mut records = self.list_records(system, domu);
         if self.has_domain(domu) && !records.is_empty() {
             let mut domains = self.domains_with_disks(system);
@@ -135,19 +131,19 @@ impl HostState {
     }
 
     /// Whether a list shows that the domU has run on any host.
-    pub(crate) fn has_ever_run(&self, system: &dyn System, domu: &DomuName) -> bool {
+    pub(crate) fn has_ever_run(&self, system: &dyn Look, domu: &DomuName) -> bool {
         let mut records = self.list_records(system, domu).into_iter();
         records.any(|record| !record.last_used_disks().is_empty())
     }
 
     /// The domU in this host's own list, and in those of the others.
-    fn list_records(&self, system: &dyn System, domu: &DomuName) -> Vec<&ListedDomu> {
+    fn list_records(&self, system: &dyn Look, domu: &DomuName) -> Vec<&ListedDomu> {
         self.all_lists(system)
             .filter_map(|list| list.current_record(domu))
             .collect()
     }
 
-    pub(super) fn all_lists(&self, system: &dyn System) -> impl Iterator<Item = &DomuList> {
+    pub(super) fn all_lists(&self, system: &dyn Look) -> impl Iterator<Item = &DomuList> {
         self.received_lists(system)
             .values()
             .chain([self.own_list(system)])

@@ -3,7 +3,7 @@
 use crate::core::drbd::ResourceConfig;
 use crate::core::report::names::ResourceName;
 use crate::host::observe::{cib, cluster_status};
-use crate::system::System;
+use crate::system::Look;
 use std::path::Path;
 
 /// The folder with a link for each service that systemd starts at boot.
@@ -14,13 +14,13 @@ const DRBD_WANTS_FOLDER: &str = "/etc/systemd/system/drbd-configured.target.want
 
 /// Whether systemd starts a service at boot whose name begins with one of these. `None` without
 /// systemd.
-pub(crate) fn starts_at_boot(system: &dyn System, services: &[&str]) -> Option<bool> {
+pub(crate) fn starts_at_boot(system: &dyn Look, services: &[&str]) -> Option<bool> {
     let enabled = system.list(Path::new(SYSTEMD_WANTS_FOLDER)).ok()?;
     let is_wanted = |name: &String| services.iter().any(|service| name.starts_with(service));
     Some(enabled.iter().any(is_wanted))
 }
 
-fn enabled_units(system: &dyn System) -> Vec<String> {
+fn enabled_units(system: &dyn Look) -> Vec<String> {
     let mut enabled = Vec::new();
     for folder in [SYSTEMD_WANTS_FOLDER, DRBD_WANTS_FOLDER] {
         enabled.extend(system.list(Path::new(folder)).unwrap_or_default());
@@ -33,7 +33,7 @@ fn has_resource_units(enabled: &[String]) -> bool {
 }
 
 /// Whether nothing brings up DRBD's resources at boot. Without systemd that cannot be told.
-pub(crate) fn is_drbd_left_down(system: &dyn System) -> bool {
+pub(crate) fn is_drbd_left_down(system: &dyn Look) -> bool {
     system.list(Path::new(SYSTEMD_WANTS_FOLDER)).is_ok()
         && !has_drbd_service(system)
         && !has_resource_units(&enabled_units(system))
@@ -42,7 +42,7 @@ pub(crate) fn is_drbd_left_down(system: &dyn System) -> bool {
 
 /// Whether LINSTOR or a cluster brings up the resources. Our own cluster leaves that to the boot,
 /// and Debian enables even a Pacemaker that has nothing to manage.
-pub(crate) fn has_other_manager(system: &dyn System) -> bool {
+pub(crate) fn has_other_manager(system: &dyn Look) -> bool {
     let is_enabled = |service| starts_at_boot(system, &[service]) == Some(true);
     let has_resources = || !cib::resource_ids(system).is_ok_and(|ids| ids.is_empty());
     is_enabled("linstor")
@@ -52,13 +52,13 @@ pub(crate) fn has_other_manager(system: &dyn System) -> bool {
 }
 
 /// The unit that brings up only this resource, if it is enabled.
-pub(crate) fn own_unit(system: &dyn System, resource: &ResourceName) -> Option<String> {
+pub(crate) fn own_unit(system: &dyn Look, resource: &ResourceName) -> Option<String> {
     Some(unit_of(resource)).filter(|unit| enabled_units(system).contains(unit))
 }
 
 /// If resources are brought up one by one at boot: those that are not, each with its unit.
 pub(super) fn resources_without_unit<'a>(
-    system: &dyn System,
+    system: &dyn Look,
     resources: &'a [ResourceConfig],
 ) -> Vec<(&'a ResourceName, String)> {
     let enabled = enabled_units(system);
@@ -83,22 +83,22 @@ fn unit_of(resource: &ResourceName) -> String {
     format!("drbd@{instance}.target")
 }
 
-pub(crate) fn evacuates_at_shutdown(system: &dyn System) -> bool {
+pub(crate) fn evacuates_at_shutdown(system: &dyn Look) -> bool {
     is_enabled(system, "xen-drbd-evacuate")
 }
 
 /// Whether our unit shuts the domUs on DRBD down, before xendomains could save them.
-pub(crate) fn shuts_domus_down(system: &dyn System) -> bool {
+pub(crate) fn shuts_domus_down(system: &dyn Look) -> bool {
     is_enabled(system, "xen-drbd-shutdown")
 }
 
 /// Whether the service is enabled that brings up all resources.
-pub(crate) fn has_drbd_service(system: &dyn System) -> bool {
+pub(crate) fn has_drbd_service(system: &dyn Look) -> bool {
     is_enabled(system, "drbd")
 }
 
 /// As a unit, or else as an init script.
-fn is_enabled(system: &dyn System, service: &str) -> bool {
+fn is_enabled(system: &dyn Look, service: &str) -> bool {
     let links = system.list(Path::new("/etc/rc2.d")).unwrap_or_default();
     let started = links.iter().filter_map(|link| link.strip_prefix('S'));
     let mut scripts = started.map(|it| it.trim_start_matches(char::is_numeric));

@@ -14,13 +14,15 @@ use crate::host::observe::inspect::HostState;
 use crate::host::observe::xendomains::{self, resolved};
 use crate::host::store::{domu_lists, record};
 use crate::msg;
-use crate::system::{Call, System, quoted};
+use crate::system::Look;
+use crate::system::Query;
+use crate::system::quoted;
 use std::cell::LazyCell;
 use std::collections::BTreeMap;
 use std::path::Path;
 
 impl HostState {
-    pub(crate) fn setup_mistakes(&self, system: &dyn System) -> Vec<HostProblem> {
+    pub(crate) fn setup_mistakes(&self, system: &dyn Look) -> Vec<HostProblem> {
         let mut problems = self.guests_below_drbd(system);
         problems.extend(self.renamed_volumes(system));
         problems.extend(stopped_timer(system));
@@ -59,7 +61,7 @@ impl HostState {
     }
 
     /// The volumes that DRBD has attached, and that the path in drbd.conf no longer leads to.
-    fn renamed_volumes(&self, system: &dyn System) -> Vec<HostProblem> {
+    fn renamed_volumes(&self, system: &dyn Look) -> Vec<HostProblem> {
         let mut problems = Vec::new();
         for configured in &self.drbd.conf.resources {
             for volume in configured.volumes.iter().filter(|it| it.disk != NO_DISK) {
@@ -81,7 +83,7 @@ impl HostState {
     }
 
     /// The running domains count, because a config may be corrected already, or be anywhere.
-    fn guests_below_drbd(&self, system: &dyn System) -> Vec<HostProblem> {
+    fn guests_below_drbd(&self, system: &dyn Look) -> Vec<HostProblem> {
         if self.domains.iter().all(|domain| domain.id == 0) {
             return Vec::new();
         }
@@ -108,7 +110,7 @@ impl HostState {
     }
 
     /// The resource on each device, by its path without symbolic links.
-    fn backing_devices(&self, system: &dyn System) -> BTreeMap<String, &ResourceName> {
+    fn backing_devices(&self, system: &dyn Look) -> BTreeMap<String, &ResourceName> {
         let mut devices = BTreeMap::new();
         for configured in &self.drbd.conf.resources {
             for volume in &configured.volumes {
@@ -128,7 +130,7 @@ impl HostState {
 }
 
 /// Without the timer, no standby hears of a new domU, and no link or resync is mended.
-fn stopped_timer(system: &dyn System) -> Option<HostProblem> {
+fn stopped_timer(system: &dyn Look) -> Option<HostProblem> {
     const TIMER: &str = "xen-drbd-sync.timer";
     if domu_lists::is_timer_running(system) {
         return None;
@@ -161,9 +163,9 @@ fn stopped_timer(system: &dyn System) -> Option<HostProblem> {
 }
 
 /// How many seconds after the boot the unit was started. `None`: it is not active.
-fn active_since(system: &dyn System, unit: &str) -> Option<u64> {
+fn active_since(system: &dyn Look, unit: &str) -> Option<u64> {
     let keys = "ActiveState,ActiveEnterTimestampMonotonic";
-    let shown = Call::new("systemctl", ["show", "-p", keys, unit]).stdout_on(system)?;
+    let shown = Query::new("systemctl", ["show", "-p", keys, unit]).stdout_on(system)?;
     let since = shell_value(&shown, "ActiveEnterTimestampMonotonic")?;
     let microseconds: u64 = since.parse().ok()?;
     (shell_value(&shown, "ActiveState")? == "active").then_some(microseconds / 1_000_000)

@@ -26,7 +26,7 @@ use crate::core::report::names::DomuName;
 use crate::host::observe::cib::{self, PacemakerResource};
 use crate::host::observe::cluster_status;
 use crate::msg;
-use crate::system::System;
+use crate::system::Look;
 use std::path::Path;
 
 /// The folder in which libvirt keeps `NAME.xml` as long as it runs that domain (`LIBXL_STATE_DIR`).
@@ -46,7 +46,7 @@ pub(crate) struct ExternallyManagedDomus {
 
 impl ExternallyManagedDomus {
     /// Those of both Pacemaker and libvirt.
-    pub(crate) fn read(system: &dyn System) -> ExternallyManagedDomus {
+    pub(crate) fn read(system: &dyn Look) -> ExternallyManagedDomus {
         let libvirt_files = system.list(Path::new(LIBVIRT_RUNNING)).unwrap_or_default();
         ExternallyManagedDomus {
             libvirt_files,
@@ -55,7 +55,7 @@ impl ExternallyManagedDomus {
     }
 
     /// Those of Pacemaker alone, whether it is running or not.
-    fn of_pacemaker(system: &dyn System) -> ExternallyManagedDomus {
+    fn of_pacemaker(system: &dyn Look) -> ExternallyManagedDomus {
         let mut domus = ExternallyManagedDomus::default();
         let is_ours = |it: &PacemakerResource| it.agent == "ocf:xen-drbd:domu";
         match cib::read(system) {
@@ -70,7 +70,7 @@ impl ExternallyManagedDomus {
     /// Those of Pacemaker alone, and none while it is not running. A running Pacemaker starts them
     /// itself after a host's death, so a failover leaves them to it. Otherwise only the operator
     /// can start them.
-    pub(crate) fn of_running_pacemaker(system: &dyn System) -> ExternallyManagedDomus {
+    pub(crate) fn of_running_pacemaker(system: &dyn Look) -> ExternallyManagedDomus {
         let domus = ExternallyManagedDomus::of_pacemaker(system);
         let may_have_some = !domus.resources.is_empty() || domus.cib_error.is_some();
         if may_have_some && cluster_status::is_running(system) {
@@ -132,14 +132,14 @@ fn unreadable_cib(path: &str, why: String) -> Message {
 
 /// The id of the resource with which Pacemaker runs a domU. This reads the CIB, so for several
 /// domUs use [`ExternallyManagedDomus`].
-pub(crate) fn pacemaker_resource_of(system: &dyn System, domu: &DomuName) -> Option<String> {
+pub(crate) fn pacemaker_resource_of(system: &dyn Look, domu: &DomuName) -> Option<String> {
     let domus = ExternallyManagedDomus::of_pacemaker(system);
     domus.pacemaker_resource_id(domu).map(String::from)
 }
 
 /// Refuses to start or move a domU that Pacemaker or libvirt runs.
 pub(crate) fn refuse_if_externally_managed(
-    system: &dyn System,
+    system: &dyn Look,
     domu: &DomuName,
 ) -> Result<(), Failure> {
     let managed = ExternallyManagedDomus::read(system);

@@ -13,7 +13,8 @@ use crate::host::observe::config_search::stem;
 use crate::host::observe::xendomains::Xendomains;
 use crate::host::store::autostart_files;
 use crate::msg;
-use crate::system::{System, quoted};
+use crate::system::Look;
+use crate::system::quoted;
 use std::path::Path;
 
 /// What these services do on this host.
@@ -30,7 +31,7 @@ pub(crate) struct ConflictingServices {
 impl ConflictingServices {
     /// Finds the other services on this host that start or stop domUs. It also records what keeps all
     /// domUs from starting at boot: DRBD is not enabled, or still waits for a peer.
-    pub(crate) fn inspect(system: &dyn System) -> ConflictingServices {
+    pub(crate) fn inspect(system: &dyn Look) -> ConflictingServices {
         let mut services = ConflictingServices {
             xendomains: Xendomains::inspect(system),
             ..ConflictingServices::default()
@@ -50,7 +51,7 @@ impl ConflictingServices {
     /// folder of `xen-drbd-auto`, and `domu` its name, if that is known.
     pub(crate) fn notes_for_domu(
         &self,
-        system: &dyn System,
+        system: &dyn Look,
         file: &str,
         domu: Option<&str>,
     ) -> Vec<Note> {
@@ -68,7 +69,7 @@ impl ConflictingServices {
     /// A note for each config of the domU that xendomains starts.
     fn notes_on_xendomains_configs(
         &self,
-        system: &dyn System,
+        system: &dyn Look,
         file: &str,
         domu: Option<&str>,
     ) -> Vec<Note> {
@@ -136,7 +137,7 @@ fn refers_to_domu(word: &str, file: &str, domu: Option<&str>) -> bool {
 }
 
 /// The notes on libvirt-guests and on DRBD's service, which concern all domUs at boot.
-fn notes_on_boot(system: &dyn System) -> Vec<Note> {
+fn notes_on_boot(system: &dyn Look) -> Vec<Note> {
     let mut notes = Vec::new();
     if starts_at_boot(system, &["libvirt-guests"]) == Some(true) {
         let what = msg!("libvirt-guests starts domUs without checking DRBD");
@@ -156,7 +157,7 @@ fn notes_on_boot(system: &dyn System) -> Vec<Note> {
 
 /// The pid of the process with which `drbd.service` waits for the peers (`scripts/drbd` of
 /// drbd-utils). That can last for ever.
-fn waiting_drbdadm(system: &dyn System) -> Option<String> {
+fn waiting_drbdadm(system: &dyn Look) -> Option<String> {
     let pids = system.list(Path::new("/proc")).unwrap_or_default();
     let mut pids = pids
         .into_iter()

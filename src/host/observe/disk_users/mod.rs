@@ -23,13 +23,13 @@ use crate::core::view::DomuView;
 use crate::host::observe::inspect::HostState;
 use crate::host::observe::shared_resources::domu_writing_through;
 use crate::host::start_facts::domu_lock_holder;
-use crate::system::System;
+use crate::system::Look;
 use crate::xen;
 use std::collections::HashSet;
 
 impl HostState {
     /// Adds to a view what another host needs before it starts a domU on a shared resource.
-    pub(crate) fn add_facts_for_start(&self, system: &dyn System, view: &mut DomuView) {
+    pub(crate) fn add_facts_for_start(&self, system: &dyn Look, view: &mut DomuView) {
         // From these, the other host learns whether its disk has missed writes.
         view.differing_replicas = self.differing_replicas();
         // Finding the users reads all configs, so it is only done if they can matter.
@@ -50,7 +50,7 @@ impl HostState {
     }
 
     /// Whether there is a guest whose disks the toolstack has not shown. It may be using any disk.
-    fn has_guest_with_unread_disks(&self, system: &dyn System) -> bool {
+    fn has_guest_with_unread_disks(&self, system: &dyn Look) -> bool {
         let with_disks = self.domains_with_disks(system);
         let ids_with_disks: Vec<u32> = with_disks.map(|(domain, _)| domain.id).collect();
         // The extra domains of a migration, such as `web--incoming`, write nothing.
@@ -68,7 +68,7 @@ impl HostState {
     /// write to its disks. A cold move must know them before it shuts the domU down.
     pub(super) fn conflicting_disk_users(
         &self,
-        system: &dyn System,
+        system: &dyn Look,
         view: &DomuView,
     ) -> Vec<DiskUser> {
         // A start here would use the disks of this host's config, so those count if they are known.
@@ -90,7 +90,7 @@ impl HostState {
     }
 
     /// The running users. They are looked up once, and then kept.
-    pub(crate) fn disk_users(&self, system: &dyn System) -> &[DiskUser] {
+    pub(crate) fn disk_users(&self, system: &dyn Look) -> &[DiskUser] {
         self.lazy.disk_users.get_or_init(|| {
             let mut users = Vec::new();
             for (domain, disks) in self.domains_with_disks(system) {
@@ -106,7 +106,7 @@ impl HostState {
     }
 
     /// The running and the imminent users. This reads all configs, so only a start asks for it.
-    pub(crate) fn running_and_imminent_disk_users(&self, system: &dyn System) -> Vec<DiskUser> {
+    pub(crate) fn running_and_imminent_disk_users(&self, system: &dyn Look) -> Vec<DiskUser> {
         let mut users = self.disk_users(system).to_vec();
         let running: HashSet<DomuName> = users.iter().map(|user| user.domu.clone()).collect();
         for config in self.all_configs(system) {
@@ -129,7 +129,7 @@ impl HostState {
     }
 
     /// Why a domU that is no running user may soon use its disks. `None` if nothing suggests that.
-    fn imminent_disk_use(&self, system: &dyn System, domu: &DomuName) -> Option<DiskUse> {
+    fn imminent_disk_use(&self, system: &dyn Look, domu: &DomuName) -> Option<DiskUse> {
         // It has a domain all the same, such as `web--incoming` or one that shows no disks yet.
         let is_its_domain = |domain: &Domain| domu_of(&domain.name).as_ref() == Some(domu);
         if self.domains.iter().any(is_its_domain) {
@@ -149,7 +149,7 @@ impl HostState {
     /// another host may be using.
     fn users_of(
         &self,
-        system: &dyn System,
+        system: &dyn Look,
         domu: &DomuName,
         disks: &[DiskView],
         usage: DiskUse,
@@ -172,7 +172,7 @@ impl HostState {
 
     /// The extents of a disk that another host may be using: that of any stacked disk, and those of
     /// a domU's own resource if it allows two Primaries.
-    fn shareable_extents(&self, system: &dyn System, disk: &DiskView) -> Vec<DiskExtent> {
+    fn shareable_extents(&self, system: &dyn Look, disk: &DiskView) -> Vec<DiskExtent> {
         if let Some(stack) = &disk.stack {
             return vec![stack.extent.clone()];
         }

@@ -4,7 +4,7 @@
 use crate::core::report::names::ResourceName;
 use crate::host::observe::block_layers;
 use crate::host::observe::inspect::HostState;
-use crate::system::System;
+use crate::system::Look;
 use std::collections::HashSet;
 
 impl HostState {
@@ -12,7 +12,7 @@ impl HostState {
     /// domain here refers to.
     pub(crate) fn unreferenced_logical_volumes(
         &self,
-        system: &dyn System,
+        system: &dyn Look,
         resource: &ResourceName,
     ) -> Vec<String> {
         // An extent that contains the extent of a disk is referred to as well.

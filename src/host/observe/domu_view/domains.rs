@@ -12,7 +12,7 @@ use crate::core::storage::DiskView;
 use crate::core::view::{DomainNameKind, DomainView, DomuView};
 use crate::host::observe::inspect::HostState;
 use crate::host::store::caps;
-use crate::system::System;
+use crate::system::Look;
 use crate::xen::{self, XenError};
 use std::path::Path;
 
@@ -21,7 +21,7 @@ impl HostState {
     /// `bridges_used` and `needs` of the view.
     pub(super) fn add_domain_facts(
         &self,
-        system: &dyn System,
+        system: &dyn Look,
         purpose: ViewPurpose,
         view: &mut DomuView,
     ) {
@@ -51,7 +51,7 @@ impl HostState {
 
     fn add_block_devices(
         &self,
-        system: &dyn System,
+        system: &dyn Look,
         observed: &mut DomainView,
         read_errors: &mut Vec<String>,
     ) {
@@ -70,12 +70,7 @@ impl HostState {
     /// Adds the facts from the stored config of one domain, to that domain and to the view. Of
     /// several domains, the first that has disks gives the disks. The bridges and needs are those
     /// of the last one that can be read.
-    fn add_stored_config(
-        &self,
-        system: &dyn System,
-        observed: &mut DomainView,
-        view: &mut DomuView,
-    ) {
+    fn add_stored_config(&self, system: &dyn Look, observed: &mut DomainView, view: &mut DomuView) {
         // `xl list -l` leaves out a domain that it cannot read. Asked for that one alone, it says
         // why.
         let id = observed.domain.id;
@@ -111,7 +106,7 @@ impl HostState {
     /// cannot be understood is no error here: it is left out, or counts as one outside DRBD.
     pub(crate) fn domains_with_disks(
         &self,
-        system: &dyn System,
+        system: &dyn Look,
     ) -> impl Iterator<Item = (&Domain, &[DiskView])> {
         let all = self.lazy.domain_disks.get_or_init(|| {
             let configs = self.stored_configs_of_all_domains(system).iter();
@@ -129,7 +124,7 @@ impl HostState {
 
     pub(in crate::host::observe) fn stored_config(
         &self,
-        system: &dyn System,
+        system: &dyn Look,
         id: u32,
     ) -> Option<&xen::StoredDomainConfig> {
         let mut all_domains = self.stored_configs_of_all_domains(system).iter();
@@ -139,11 +134,12 @@ impl HostState {
     /// The stored configs of all domains. Empty if they cannot be read.
     pub(in crate::host::observe) fn stored_configs_of_all_domains(
         &self,
-        system: &dyn System,
+        system: &dyn Look,
     ) -> &[xen::StoredDomainConfig] {
         let call = xen::argv::list_long(self.toolstack, None);
-        let read =
-            || xen::parse_all_stored_configs(self.toolstack, system.run(&call)).unwrap_or_default();
+        let read = || {
+            xen::parse_all_stored_configs(self.toolstack, system.query(&call)).unwrap_or_default()
+        };
         self.lazy.stored_configs.get_or_init(read)
     }
 }

@@ -13,7 +13,7 @@ use crate::host::observe::{hostname, inventory};
 use crate::host::store::domu_lock::{lock_name, receive_lock_name};
 use crate::host::store::{domu_records, maintenance, record, shutdown_mark};
 use crate::peer::ssh;
-use crate::system::System;
+use crate::system::Look;
 use std::collections::BTreeSet;
 use std::path::Path;
 
@@ -26,7 +26,7 @@ impl HostState {
     /// according to the state entry.
     pub(crate) fn minimal_view(
         &self,
-        system: &dyn System,
+        system: &dyn Look,
         domu: &DomuName,
         known_resources: &[ResourceName],
     ) -> DomuView {
@@ -64,7 +64,7 @@ impl HostState {
     }
 
     /// What is the same in the minimal views of all domUs. Of `domu` it has only the name.
-    fn view_of_host(&self, system: &dyn System, domu: &DomuName) -> DomuView {
+    fn view_of_host(&self, system: &dyn Look, domu: &DomuName) -> DomuView {
         let fqdn = self
             .lazy
             .fqdn
@@ -98,7 +98,7 @@ impl HostState {
     /// Like `minimal_view`, with the resources of these disks.
     pub(crate) fn minimal_view_for_disks(
         &self,
-        system: &dyn System,
+        system: &dyn Look,
         domu: &DomuName,
         disks: &[DiskView],
     ) -> DomuView {

@@ -29,7 +29,8 @@ use crate::host::observe::inspect::{HostState, InspectError};
 use crate::host::observe::{details, hostname};
 use crate::host::start_facts::foreseen_refusal;
 use crate::host::store::autostart_files;
-use crate::system::{Call, System};
+use crate::system::Look;
+use crate::system::Query;
 use crate::xen;
 
 /// What a view is for. Programs that the purpose does not need are not run.
@@ -51,7 +52,7 @@ impl HostState {
     /// that another host says the domU has.
     pub(crate) fn view(
         &self,
-        system: &dyn System,
+        system: &dyn Look,
         domu: &DomuName,
         known_resources: &[ResourceName],
         purpose: ViewPurpose,
@@ -115,7 +116,7 @@ impl HostState {
 
     /// A minimal view that also tells whether the domU has crashed after its last arrival here.
     /// Neither Xen's nor DRBD's tools are run for it.
-    pub(crate) fn view_of_domains(&self, system: &dyn System, domu: &DomuName) -> DomuView {
+    pub(crate) fn view_of_domains(&self, system: &dyn Look, domu: &DomuName) -> DomuView {
         DomuView {
             crash: self.crash_after_last_arrival(system, domu),
             ..self.minimal_view(system, domu, &[])
@@ -124,21 +125,21 @@ impl HostState {
 
     /// Starts the programs that the views of all domUs need, so that they work while the configs
     /// are read. The caller must give up those that are left over: see [`System::start_early`].
-    pub(crate) fn start_programs_early(&self, system: &dyn System) {
+    pub(crate) fn start_programs_early(&self, system: &dyn Look) {
         let missing = self.missing_calls(system, true, ViewPurpose::General);
         let fqdn = hostname::call_for_fqdn(system, &self.host);
         let calls = Vec::from_iter([fqdn].into_iter().chain(missing).flatten());
-        system.start_early(&calls);
+        system.query_early(&calls);
     }
 
     /// `xl info`, `xl list -l` and `drbdsetup show`, each if a view needs its answer and that is
     /// not cached.
     fn missing_calls(
         &self,
-        system: &dyn System,
+        system: &dyn Look,
         has_domain: bool,
         purpose: ViewPurpose,
-    ) -> [Option<Call>; 3] {
+    ) -> [Option<Query>; 3] {
         let wants_info = match purpose {
             ViewPurpose::General => self.info.get().is_none(),
             // A sender does not need the free memory. It runs `xl info` here only for the version
@@ -161,12 +162,12 @@ impl HostState {
     /// Runs the `wanted` calls of `missing_calls` in parallel, and caches their answers.
     fn prefetch_in_parallel(
         &self,
-        system: &dyn System,
-        wanted: [Option<Call>; 3],
+        system: &dyn Look,
+        wanted: [Option<Query>; 3],
     ) -> Result<(), InspectError> {
         let toolstack = self.toolstack;
         let calls = Vec::from_iter(wanted.iter().flatten().cloned());
-        let mut answers = system.run_all(&calls, calls.len()).into_iter();
+        let mut answers = system.query_all(&calls, calls.len()).into_iter();
         let [info, configs, options] = wanted.map(|call| call.and_then(|_| answers.next()));
         if let Some(info) = info {
             let _ = self.info.set(xen::parse_info(toolstack, info)?);
@@ -182,7 +183,7 @@ impl HostState {
     }
 
     /// The version of Xen: from `xl info` if that has run, or else from sysfs. Empty if unknown.
-    fn xen_version(&self, system: &dyn System) -> String {
+    fn xen_version(&self, system: &dyn Look) -> String {
         match self.info.get() {
             Some(info) => info.xen_version.clone(),
             None => xen::version(system).unwrap_or_default(),
@@ -191,7 +192,7 @@ impl HostState {
 
     /// Adds what is known about a domU that does not run here: whether its disks have old data,
     /// whether it is rebooting, and whether it was shut down at home.
-    fn add_why_not_running(&self, system: &dyn System, domu: &DomuName, view: &mut DomuView) {
+    fn add_why_not_running(&self, system: &dyn Look, domu: &DomuName, view: &mut DomuView) {
         let known = self.left_behind(system);
         view.left_behind = known.about(|name| view.any_replica(name).is_some());
         // A command that holds the domU's lock may be changing its disks.
@@ -224,7 +225,7 @@ impl HostState {
     /// This does not run `xl info`, and adds its facts only if the answer is cached. For a
     /// `General` view it always is, and for `Sending` at least if the guest is PV. Without it,
     /// `free_memory` stays 0.
-    fn add_host_facts(&self, system: &dyn System, view: &mut DomuView) {
+    fn add_host_facts(&self, system: &dyn Look, view: &mut DomuView) {
         let mut offers = self
             .lazy
             .offers
@@ -244,7 +245,7 @@ impl HostState {
 
     /// The crash of the domain that last arrived here by a migration, if the log of its `xl` shows
     /// one.
-    fn crash_after_last_arrival(&self, system: &dyn System, domu: &DomuName) -> Option<Crash> {
+    fn crash_after_last_arrival(&self, system: &dyn Look, domu: &DomuName) -> Option<Crash> {
         match self.toolstack {
             Toolstack::Xl => xen::crash_after_arrival(system, domu.as_str()),
             Toolstack::Xm => None,

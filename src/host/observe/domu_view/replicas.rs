@@ -11,14 +11,14 @@ use crate::core::view::{DomuView, ResourceView, domain_name_kind};
 use crate::host::observe::generations;
 use crate::host::observe::inspect::HostState;
 use crate::host::observe::shared_resources::resources_below;
-use crate::system::System;
+use crate::system::Look;
 
 impl HostState {
     /// Adds the domU's replicas, and what else DRBD knows about them. `view` must have its
     /// disks and its config already.
     pub(super) fn add_drbd_facts(
         &self,
-        system: &dyn System,
+        system: &dyn Look,
         known_resources: &[ResourceName],
         purpose: ViewPurpose,
         view: &mut DomuView,
@@ -47,7 +47,7 @@ impl HostState {
     /// migration has changed, and the `known_resources`.
     fn add_replicas(
         &self,
-        system: &dyn System,
+        system: &dyn Look,
         known_resources: &[ResourceName],
         view: &mut DomuView,
     ) {
@@ -80,7 +80,7 @@ impl HostState {
 
     /// For each resource of the domU that is disconnected, adds the domUs that run on top of it
     /// here. It may have a split brain, and the advice for that must spare all of them.
-    fn add_guests_of_disconnected_resources(&self, system: &dyn System, view: &mut DomuView) {
+    fn add_guests_of_disconnected_resources(&self, system: &dyn Look, view: &mut DomuView) {
         // Besides a shared resource, one of the domU itself can have volumes or images of guests.
         let may_carry_guests = |name: &ResourceName| {
             view.shared_replica(name).is_some()
@@ -93,7 +93,7 @@ impl HostState {
     /// Adds what this host knows about absent hosts: which of them count as dead, and which of them
     /// its disks are ahead of. That is for a peer which is still connected, so it only matters for
     /// a resource with at least three hosts.
-    fn add_absent_hosts(&self, system: &dyn System, view: &mut DomuView) {
+    fn add_absent_hosts(&self, system: &dyn Look, view: &mut DomuView) {
         let with_thirds: Vec<ResourceName> = view
             .all_replicas()
             .filter(|resource| has_third_host(resource))
@@ -116,7 +116,7 @@ impl HostState {
     /// resource.
     pub(super) fn other_users_of_resources(
         &self,
-        system: &dyn System,
+        system: &dyn Look,
         domu: &DomuName,
         replicas: &[ResourceView],
     ) -> Vec<(ResourceName, DomuName)> {

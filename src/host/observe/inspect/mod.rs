@@ -25,7 +25,7 @@ use crate::host::observe::config_search::ConfigIndex;
 use crate::host::observe::domu_configs::ConfigReader;
 use crate::host::observe::{bridges, cluster_drbd, hostname};
 use crate::host::store::{migrate_tab, state_file};
-use crate::system::System;
+use crate::system::Look;
 use crate::xen::{self, XenError};
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -103,7 +103,7 @@ pub(super) struct LazyFacts {
 /// Inspects this host. `wanted` is the toolstack of `--toolstack`. Without it, the first toolstack
 /// that answers is used.
 pub(crate) fn host_state(
-    system: &dyn System,
+    system: &dyn Look,
     wanted: Option<Toolstack>,
 ) -> Result<HostState, InspectError> {
     let host = hostname::host(system)?;
@@ -116,7 +116,7 @@ pub(crate) fn host_state(
 /// Like `host_state`, but without DRBD, for a question that is only about domains and the state
 /// file.
 pub(crate) fn host_state_without_drbd(
-    system: &dyn System,
+    system: &dyn Look,
     wanted: Option<Toolstack>,
 ) -> Result<HostState, InspectError> {
     let host = hostname::host(system)?;
@@ -127,7 +127,7 @@ pub(crate) fn host_state_without_drbd(
 
 /// Like `host_state`, but without a call of the toolstack, for a question about the configs.
 pub(crate) fn host_state_without_domains(
-    system: &dyn System,
+    system: &dyn Look,
     host: &HostName,
     drbd: DrbdState,
 ) -> Result<HostState, InspectError> {
@@ -136,7 +136,7 @@ pub(crate) fn host_state_without_domains(
 
 /// Lists the domains and reads drbd.conf, with both programs running at the same time.
 fn read_domains_and_drbd_conf(
-    system: &dyn System,
+    system: &dyn Look,
     host: &HostName,
     toolstack: Toolstack,
 ) -> Result<(Vec<Domain>, DrbdState), XenError> {
@@ -147,7 +147,7 @@ fn read_domains_and_drbd_conf(
         return Ok((domains, read_drbd_conf(system, host)));
     }
     let calls = [xen::argv::list(toolstack), drbd::argv::dump_xml()];
-    let mut answers = system.run_all(&calls, calls.len());
+    let mut answers = system.query_all(&calls, calls.len());
     let (domain_list, dump) = (answers.remove(0), answers.remove(0));
     let domains = xen::parse_domains(toolstack, domain_list)?;
     Ok((domains, parse_drbd_conf(system, host, dump)))
@@ -156,7 +156,7 @@ fn read_domains_and_drbd_conf(
 impl HostState {
     /// Adds the table, the state file and DRBD's replicas to what the caller has read.
     fn complete(
-        system: &dyn System,
+        system: &dyn Look,
         host: &HostName,
         toolstack: Toolstack,
         domains: Vec<Domain>,
@@ -181,7 +181,7 @@ impl HostState {
 
     /// Reads all anew but the host's name, the parsed configs and `xl info`, whose free memory stays
     /// that of the first time. Fails if the toolstack has been replaced meanwhile.
-    pub(crate) fn inspect_again(&self, system: &dyn System) -> Result<HostState, InspectError> {
+    pub(crate) fn inspect_again(&self, system: &dyn Look) -> Result<HostState, InspectError> {
         let (domains, drbd) = read_domains_and_drbd_conf(system, &self.host, self.toolstack)?;
         self.successor(system, domains, drbd)
     }
@@ -190,7 +190,7 @@ impl HostState {
     /// command that has only just read it.
     pub(crate) fn inspect_again_keeping_drbd_conf(
         &self,
-        system: &dyn System,
+        system: &dyn Look,
     ) -> Result<HostState, InspectError> {
         if !self.drbd.read_errors.is_empty() {
             return self.inspect_again(system);
@@ -201,7 +201,7 @@ impl HostState {
 
     fn successor(
         &self,
-        system: &dyn System,
+        system: &dyn Look,
         domains: Vec<Domain>,
         drbd: DrbdState,
     ) -> Result<HostState, InspectError> {
@@ -213,14 +213,14 @@ impl HostState {
     }
 
     /// The network bridges, which are read only once.
-    pub(crate) fn bridges(&self, system: &dyn System) -> &Bridges {
+    pub(crate) fn bridges(&self, system: &dyn Look) -> &Bridges {
         self.lazy
             .bridges
             .get_or_init(|| bridges::inspect(system, &self.interfaces))
     }
 
     /// The output of `xl info`, which is run only once.
-    pub(crate) fn info(&self, system: &dyn System) -> Result<&xen::XenInfo, InspectError> {
+    pub(crate) fn info(&self, system: &dyn Look) -> Result<&xen::XenInfo, InspectError> {
         if let Some(info) = self.info.get() {
             return Ok(info);
         }
@@ -230,13 +230,13 @@ impl HostState {
 
     /// The memory that this host can give domUs, in MiB: what is free, and what Domain-0 can give
     /// up.
-    pub(crate) fn memory_available(&self, system: &dyn System) -> Result<u64, InspectError> {
+    pub(crate) fn memory_available(&self, system: &dyn Look) -> Result<u64, InspectError> {
         let info = self.info(system)?;
         Ok(info.free_memory_mib.unwrap_or(0) + self.balloon(system, info))
     }
 
     /// How much memory Domain-0 can give up by ballooning, in MiB.
-    pub(super) fn balloon(&self, system: &dyn System, info: &xen::XenInfo) -> u64 {
+    pub(super) fn balloon(&self, system: &dyn Look, info: &xen::XenInfo) -> u64 {
         let dom0 = self.domains.iter().find(|domain| domain.id == 0);
         let dom0_memory = dom0.map_or(0, |dom0| dom0.memory);
         let read = || xen::spare_memory(system, self.toolstack, info, dom0_memory);
@@ -247,7 +247,7 @@ impl HostState {
     /// has changed only those. One that changes a domain or a role needs a new [`host_state`].
     pub(crate) fn with_state_file_reloaded(
         &self,
-        system: &dyn System,
+        system: &dyn Look,
     ) -> Result<HostState, InspectError> {
         Ok(HostState {
             state_file: state_file::read(system, &self.host)?,
@@ -259,7 +259,7 @@ impl HostState {
     /// Prepares for looking at many domUs: their configs and DRBD options are read together.
     /// [`HostState::view`] then leaves out the block devices, which only a migration that has
     /// just ended needs.
-    pub(crate) fn prefetch_for_many_domus(self, system: &dyn System) -> HostState {
+    pub(crate) fn prefetch_for_many_domus(self, system: &dyn Look) -> HostState {
         // This call is only made to fill the cell.
         self.all_configs(system);
         // The first view reads the options beside its other programs. But 8.3 cannot show all
@@ -278,7 +278,7 @@ impl HostState {
         self.domains.iter().any(|d| d.name == domu.as_str())
     }
 
-    pub(crate) fn has_config(&self, system: &dyn System, domu: &DomuName) -> bool {
+    pub(crate) fn has_config(&self, system: &dyn Look, domu: &DomuName) -> bool {
         let (config, _disks) = self.find_config(system, domu);
         config.is_some()
     }
@@ -297,7 +297,7 @@ impl HostState {
     }
 
     /// Whether the table, the state file, a domain or a config file has this name.
-    pub(crate) fn knows_domu(&self, system: &dyn System, domu: &DomuName) -> bool {
+    pub(crate) fn knows_domu(&self, system: &dyn Look, domu: &DomuName) -> bool {
         let mut domains = self.domains.iter();
         self.has_entry(domu)
             || domains

@@ -16,7 +16,6 @@ use crate::core::report::names::{DomuName, HostName, ResourceName};
 use crate::core::standby::selection::last_seen_elsewhere;
 use crate::core::stored::state_file::{Moment, StateFile};
 use crate::core::view::PROTOCOL;
-use crate::host::context::Context;
 use crate::host::cut_links;
 use crate::host::observe::health;
 use crate::host::observe::inspect::{HostState, InspectError};
@@ -25,7 +24,7 @@ use crate::host::store::{
 };
 use crate::host::store::{disk_jobs, record};
 use crate::peer::ssh;
-use crate::system::System;
+use crate::system::Look;
 use other_hosts::peers_with_unknown_role;
 use scope_filter::ScopeFilter;
 use std::collections::{BTreeMap, BTreeSet, HashSet};
@@ -42,22 +41,19 @@ pub(crate) const BLOCK_DRBD: &str = "/etc/xen/scripts/block-drbd";
 ///
 /// The fields that only some commands need are left empty, and `crate::fleet` adds them.
 pub(crate) fn take_inventory(
-    context: Context<'_>,
+    system: &dyn Look,
     host_state: &HostState,
     scope: &InventoryScope,
     asker: Option<&HostName>,
     wants_metadata: impl Fn(&ResourceName) -> bool,
 ) -> Result<Inventory, InspectError> {
-    let system = context.system;
     let (us, drbd) = (&host_state.host, &host_state.drbd);
     let mut configs = host_state.all_configs(system).to_vec();
     let filter = ScopeFilter::new(host_state, &configs, scope);
     configs.retain(|config| filter.has_domu(&config.domu));
     let (mut health, mut problems) = (None, Vec::new());
     if scope.includes_health {
-        health = Some(health::inspect(
-            context, host_state, scope, &configs, asker,
-        )?);
+        health = Some(health::inspect(system, host_state, scope, &configs, asker)?);
         problems.extend(record::problem(system));
     }
 
@@ -70,20 +66,7 @@ pub(crate) fn take_inventory(
     let is_in_fleet =
         |host: &_| peers.contains(host) || record.fleet.other_hosts(us).contains(host);
     dead_hosts.retain(|dead| !dead.disks.is_empty() || is_in_fleet(&dead.host));
-    let known = host_state.left_behind(system);
-    let mut with_outdated_data = drbd.disks(system, us).with_old_data(known, needs_metadata);
-    let (mut consistent_but_newest, mut unwatched) = (Vec::new(), Vec::new());
-    for name in drbd.replicas.iter().map(|replica| &replica.resource) {
-        if needs_metadata(name) && host_state.is_newest_despite_drbd(system, name) {
-            consistent_but_newest.push(name.clone());
-        }
-        if needs_metadata(name) && cut_links::may_have_slept_through_writes(system, drbd, name) {
-            unwatched.push(name.clone());
-        }
-        if needs_metadata(name) && drbd.is_old_by_merge(system, us, name) {
-            with_outdated_data.push(name.clone());
-        }
-    }
+    let ages = DataAges::read(system, host_state, needs_metadata);
     // The advice for a split brain must spare the guests that run here on a shared resource.
     let is_shared = |name: &_| configs.iter().any(|it| it.shared_resources.contains(name));
     let own_list = host_state.own_list(system);
@@ -115,8 +98,10 @@ pub(crate) fn take_inventory(
         unfinished_disks: disk_jobs::with_old_volumes(system, us),
         marks: domu_records::marks(system),
         taken_over: host_state.takeovers_in_force(system).clone(),
-        with_outdated_data,
-        left_behind: known.about(|name| filter.has_resource(name)),
+        with_outdated_data: ages.old,
+        left_behind: host_state
+            .left_behind(system)
+            .about(|name| filter.has_resource(name)),
         guests_while_disconnected: host_state.guests_while_disconnected(system, is_shared),
         bridges: host_state.bridges(system).clone(),
         received_lists: lists.clone(),
@@ -135,8 +120,8 @@ pub(crate) fn take_inventory(
         stalled_resyncs,
         still_resyncs,
         dead_hosts,
-        consistent_but_newest,
-        unwatched,
+        consistent_but_newest: ages.newest,
+        unwatched: ages.unwatched,
         busy_domus,
         receiving,
         peers,
@@ -153,6 +138,57 @@ pub(crate) fn take_inventory(
         capacity: None,
     };
     filter.apply_to(&mut inventory);
+    leave_out_what_nobody_needs(system, host_state, scope, &mut inventory);
+    Ok(inventory)
+}
+
+/// What DRBD's metadata and the record tell of the replicas here, and DRBD's states do not.
+struct DataAges {
+    old: Vec<ResourceName>,
+    /// They have the newest data, although they are not UpToDate.
+    newest: Vec<ResourceName>,
+    /// A guest may have written elsewhere while this host was not looking.
+    unwatched: Vec<ResourceName>,
+}
+
+impl DataAges {
+    fn read(
+        system: &dyn Look,
+        host_state: &HostState,
+        is_wanted: impl Fn(&ResourceName) -> bool,
+    ) -> DataAges {
+        let (us, drbd) = (&host_state.host, &host_state.drbd);
+        let left_behind = host_state.left_behind(system);
+        let mut ages = DataAges {
+            old: drbd
+                .disks(system, us)
+                .with_old_data(left_behind, &is_wanted),
+            newest: Vec::new(),
+            unwatched: Vec::new(),
+        };
+        let names = drbd.replicas.iter().map(|replica| &replica.resource);
+        for name in names.filter(|name| is_wanted(name)) {
+            if host_state.is_newest_despite_drbd(system, name) {
+                ages.newest.push(name.clone());
+            }
+            if cut_links::may_have_slept_through_writes(system, drbd, name) {
+                ages.unwatched.push(name.clone());
+            }
+            if drbd.is_old_by_merge(system, us, name) {
+                ages.old.push(name.clone());
+            }
+        }
+        ages
+    }
+}
+
+fn leave_out_what_nobody_needs(
+    system: &dyn Look,
+    host_state: &HostState,
+    scope: &InventoryScope,
+    inventory: &mut Inventory,
+) {
+    let drbd = &host_state.drbd;
     // Domain 0 is this host itself. Xen's service domains are left out too.
     inventory.domains.retain(|domain| {
         let is_in_scope = domu_of(&domain.name).is_none_or(|domu| scope.includes(&domu));
@@ -167,12 +203,11 @@ pub(crate) fn take_inventory(
             listed.config = None;
         }
     }
-    Ok(inventory)
 }
 
 /// The domUs of these configs that `xen-drbd-auto` is waiting to start.
 pub(crate) fn domus_awaiting_autostart(
-    system: &dyn System,
+    system: &dyn Look,
     configs: &[ConfigSummary],
 ) -> Vec<DomuName> {
     let boot_state = autostart_files::try_boot_state(system).unwrap_or_default();
@@ -189,7 +224,7 @@ pub(crate) fn domus_awaiting_autostart(
 
 /// Two lists: the domUs that a process works on, and those of them that are only being received.
 fn locked_domus(
-    system: &dyn System,
+    system: &dyn Look,
     state_file: &StateFile,
     configs: &[ConfigSummary],
 ) -> (Vec<DomuName>, Vec<DomuName>) {

@@ -6,6 +6,7 @@ use crate::core::report::command::OwnCommand;
 use crate::core::report::message::Message;
 use crate::core::report::names::DomuName;
 use crate::host::act::services::{read, write};
+use crate::system::Look;
 use crate::system::{Console, System, To};
 use std::path::Path;
 
@@ -44,7 +45,7 @@ pub(crate) fn boot_state_for_update(system: &dyn System, console: &dyn Console) 
 
 /// Like [`boot_state`], but returns the error. Some callers must not take an unreadable file for an
 /// empty one.
-pub(crate) fn try_boot_state(system: &dyn System) -> Result<BootState, String> {
+pub(crate) fn try_boot_state(system: &dyn Look) -> Result<BootState, String> {
     let Some(bytes) = read(system, BOOT_STATE_FILE).map_err(|why| why.english())? else {
         return Ok(BootState::default());
     };

@@ -15,6 +15,7 @@ use crate::host::observe::domu_configs::ConfigText;
 use crate::host::observe::domu_disks::disk_fault;
 use crate::host::observe::inspect::HostState;
 use crate::msg;
+use crate::system::Look;
 use crate::system::System;
 use crate::xen::{self, ConfigError, XenError};
 
@@ -48,7 +49,7 @@ impl PlannedStart {
 
 /// Reads one config and checks everything that a start needs.
 pub(crate) fn plan_start(
-    system: &dyn System,
+    system: &dyn Look,
     host_state: &HostState,
     path: &str,
 ) -> Result<PlannedStart, ConfigError> {
@@ -57,7 +58,7 @@ pub(crate) fn plan_start(
 
 /// Like [`plan_start`], for the config that the search has found for a domU.
 pub(crate) fn plan_start_of_found(
-    system: &dyn System,
+    system: &dyn Look,
     host_state: &HostState,
     config: &ConfigView,
 ) -> Result<PlannedStart, ConfigError> {
@@ -77,7 +78,7 @@ pub(super) fn rivals_error(rivals: &RivalConfigs) -> ConfigError {
 
 /// Reads and checks several configs. The results are in the order of the paths.
 pub(super) fn plan_starts(
-    system: &dyn System,
+    system: &dyn Look,
     host_state: &HostState,
     paths: &[String],
 ) -> Vec<Result<PlannedStart, ConfigError>> {
@@ -114,7 +115,7 @@ pub(super) fn read_error(why: impl Into<String>) -> ConfigError {
 
 /// Checks that the domU can be started with this name and these disks.
 fn check_config(
-    system: &dyn System,
+    system: &dyn Look,
     host_state: &HostState,
     ConfigText { path, bytes }: ConfigText,
     config: DomuConfig,

@@ -9,6 +9,7 @@ use crate::core::protocol::hex;
 use crate::core::report::message::Message;
 use crate::host::act::services::{discard, file_error, read, write};
 use crate::msg;
+use crate::system::Look;
 use crate::system::System;
 use crate::system::files::MAX_FILE_SIZE;
 use serde::{Deserialize, Serialize};
@@ -69,7 +70,7 @@ thread_local! {
 }
 
 impl Copies {
-    pub(super) fn current(system: &dyn System) -> Rc<Copies> {
+    pub(super) fn current(system: &dyn Look) -> Rc<Copies> {
         if let Some(last) = LAST_READ.with_borrow(Clone::clone)
             && heads(system).as_ref() == Some(&last.heads)
         {
@@ -88,7 +89,7 @@ impl Copies {
     }
 
     /// Reads all of each copy, so it also finds damage behind an unchanged first line.
-    pub(super) fn read(system: &dyn System) -> Copies {
+    pub(super) fn read(system: &dyn Look) -> Copies {
         let mut copies = Copies::default();
         let mut last_sound = None;
         for (place, path) in PLACES.into_iter().enumerate() {
@@ -192,7 +193,7 @@ impl Copies {
 }
 
 /// `None` if one cannot be read.
-fn heads(system: &dyn System) -> Option<Heads> {
+fn heads(system: &dyn Look) -> Option<Heads> {
     let mut heads = Heads::default();
     for (head, path) in heads.iter_mut().zip(PLACES) {
         *head = match system.read_part(Path::new(path), 0, HEAD_LENGTH) {

@@ -12,6 +12,7 @@ use crate::core::stored::domu_record::DomuRecord;
 use crate::core::stored::stale_generations::{Entry, EntryCause};
 use crate::host::act::services::{self, delete, discard, file_error, keep_copy, write};
 use crate::msg;
+use crate::system::Look;
 use crate::system::System;
 use serde::de::DeserializeOwned;
 use std::collections::BTreeSet;
@@ -41,19 +42,19 @@ pub(super) struct OldRecord {
 }
 
 struct OldFiles<'a> {
-    system: &'a dyn System,
+    system: &'a dyn Look,
     /// The paths of all files in the folders that matter.
     present: BTreeSet<String>,
     found: OldRecord,
 }
 
-pub(super) fn is_put_aside(system: &dyn System) -> bool {
+pub(super) fn is_put_aside(system: &dyn Look) -> bool {
     let text = system.read(Path::new(BARRIER));
     text.is_ok_and(|it| it == BARRIER_TEXT)
 }
 
 /// What the files have.
-pub(super) fn read(system: &dyn System) -> OldRecord {
+pub(super) fn read(system: &dyn Look) -> OldRecord {
     let mut files = OldFiles::list(system);
     let mut record = HostRecord {
         left_behind: files.safeguard("outdated.json"),
@@ -145,7 +146,7 @@ fn damaged(path: &str, why: Message) -> Note {
 }
 
 impl<'a> OldFiles<'a> {
-    fn list(system: &'a dyn System) -> OldFiles<'a> {
+    fn list(system: &'a dyn Look) -> OldFiles<'a> {
         let (mut present, mut found) = (BTreeSet::new(), OldRecord::default());
         let own = ["", "/domus", "/disk-jobs", "/filled"].map(|it| format!("{FOLDER}{it}"));
         let others = ["/run/xen-migrate", "/etc/xen"].map(String::from);

@@ -17,6 +17,7 @@ use crate::core::report::message::Message;
 use crate::host::act::services::{discard, file_error, keep_copy, write};
 use crate::host::store::brief_lock::brief_lock;
 use crate::msg;
+use crate::system::Look;
 use crate::system::{LockError, LockGuard, System};
 pub(crate) use content::{HostRecord, LastNotify};
 use copies::{Copies, IN_MEMORY, SLOTS};
@@ -47,7 +48,7 @@ struct Loaded {
 }
 
 impl Loaded {
-    fn of(system: &dyn System, copies: Rc<Copies>) -> Loaded {
+    fn of(system: &dyn Look, copies: Rc<Copies>) -> Loaded {
         let mut loaded = Loaded {
             record: copies.newest.clone().unwrap_or_default(),
             damage: copies.in_the_way().first().map(|it| lost(it.why.clone())),
@@ -70,7 +71,7 @@ impl Loaded {
         loaded
     }
 
-    fn current(system: &dyn System) -> Loaded {
+    fn current(system: &dyn Look) -> Loaded {
         Loaded::of(system, Copies::current(system))
     }
 
@@ -141,12 +142,12 @@ impl Deref for WholeRecord {
 }
 
 /// As much of the record as can be read. An entry that it has is true, but any may be missing.
-pub(crate) fn known(system: &dyn System) -> Rc<HostRecord> {
+pub(crate) fn known(system: &dyn Look) -> Rc<HostRecord> {
     Loaded::current(system).record
 }
 
 /// The whole record. The error says why it cannot be had, and what to do.
-pub(crate) fn read(system: &dyn System) -> Result<WholeRecord, Note> {
+pub(crate) fn read(system: &dyn Look) -> Result<WholeRecord, Note> {
     let loaded = Loaded::current(system);
     loaded.check_is_readable()?;
     if has_lost_a_change(system) {
@@ -160,7 +161,7 @@ pub(crate) fn damage(system: &dyn System) -> Option<Note> {
     Loaded::current(system).damage
 }
 
-pub(crate) fn has_lost_a_change(system: &dyn System) -> bool {
+pub(crate) fn has_lost_a_change(system: &dyn Look) -> bool {
     system.exists(LOSS_MARK) && !system.exists(LOSS_IS_PENDING)
 }
 
@@ -321,6 +322,11 @@ pub(crate) fn is_writable(system: &dyn System) -> bool {
     matches!(prepared, Ok(Some(it)) if it.before.replace_by(system, &it.after).is_ok())
 }
 
+/// Whether the last change could be saved to no disk.
+pub(crate) fn is_only_in_memory(system: &dyn Look) -> bool {
+    Copies::current(system).is_only_in_memory()
+}
+
 /// For the timer: gives both slots the record, and finishes the migration of older files.
 pub(crate) fn mend(system: &dyn System) {
     if !Copies::read(system).are_in_order() || !format_1::is_put_aside(system) {
@@ -329,13 +335,12 @@ pub(crate) fn mend(system: &dyn System) {
 }
 
 /// What `status` reports of the record.
-pub(crate) fn problem(system: &dyn System) -> Option<HostProblem> {
+pub(crate) fn problem(system: &dyn Look) -> Option<HostProblem> {
     if let Err(mut why) = read(system) {
         let what = msg!("no domU starts here: {}", why.what);
         let advice = why.advice.pop();
         return Some(HostProblem::new(ProblemKind::RecordLost, what, advice));
     }
     let what = msg!("/var and /etc cannot be written: a reboot would lose this host's last notes");
-    let is_at_risk = Copies::current(system).is_only_in_memory();
-    is_at_risk.then(|| HostProblem::new(ProblemKind::Unwritable, what, None))
+    is_only_in_memory(system).then(|| HostProblem::new(ProblemKind::Unwritable, what, None))
 }

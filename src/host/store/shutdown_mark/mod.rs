@@ -17,6 +17,7 @@ use crate::core::report::command::OwnCommand;
 use crate::core::report::message::Message;
 use crate::core::stored::state_file::Moment;
 use crate::msg;
+use crate::system::Look;
 use crate::system::{Console, System, To};
 use std::io;
 use std::path::Path;
@@ -38,7 +39,7 @@ pub(crate) const BATCH_LOCK: &str = "all";
 
 /// Why this host counts as shutting down; `None` if it stays up. It counts so while
 /// `migrate --shutdown` holds [`BATCH_LOCK`], and if the shutdown mark is set or cannot be read.
-pub(crate) fn why_shutting_down(system: &dyn System) -> Option<String> {
+pub(crate) fn why_shutting_down(system: &dyn Look) -> Option<String> {
     if let Some(holder) = system.lock_holder(BATCH_LOCK)
         && holder.evacuates_for_shutdown()
     {
@@ -64,7 +65,7 @@ pub(crate) fn refusal(why: &str) -> Message {
 
 /// Whether this host shuts down or was emptied, so that others must not count on it for a disk or a
 /// quorum.
-pub(crate) fn may_go_down(system: &dyn System) -> bool {
+pub(crate) fn may_go_down(system: &dyn Look) -> bool {
     // A mark that cannot be read counts as set.
     let is_emptied = match system.read(Path::new(EMPTIED)) {
         Ok(_) => true,
@@ -79,7 +80,7 @@ pub(crate) fn mark_emptied(system: &dyn System) -> io::Result<()> {
 
 /// Whether this host was emptied only minutes ago, so that the `migrate ALL` of another host must
 /// not send its domUs here.
-pub(crate) fn was_just_emptied(system: &dyn System) -> bool {
+pub(crate) fn was_just_emptied(system: &dyn Look) -> bool {
     let emptied_at = humantime::parse_rfc3339(system.read_text_or_empty(EMPTIED).trim());
     emptied_at.is_ok_and(|emptied_at| system.now() < emptied_at + JUST_EMPTIED)
 }

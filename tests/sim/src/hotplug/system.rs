@@ -15,6 +15,7 @@ use xen_drbd::system::{
     Call, CallError, Console, ExitStatus, Flow, LockError, LockGuard, LockHolder, LockSignal,
     Output, ProgramEvent, SleepEnd, StreamStage, System, To, WorkerEvent,
 };
+use xen_drbd::system::{Look, Traceless};
 
 pub(super) struct ScriptSystem<'a> {
     lab: &'a Lab,
@@ -196,6 +197,61 @@ struct NoLock;
 
 impl LockGuard for NoLock {}
 
+impl Look for ScriptSystem<'_> {
+    fn traceless(&self) -> Traceless<'_> {
+        Traceless::of(self)
+    }
+
+    fn now(&self) -> SystemTime {
+        self.plain.now()
+    }
+
+    fn clock(&self) -> Duration {
+        self.plain.clock()
+    }
+
+    fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
+        match self.proc_file(&path.to_string_lossy()) {
+            Some(text) => Ok(text.into_bytes()),
+            None => self.plain.read(path),
+        }
+    }
+
+    fn read_part(&self, path: &Path, _: u64, length: usize) -> io::Result<Vec<u8>> {
+        let path = path.to_string_lossy();
+        let block = self
+            .lab
+            .with(|f| f.first_block_text(self.host, &path, length));
+        Ok(block.unwrap_or_else(|| vec![0; length]))
+    }
+
+    fn list(&self, folder: &Path) -> io::Result<Vec<String>> {
+        self.plain.list(folder)
+    }
+
+    /// Real processes have real locks.
+    fn lock_holder(&self, name: &str) -> Option<LockHolder> {
+        let root = self.lab.with(|f| match &f.host(self.host).files {
+            Files::Folder(root) => Some(root.clone()),
+            Files::Memory(_) => None,
+        });
+        let Some(root) = root else {
+            return self.plain.lock_holder(name);
+        };
+        let file = File::open(root.join(format!("run/xen-migrate/{name}.lock"))).ok()?;
+        FileExt::try_lock_shared(&file).err()?;
+        // The file has `pid PID PURPOSE since TIME`.
+        let text = io::read_to_string(file).ok()?;
+        Some(LockHolder::running(text.trim().splitn(3, ' ').last()?))
+    }
+
+    fn log(&self, line: &str) {
+        self.lab
+            .with(|f| f.host_mut(self.host).syslog.push(line.to_string()));
+        self.note_in_journal(line);
+    }
+}
+
 impl System for ScriptSystem<'_> {
     fn run(&self, call: &Call) -> Result<Output, CallError> {
         let argv = [std::slice::from_ref(&call.program), &call.args].concat();
@@ -228,36 +284,9 @@ impl System for ScriptSystem<'_> {
         self.deadline.set(deadline);
     }
 
-    fn now(&self) -> SystemTime {
-        self.plain.now()
-    }
-
-    fn clock(&self) -> Duration {
-        self.plain.clock()
-    }
-
     fn sleep(&self, time: Duration) -> SleepEnd {
         self.lab.with(|f| f.pass(time.as_millis() as Millis));
         SleepEnd::Elapsed
-    }
-
-    fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
-        match self.proc_file(&path.to_string_lossy()) {
-            Some(text) => Ok(text.into_bytes()),
-            None => self.plain.read(path),
-        }
-    }
-
-    fn read_part(&self, path: &Path, _: u64, length: usize) -> io::Result<Vec<u8>> {
-        let path = path.to_string_lossy();
-        let block = self
-            .lab
-            .with(|f| f.first_block_text(self.host, &path, length));
-        Ok(block.unwrap_or_else(|| vec![0; length]))
-    }
-
-    fn list(&self, folder: &Path) -> io::Result<Vec<String>> {
-        self.plain.list(folder)
     }
 
     fn replace(&self, path: &Path, text: &[u8]) -> io::Result<()> {
@@ -276,31 +305,9 @@ impl System for ScriptSystem<'_> {
         Ok(Box::new(NoLock))
     }
 
-    /// Real processes have real locks.
-    fn lock_holder(&self, name: &str) -> Option<LockHolder> {
-        let root = self.lab.with(|f| match &f.host(self.host).files {
-            Files::Folder(root) => Some(root.clone()),
-            Files::Memory(_) => None,
-        });
-        let Some(root) = root else {
-            return self.plain.lock_holder(name);
-        };
-        let file = File::open(root.join(format!("run/xen-migrate/{name}.lock"))).ok()?;
-        FileExt::try_lock_shared(&file).err()?;
-        // The file has `pid PID PURPOSE since TIME`.
-        let text = io::read_to_string(file).ok()?;
-        Some(LockHolder::running(text.trim().splitn(3, ' ').last()?))
-    }
-
     fn spawn_daemon(&self, argv: &[String]) -> io::Result<()> {
         self.lab.start_hotplug_task(self.host, argv);
         Ok(())
-    }
-
-    fn log(&self, line: &str) {
-        self.lab
-            .with(|f| f.host_mut(self.host).syslog.push(line.to_string()));
-        self.note_in_journal(line);
     }
 
     fn is_stop_requested(&self) -> bool {

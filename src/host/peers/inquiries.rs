@@ -4,9 +4,9 @@
 //! [`InquiryAnswers`] are then added to the views. One end of each migration is this host,
 //! which answers its inquiry itself.
 
-use super::answer_inquiry;
 use crate::core::report::names::HostName;
 use crate::core::view::{Details, DomuView, Inquiry};
+use crate::host::observe::details::answer_inquiry;
 use crate::peer::RemoteHost;
 use crate::system::System;
 use std::collections::BTreeMap;

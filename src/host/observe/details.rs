@@ -2,11 +2,7 @@
 //!
 //! Facts that are cheap to read are in every view, as [`Offers`]. The others, such as CPUID
 //! policies or whether some file exists, are looked up only when an [`Inquiry`] asks for them. This
-//! file answers inquiries about this host. [`inquiries`] has the side that asks.
-
-mod inquiries;
-
-pub(crate) use inquiries::{Inquiries, InquiryAnswers, inquire_for_migration};
+//! file answers inquiries about this host. `host/peers/inquiries.rs` has the side that asks.
 
 use crate::core::host_facts::cpu::{Cpuid, HostCpuid};
 use crate::core::protocol::hex;
@@ -18,7 +14,9 @@ use crate::host::observe::inspect::DrbdState;
 use crate::host::observe::lvm::MappingCheck;
 use crate::host::observe::{block_layers, hostname, inspect};
 use crate::peer::ssh;
-use crate::system::{Call, CallError, System};
+use crate::system::CallError;
+use crate::system::Look;
+use crate::system::Query;
 use crate::xen::{self, parse::cpuid::policy};
 use sha2::{Digest, Sha256};
 use std::cell::LazyCell;
@@ -53,7 +51,7 @@ const UEFI_FIRMWARE: [&str; 7] = [
 const MAX_PARALLEL_CALLS: usize = 8;
 
 /// The part of [`Offers`] that can be read from files, without running a program.
-pub(super) fn offers(system: &dyn System) -> Offers {
+pub(super) fn offers(system: &dyn Look) -> Offers {
     Offers {
         cpu_digest: cpu_digest(system),
         is_arm: xen::is_arm(system),
@@ -63,11 +61,11 @@ pub(super) fn offers(system: &dyn System) -> Offers {
 }
 
 /// Whether the qemu that xl starts is installed.
-pub(super) fn has_qemu(system: &dyn System) -> bool {
+pub(super) fn has_qemu(system: &dyn Look) -> bool {
     QEMU.iter().any(|it| exists(system, it) == Some(true))
 }
 
-pub(super) fn has_uefi_firmware(system: &dyn System) -> bool {
+pub(super) fn has_uefi_firmware(system: &dyn Look) -> bool {
     UEFI_FIRMWARE
         .iter()
         .any(|path| exists(system, path) == Some(true))
@@ -75,7 +73,7 @@ pub(super) fn has_uefi_firmware(system: &dyn System) -> bool {
 
 /// A short hash of the model and the features of the first processor. It is equal on two hosts with
 /// the same CPU and microcode.
-fn cpu_digest(system: &dyn System) -> Option<String> {
+fn cpu_digest(system: &dyn Look) -> Option<String> {
     const KEYS: [&str; 6] = [
         "vendor_id",
         "cpu family",
@@ -97,7 +95,7 @@ fn cpu_digest(system: &dyn System) -> Option<String> {
 }
 
 /// Whether a file exists. `None` if that cannot be found out.
-fn exists(system: &dyn System, path: &str) -> Option<bool> {
+fn exists(system: &dyn Look, path: &str) -> Option<bool> {
     match system.access(Path::new(path)) {
         Ok(_) => Some(true),
         Err(why) if matches!(why.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => {
@@ -108,7 +106,7 @@ fn exists(system: &dyn System, path: &str) -> Option<bool> {
 }
 
 /// Answers an inquiry about this host. `asker` is the other host of the migration.
-pub(crate) fn answer_inquiry(system: &dyn System, inquiry: &Inquiry, asker: &HostName) -> Details {
+pub(crate) fn answer_inquiry(system: &dyn Look, inquiry: &Inquiry, asker: &HostName) -> Details {
     let mut details = Details::default();
     for path in &inquiry.files {
         if let Some(exists) = exists(system, path) {
@@ -119,7 +117,7 @@ pub(crate) fn answer_inquiry(system: &dyn System, inquiry: &Inquiry, asker: &Hos
     if inquiry.cpuid {
         // `xen-cpuid -p` prints Xen's CPUID policies, from which `policy` picks one by its name.
         // The `Max` policies have the most that a guest of each type can get on this host.
-        let shown = Call::new("xen-cpuid", ["-p"]).stdout_on(system);
+        let shown = Query::new("xen-cpuid", ["-p"]).stdout_on(system);
         let text = shown.unwrap_or_default();
         details.cpuid = HostCpuid {
             pv: policy(&text, "PV Max"),
@@ -140,7 +138,7 @@ pub(crate) fn answer_inquiry(system: &dyn System, inquiry: &Inquiry, asker: &Hos
 
 /// Adds each disk of an inquiry, with the devices and DRBD resources below it. A disk that cannot
 /// be inspected is left out.
-fn add_disks(system: &dyn System, inquiry: &Inquiry, details: &mut Details) {
+fn add_disks(system: &dyn Look, inquiry: &Inquiry, details: &mut Details) {
     // DRBD's state is read only when a disk needs it. `None`: it could not be read completely.
     let drbd = LazyCell::new(|| {
         let us = hostname::host(system).ok()?;
@@ -199,10 +197,10 @@ fn add_replicas_below(disk: &DiskAtPath, drbd: &DrbdState, details: &mut Details
 
 /// Whether root's own ssh gets to that host, as `xl migrate` would use it. `None`: one of the hosts
 /// was too busy to tell.
-pub(super) fn can_log_in(system: &dyn System, host: &HostName) -> Option<bool> {
+pub(crate) fn can_log_in(system: &dyn Look, host: &HostName) -> Option<bool> {
     let options = ["-o", "BatchMode=yes", "-o", "ConnectTimeout=10"];
     let words = options.into_iter().chain(["--", host.as_str(), "true"]);
-    match system.run(&Call::new("ssh", words).with_time_limit(Duration::from_secs(20))) {
+    match system.query(&Query::new("ssh", words).with_time_limit(Duration::from_secs(20))) {
         Ok(output) if output.is_success() => Some(true),
         Ok(output) if ssh::may_be_overload(&output.stderr) => None,
         Ok(_) | Err(CallError::NotFound(_)) => Some(false),
@@ -211,15 +209,15 @@ pub(super) fn can_log_in(system: &dyn System, host: &HostName) -> Option<bool> {
 }
 
 /// The first column of `xl cpupool-list`, without its heading.
-pub(super) fn cpu_pool_names(system: &dyn System) -> Option<Vec<String>> {
-    let text = Call::new("xl", ["cpupool-list"]).stdout_on(system)?;
+pub(super) fn cpu_pool_names(system: &dyn Look) -> Option<Vec<String>> {
+    let text = Query::new("xl", ["cpupool-list"]).stdout_on(system)?;
     let rows = text.lines().skip(1);
     let names = rows.filter_map(|line| line.split_whitespace().next());
     Some(names.map(String::from).collect())
 }
 
 /// The CPUID of the running domUs that an inquiry names. Xen before 4.14 does not show it.
-fn cpuid_of_domus(system: &dyn System, inquiry: &Inquiry) -> BTreeMap<DomuName, Cpuid> {
+fn cpuid_of_domus(system: &dyn Look, inquiry: &Inquiry) -> BTreeMap<DomuName, Cpuid> {
     // Older versions make a domU's CPUID anew on each host, so it does not tell what the guest saw
     // when it booted.
     if xen::version(system).is_none_or(|version| is_older_xen(&version, "4.14")) {
@@ -231,10 +229,10 @@ fn cpuid_of_domus(system: &dyn System, inquiry: &Inquiry) -> BTreeMap<DomuName, 
             && inquiry.guest_cpuids.contains(&domu)
         {
             running.push((domu, domain.id));
-            calls.push(Call::new("xen-cpuid", ["-p", &domain.id.to_string()]));
+            calls.push(Query::new("xen-cpuid", ["-p", &domain.id.to_string()]));
         }
     }
-    let answers = system.run_all(&calls, MAX_PARALLEL_CALLS);
+    let answers = system.query_all(&calls, MAX_PARALLEL_CALLS);
     let mut found = BTreeMap::new();
     for ((domu, id), answer) in running.into_iter().zip(answers) {
         let text = answer.map(|output| output.stdout).unwrap_or_default();

@@ -2,6 +2,8 @@
 
 use crate::core::report::message::Message;
 use crate::peer::printable;
+use crate::system::Look;
+use crate::system::Query;
 use crate::system::{Call, Output, System, shortened};
 use crate::{drbd, msg};
 
@@ -11,6 +13,11 @@ pub(crate) fn query(system: &dyn System, program: &str, words: &[&str]) -> Resul
 
 pub(crate) fn run(system: &dyn System, call: &Call) -> Result<String, Message> {
     output_of(call, system.run(call)?)
+}
+
+/// Like [`run`], for a program that only reports.
+pub(crate) fn report(system: &dyn Look, query: &Query) -> Result<String, Message> {
+    output_of(query, system.query(query)?)
 }
 
 pub(crate) fn output_of(call: &Call, output: Output) -> Result<String, Message> {
