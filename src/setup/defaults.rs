@@ -139,11 +139,11 @@ impl DefaultChange {
             DefaultChange::Sendpage => disable_sendpage(system).map(|()| None),
             DefaultChange::NoSaving(file) => {
                 let before = FileText::of_bytes(&read(system, file)?.unwrap_or_default());
-                let after = format!(
-                    "{}\n# Old memory would ruin a disk that another host has written to.\n{SAVE_SETTING}=\"\"\n",
-                    before.0
+                let added = format!(
+                    "\n# Old memory would ruin a disk that another host has written to.\n{SAVE_SETTING}=\"\"\n"
                 );
-                edit(system, file, &before, &FileText(after)).map(Some)
+                let after = [before.as_bytes(), added.as_bytes()].concat();
+                edit(system, file, &before, &FileText::from(after)).map(Some)
             }
             DefaultChange::Helper => add_helper(system).map(|()| None),
             DefaultChange::MisplacedFencing => misplaced_fencing::move_all(system).map(Some),

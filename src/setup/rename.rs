@@ -7,7 +7,6 @@
 
 use super::way_back::edit_authorized_keys;
 use crate::core::config::migrate_tab;
-use crate::core::config::plain_text::FileText;
 use crate::core::login::AUTHORIZED_KEYS;
 use crate::core::report::advice::{self, Advice};
 use crate::core::report::command::OwnCommand;
@@ -37,9 +36,7 @@ pub(super) fn run(context: Context<'_>, rename: HostRename<'_>) -> CommandResult
     if is_renamed_here {
         is_changed |= move_key(context, rename.old, &us)?;
     } else {
-        let renamed = |file: &[u8]| {
-            FileText(rename.rename_in_authorized_keys(&FileText::of_bytes(file).0)).to_bytes()
-        };
+        let renamed = |file: &[u8]| rename.rename_in_authorized_keys(file);
         if edit_authorized_keys(system, renamed).map_err(failed)? {
             print_changed(context, AUTHORIZED_KEYS, rename);
             is_changed = true;

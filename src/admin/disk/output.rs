@@ -85,7 +85,7 @@ pub(super) fn print_plan(context: Context<'_>, plan: &DiskPlan, survey: &Survey)
         }
     }
     let mut changes = plan.jobs.iter().flat_map(|it| &it.file_changes);
-    if changes.any(|(_, change)| !change.before.0.is_empty()) {
+    if changes.any(|(_, change)| !change.before.is_empty()) {
         context.out(msg!(
             "A copy of each changed file stays in {}/.",
             COPIES_FOLDER

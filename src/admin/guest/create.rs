@@ -39,6 +39,7 @@ use crate::host::store::history::{self, HistoryRecorder};
 use crate::msg;
 use crate::peer::printable;
 use crate::system::{To, quoted};
+use encoding_rs::mem::decode_latin1;
 
 pub(crate) fn run(context: Context<'_>, args: &CreateArgs) -> CommandResult {
     let search = HostSearch {
@@ -213,9 +214,10 @@ fn print_plan(
     // The other lines of a clone's config may have passwords.
     for key in ["type", "memory", "vcpus", "vif", "disk"] {
         if let Some(value) = config.setting(key) {
+            let value = printable(&decode_latin1(value));
             context
                 .console
-                .say(To::Out, &format!("    {key} = {}", printable(value)));
+                .say(To::Out, &format!("    {key} = {value}"));
         }
     }
     print_tasks(hosts, tables);
@@ -355,12 +357,12 @@ fn check_has_its_disks(
         return Ok(());
     }
     let jobs = jobs_for(domu, survey);
-    for item in config
-        .items("disk")
-        .into_iter()
-        .filter_map(|it| it.strip_prefix("drbd:"))
-    {
-        let name = item.split(',').next().unwrap_or_default();
+    for item in config.items("disk") {
+        let item = decode_latin1(item);
+        let Some(disk) = item.strip_prefix("drbd:") else {
+            continue;
+        };
+        let name = disk.split(',').next().unwrap_or_default();
         if jobs.iter().all(|job| job.resource != *name) {
             let again = Advice::Do(msg!("Remove {}, and create it anew.", domu));
             return Err(failed(msg!("Its disk {} was given up.", name)).with_advice(again));

@@ -75,11 +75,11 @@ pub(super) fn check_takes_part(hosts: &AdminHosts<'_>, host: &HostName) -> Comma
 fn with_resources(mut config: FileText, resources: GuestResources) -> FileText {
     if let Some(memory) = resources.memory {
         let mib = memory.0 / MIB;
-        config = config.with_setting("memory", &mib.to_string());
+        config = config.with_setting("memory", mib.to_string());
         config = with_room_for(config, "maxmem", mib);
     }
     if let Some(vcpus) = resources.vcpus {
-        config = config.with_setting("vcpus", &vcpus.to_string());
+        config = config.with_setting("vcpus", vcpus.to_string());
         config = with_room_for(config, "maxvcpus", vcpus.into());
     }
     config
@@ -89,9 +89,9 @@ fn with_resources(mut config: FileText, resources: GuestResources) -> FileText {
 fn with_room_for(config: FileText, ceiling: &str, value: u64) -> FileText {
     match config
         .setting(ceiling)
-        .and_then(|it| it.parse::<u64>().ok())
+        .and_then(|it| str::from_utf8(it).ok()?.parse::<u64>().ok())
     {
-        Some(present) if present < value => config.with_setting(ceiling, &value.to_string()),
+        Some(present) if present < value => config.with_setting(ceiling, value.to_string()),
         _ => config,
     }
 }

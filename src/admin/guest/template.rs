@@ -77,7 +77,7 @@ pub(super) fn read(hosts: &AdminHosts<'_>, args: &CreateArgs) -> CommandResult<T
         add_seed(hosts, &mut template, &args.domu, path)?;
     }
     if bridge.is_some() && template.config.items("vif").is_empty() {
-        template.config = template.config.with_items("vif", &[String::new()]);
+        template.config = template.config.with_items("vif", &[""]);
     }
     let random = hosts.context.system.random_below(1 << 24) as u32;
     let macs = free_macs(&hosts.survey, random);
@@ -147,7 +147,7 @@ fn of_guest(
     let present = try_config(hosts, &source.host, original, &snapshot.config)?
         .config
         .disks;
-    let mut items = Vec::from_iter(snapshot.config.items("disk").into_iter().map(String::from));
+    let mut items = Vec::from_iter(snapshot.config.items("disk").into_iter().map(Vec::from));
     if items.len() != present.len() {
         return Err(cannot_clone(msg!("its disks are not in one plain list")));
     }
@@ -167,7 +167,7 @@ fn of_guest(
                 let size = size_to_hold(original.as_str(), saved.size, wanted)?;
                 let name = name_in_clone(&saved.resource, original, &args.domu);
                 let new = new_disk(hosts, &name, size)?;
-                *item = format!("drbd:{},{},w", new.resource, disk.vdev);
+                *item = format!("drbd:{},{},w", new.resource, disk.vdev).into_bytes();
                 let sector_size = source.sector_size_of(&saved.resource);
                 disks.push((
                     new,

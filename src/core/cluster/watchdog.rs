@@ -1,5 +1,6 @@
 //! sbd and its watchdog device: what a host has, and what it should have.
 
+use crate::core::config::plain_text::{byte_lines, searchable};
 use crate::core::config::settings::shell_value;
 use serde::{Deserialize, Serialize};
 
@@ -79,21 +80,26 @@ impl SbdSettings {
             .iter()
             .all(|(name, value)| shell_value(&self.0, name) == Some(value.as_str()))
     }
+}
 
-    pub(crate) fn with_our_values(&self, watchdog_seconds: u32, start_delay: u32) -> String {
-        let values = our_values(watchdog_seconds, start_delay);
-        let mut text = String::new();
-        for line in self.0.lines() {
-            let mut names = values.iter().map(|(name, _)| name);
-            if names.all(|name| shell_value(line, name).is_none()) {
-                text += &format!("{line}\n");
-            }
+/// The bytes of [`SBD_SETTINGS`] with our values at the end, in place of any lines that set them.
+pub(crate) fn with_our_values(file: &[u8], watchdog_seconds: u32, start_delay: u32) -> Vec<u8> {
+    let values = our_values(watchdog_seconds, start_delay);
+    let mut text = Vec::new();
+    for bytes in byte_lines(file) {
+        let line = searchable(bytes);
+        if values
+            .iter()
+            .all(|(name, _)| shell_value(&line, name).is_none())
+        {
+            text.extend(bytes);
+            text.push(b'\n');
         }
-        for (name, value) in values {
-            text += &format!("{name}={value}\n");
-        }
-        text
     }
+    for (name, value) in values {
+        text.extend(format!("{name}={value}\n").bytes());
+    }
+    text
 }
 
 fn our_values(watchdog_seconds: u32, start_delay: u32) -> [(&'static str, String); 3] {
@@ -103,4 +109,10 @@ fn our_values(watchdog_seconds: u32, start_delay: u32) -> [(&'static str, String
         (TIMEOUT_SETTING, watchdog_seconds.to_string()),
         ("SBD_DELAY_START", start_delay.to_string()),
     ]
+}
+
+#[test]
+fn the_other_settings_of_sbd_keep_their_encoding() {
+    let edited = with_our_values(b"# caf\xe9\nSBD_PACEMAKER=no\nA=voil\xc3\xa0\n", 5, 0);
+    assert!(edited.starts_with(b"# caf\xe9\nA=voil\xc3\xa0\nSBD_PACEMAKER=yes\n"));
 }

@@ -4,20 +4,38 @@
 use crate::core::config::file_error::Fault;
 use crate::msg;
 use encoding_rs::{Encoding, UTF_8};
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use std::fmt;
+use std::ops::Range;
 
-/// A file that is edited and written back. Each character stands for one byte, so comments keep
-/// their encoding.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct FileText(pub String);
+/// A file that is edited and written back. It is never decoded for that, so its comments and values
+/// keep whatever encoding they have.
+#[derive(Clone, Default, PartialEq, Eq)]
+pub(crate) struct FileText(Vec<u8>);
 
 impl FileText {
     pub(crate) fn of_bytes(bytes: &[u8]) -> FileText {
-        FileText(bytes.iter().copied().map(char::from).collect())
+        FileText(bytes.to_vec())
+    }
+
+    pub(crate) fn as_bytes(&self) -> &[u8] {
+        &self.0
     }
 
     pub(crate) fn to_bytes(&self) -> Vec<u8> {
-        self.0.chars().map(|c| c as u8).collect()
+        self.0.clone()
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub(crate) fn contains(&self, part: &str) -> bool {
+        contains(&self.0, part)
+    }
+
+    pub(crate) fn with_replacements(&self, replacements: Vec<TextReplacement>) -> FileText {
+        FileText(with_replacements(&self.0, replacements))
     }
 
     /// The file in a form to which lines in UTF-8 can be added. Only UTF-16 has to be converted.
@@ -28,6 +46,100 @@ impl FileText {
         }
         FileText::of_bytes(bytes)
     }
+}
+
+impl From<Vec<u8>> for FileText {
+    fn from(bytes: Vec<u8>) -> FileText {
+        FileText(bytes)
+    }
+}
+
+impl From<String> for FileText {
+    fn from(text: String) -> FileText {
+        FileText(text.into_bytes())
+    }
+}
+
+impl From<&str> for FileText {
+    fn from(text: &str) -> FileText {
+        FileText::of_bytes(text.as_bytes())
+    }
+}
+
+impl fmt::Debug for FileText {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "FileText(\"{}\")", self.0.escape_ascii())
+    }
+}
+
+/// In JSON, a file is a string with one character for each byte, from U+0000 to U+00FF. Hosts with
+/// 0.10.0 exchange that form, and the saved jobs and snapshots have it, so it must not change.
+impl Serialize for FileText {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let characters = String::from_iter(self.0.iter().copied().map(char::from));
+        serializer.serialize_str(&characters)
+    }
+}
+
+impl<'de> Deserialize<'de> for FileText {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<FileText, D::Error> {
+        let characters = String::deserialize(deserializer)?;
+        Ok(FileText(characters.chars().map(|c| c as u8).collect()))
+    }
+}
+
+/// A place in a text, and the bytes that take its place. An empty place inserts them.
+pub(crate) type TextReplacement = (Range<usize>, Vec<u8>);
+
+/// The text with all these replacements, whose places must not overlap.
+pub(crate) fn with_replacements(text: &[u8], mut replacements: Vec<TextReplacement>) -> Vec<u8> {
+    replacements.sort_by_key(|(place, _)| place.start);
+    let mut result = Vec::new();
+    let mut copied = 0;
+    for (place, new) in replacements {
+        result.extend(&text[copied..place.start]);
+        result.extend(new);
+        copied = place.end;
+    }
+    result.extend(&text[copied..]);
+    result
+}
+
+pub(crate) fn contains(text: &[u8], part: &str) -> bool {
+    (0..=text.len()).any(|start| text[start..].starts_with(part.as_bytes()))
+}
+
+/// The lines without their ends, as [`str::lines`] finds them in a string.
+pub(crate) fn byte_lines(text: &[u8]) -> Vec<&[u8]> {
+    let mut lines = Vec::new();
+    for line in text.split_inclusive(|byte| *byte == b'\n') {
+        let without_end = line.strip_suffix(b"\r\n").or(line.strip_suffix(b"\n"));
+        lines.push(without_end.unwrap_or(line));
+    }
+    lines
+}
+
+/// The text without any of these bytes at its end.
+pub(crate) fn trim_end<'a>(text: &'a [u8], unwanted: &[u8]) -> &'a [u8] {
+    let last = text.iter().rposition(|byte| !unwanted.contains(byte));
+    &text[..last.map_or(0, |last| last + 1)]
+}
+
+/// The text without any of these bytes at either end.
+pub(crate) fn trim<'a>(text: &'a [u8], unwanted: &[u8]) -> &'a [u8] {
+    let first = text.iter().position(|byte| !unwanted.contains(byte));
+    trim_end(&text[first.unwrap_or(text.len())..], unwanted)
+}
+
+/// The text with a `?` for each byte that is not UTF-8. Nothing moves, so a place that is found in
+/// the string is also the place in the bytes.
+pub(crate) fn searchable(text: &[u8]) -> String {
+    let mut searchable = String::new();
+    for chunk in text.utf8_chunks() {
+        searchable += chunk.valid();
+        searchable += &"?".repeat(chunk.invalid().len());
+    }
+    searchable
 }
 
 /// Decodes UTF-8, or what a byte-order mark names, removes invisible characters, and makes all line
@@ -113,4 +225,32 @@ fn comment_without_line_end(text: &str) -> Option<Fault> {
     let number = text.lines().count() as u32;
     let what = "a comment without a line end";
     Some(Fault::new(number, column, what, "a last line end"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn json_has_one_character_for_each_byte() {
+        let text = FileText::of_bytes(b"# caf\xe9 caf\xc3\xa9\n");
+        let json = "\"# caf\u{e9} caf\u{c3}\u{a9}\\n\"";
+        assert_eq!(serde_json::to_string(&text).unwrap(), json);
+        assert_eq!(serde_json::from_str::<FileText>(json).unwrap(), text);
+    }
+
+    #[test]
+    fn every_byte_survives_json() {
+        let text = FileText::from(Vec::from_iter(0..=u8::MAX));
+        let json = serde_json::to_string(&text).unwrap();
+        assert_eq!(serde_json::from_str::<FileText>(&json).unwrap(), text);
+    }
+
+    #[test]
+    fn bytes_have_the_lines_of_a_string() {
+        for text in ["", "\n", "a", "a\r\n\nb\r", "a\r\r\nb\n"] {
+            let expected = Vec::from_iter(text.lines().map(str::as_bytes));
+            assert_eq!(byte_lines(text.as_bytes()), expected);
+        }
+    }
 }

@@ -1,6 +1,11 @@
 //! Finds the statements in a file of drbd.conf, with their places, so that single words can be
 //! replaced. What the file means is left to `drbdadm`. `drbdsetup show` has the same syntax.
+//!
+//! All signs of that syntax are ASCII, so a file is read as bytes, and may have any encoding.
 
+use crate::core::config::plain_text::{
+    TextReplacement, contains, trim, trim_end, with_replacements,
+};
 use crate::core::report::names::{HostName, ResourceName, unique};
 use std::ops::Range;
 
@@ -10,7 +15,10 @@ const MAX_DEPTH: usize = 20;
 /// A word without its quotes, and its place with them.
 #[derive(Debug, Clone)]
 pub(crate) struct ConfWord<'a> {
+    /// For comparing. It is U+FFFD if the word is not UTF-8, so such a word equals no name.
     pub text: &'a str,
+    /// For writing the word back.
+    pub bytes: &'a [u8],
     pub place: Range<usize>,
 }
 
@@ -26,6 +34,11 @@ impl<'a> Statement<'a> {
     /// It is empty if there are fewer words.
     pub(crate) fn word(&self, position: usize) -> &'a str {
         self.words.get(position).map_or("", |word| word.text)
+    }
+
+    /// The same word as the file has it.
+    pub(crate) fn word_bytes(&self, position: usize) -> &'a [u8] {
+        self.words.get(position).map_or(&[], |word| word.bytes)
     }
 
     /// The statements directly within this one that begin with this word.
@@ -55,25 +68,25 @@ impl<'a> Statement<'a> {
 }
 
 /// The statements, without those of a `skip`. `None` if braces or quotes are not closed.
-pub(crate) fn statements(text: &str) -> Option<Vec<Statement<'_>>> {
-    parse(text).map(|(statements, _)| statements)
+pub(crate) fn statements(text: &(impl AsRef<[u8]> + ?Sized)) -> Option<Vec<Statement<'_>>> {
+    parse(text.as_ref()).map(|(statements, _)| statements)
 }
 
 /// Like [`statements`], and `None` also if one lacks its `;`, as in a text that was cut off.
 pub(crate) fn complete_statements(text: &str) -> Option<Vec<Statement<'_>>> {
-    let (statements, is_complete) = parse(text)?;
+    let (statements, is_complete) = parse(text.as_bytes())?;
     is_complete.then_some(statements)
 }
 
 /// The statements, and whether every word belongs to one.
-fn parse(text: &str) -> Option<(Vec<Statement<'_>>, bool)> {
+fn parse(text: &[u8]) -> Option<(Vec<Statement<'_>>, bool)> {
     let mut is_complete = true;
     let mut open: Vec<Statement<'_>> = Vec::new();
     let mut outermost = Vec::new();
     let mut pending: Vec<ConfWord<'_>> = Vec::new();
     for word in words(text)? {
         let sign = &text[word.place.clone()];
-        if !["{", "}", ";"].contains(&sign) {
+        if !matches!(sign, b"{" | b"}" | b";") {
             pending.push(word);
             continue;
         }
@@ -84,12 +97,12 @@ fn parse(text: &str) -> Option<(Vec<Statement<'_>>, bool)> {
             place: start..start,
         };
         match sign {
-            "{" if open.len() == MAX_DEPTH => return None,
-            "{" => {
+            b"{" if open.len() == MAX_DEPTH => return None,
+            b"{" => {
                 open.push(statement);
                 continue;
             }
-            "}" => {
+            b"}" => {
                 is_complete &= statement.words.is_empty();
                 statement = open.pop()?;
             }
@@ -107,21 +120,22 @@ fn parse(text: &str) -> Option<(Vec<Statement<'_>>, bool)> {
 }
 
 /// The words and signs outside of comments.
-fn words(text: &str) -> Option<Vec<ConfWord<'_>>> {
-    let ends_word = |c: char| c.is_ascii_whitespace() || "{};#\"".contains(c);
+fn words(text: &[u8]) -> Option<Vec<ConfWord<'_>>> {
     let mut words = Vec::new();
     let mut start = 0;
-    while let Some(first) = text[start..].chars().next() {
+    while let Some(first) = text.get(start) {
         let rest = &text[start..];
         let length = match first {
-            '#' => rest.find('\n').unwrap_or(rest.len()),
-            '"' => quoted_length(rest)?,
+            b'#' => rest.iter().take_while(|byte| **byte != b'\n').count(),
+            b'"' => quoted_length(rest)?,
             _ if ends_word(first) => 1,
-            _ => rest.find(ends_word).unwrap_or(rest.len()),
+            _ => rest.iter().position(ends_word).unwrap_or(rest.len()),
         };
-        if first != '#' && !first.is_ascii_whitespace() {
+        if *first != b'#' && !first.is_ascii_whitespace() {
+            let bytes = trim(&rest[..length], b"\"");
             words.push(ConfWord {
-                text: rest[..length].trim_matches('"'),
+                text: str::from_utf8(bytes).unwrap_or("\u{fffd}"),
+                bytes,
                 place: start..start + length,
             });
         }
@@ -130,43 +144,44 @@ fn words(text: &str) -> Option<Vec<ConfWord<'_>>> {
     Some(words)
 }
 
-fn quoted_length(text: &str) -> Option<usize> {
+fn ends_word(byte: &u8) -> bool {
+    byte.is_ascii_whitespace() || b"{};#\"".contains(byte)
+}
+
+fn quoted_length(text: &[u8]) -> Option<usize> {
     let mut is_escaped = false;
-    for (position, c) in text.char_indices().skip(1) {
-        if c == '"' && !is_escaped {
+    for (position, &byte) in text.iter().enumerate().skip(1) {
+        if byte == b'"' && !is_escaped {
             return Some(position + 1);
         }
-        is_escaped = c == '\\' && !is_escaped;
+        is_escaped = byte == b'\\' && !is_escaped;
     }
     None
 }
 
-/// The places must not overlap.
-pub(crate) fn with_replacements(
-    text: &str,
-    mut replacements: Vec<(Range<usize>, String)>,
-) -> String {
-    replacements.sort_by_key(|(place, _)| place.start);
-    let mut result = String::new();
-    let mut copied = 0;
-    for (place, new) in replacements {
-        result += &text[copied..place.start];
-        result += &new;
-        copied = place.end;
+/// A value as a string of drbd.conf, in quotes.
+pub(crate) fn quoted_value(value: &[u8]) -> Vec<u8> {
+    let mut quoted = vec![b'"'];
+    for &byte in value {
+        if matches!(byte, b'\\' | b'"') {
+            quoted.push(b'\\');
+        }
+        quoted.push(byte);
     }
-    result + &text[copied..]
+    quoted.push(b'"');
+    quoted
 }
 
 /// The text in which a section of `outer` has this option, and any other place within `outer` that
 /// has the option has this value too. The section is added if need be.
 pub(crate) fn with_option(
-    text: &str,
+    text: &[u8],
     outer: &Statement<'_>,
     section: &str,
     name: &str,
-    value: &str,
-) -> String {
-    let option = format!("{name} {value};");
+    value: &[u8],
+) -> Vec<u8> {
+    let option = [name.as_bytes(), b" ", value, b";"].concat();
     let present = outer.all_named(name).into_iter();
     let mut edits = Vec::from_iter(present.map(|it| (it.place.clone(), option.clone())));
     // `disk /dev/vg0/web;` begins like the section, and drbdadm refuses a second section.
@@ -178,7 +193,7 @@ pub(crate) fn with_option(
             edits.push(insertion(
                 text,
                 outer,
-                &[(0, &head), (1, &option), (0, "}")],
+                &[(0, head.as_bytes()), (1, &option), (0, b"}")],
             ));
         }
     }
@@ -186,60 +201,67 @@ pub(crate) fn with_option(
 }
 
 /// The edit that adds lines, each with its depth, at the end of a section and in its manner.
-fn insertion(
-    text: &str,
-    section: &Statement<'_>,
-    lines: &[(usize, &str)],
-) -> (Range<usize>, String) {
+fn insertion(text: &[u8], section: &Statement<'_>, lines: &[(usize, &[u8])]) -> TextReplacement {
     let brace = section.place.end - 1;
     let brace_indent = indent_at(text, brace);
     let Some(outer_indent) = brace_indent.or(indent_at(text, section.place.start)) else {
-        let words = lines.iter().map(|(_, line)| format!("{line} "));
-        return (brace..brace, words.collect());
+        let words = lines.iter().map(|(_, line)| [*line, b" "].concat());
+        return (brace..brace, words.flatten().collect());
     };
     let first = section.inner.first();
     let inner_indent = first.and_then(|it| indent_at(text, it.place.start));
     let step = match inner_indent.and_then(|it| it.strip_prefix(outer_indent)) {
         Some(step) => step,
-        None if outer_indent.is_empty() => "    ",
+        None if outer_indent.is_empty() => b"    ",
         None => outer_indent,
     };
-    let line_end = if text.contains("\r\n") { "\r\n" } else { "\n" };
+    let line_end = if contains(text, "\r\n") { "\r\n" } else { "\n" };
     // A section of one line is opened, so that the line does not grow without end.
-    let mut added = String::from(if brace_indent.is_some() { "" } else { line_end });
+    let mut added = Vec::from(if brace_indent.is_some() { "" } else { line_end });
     for (depth, line) in lines {
-        added += &format!("{outer_indent}{}{line}{line_end}", step.repeat(depth + 1));
+        added.extend(outer_indent);
+        added.extend(step.repeat(depth + 1));
+        added.extend(*line);
+        added.extend(line_end.as_bytes());
     }
-    let blanks = text[..brace].trim_end_matches([' ', '\t']).len()..brace;
-    (blanks, added + outer_indent)
+    added.extend(outer_indent);
+    (start_of_blanks(text, brace)..brace, added)
+}
+
+/// Where the spaces and tabs begin that are directly before a position.
+pub(crate) fn start_of_blanks(text: &[u8], position: usize) -> usize {
+    trim_end(&text[..position], b" \t").len()
 }
 
 /// The blanks before a position, if nothing else is before it in its line.
-fn indent_at(text: &str, position: usize) -> Option<&str> {
-    let before = text[..position].trim_end_matches([' ', '\t']);
-    let indent = &text[before.len()..position];
-    before.ends_with('\n').then_some(indent)
+fn indent_at(text: &[u8], position: usize) -> Option<&[u8]> {
+    let start = start_of_blanks(text, position);
+    text[..start]
+        .ends_with(b"\n")
+        .then_some(&text[start..position])
 }
 
 /// The text without this option anywhere within `outer`.
-pub(crate) fn without_option(text: &str, outer: &Statement<'_>, name: &str) -> String {
+pub(crate) fn without_option(text: &[u8], outer: &Statement<'_>, name: &str) -> Vec<u8> {
     let mut removals = Vec::new();
     for option in outer.all_named(name) {
         let mut place = option.place.clone();
         let rest = &text[place.end..];
-        let line_end = ["\n", "\r\n"].into_iter().find(|it| rest.starts_with(it));
+        let line_end = ["\n", "\r\n"]
+            .into_iter()
+            .find(|it| rest.starts_with(it.as_bytes()));
         if let (Some(indent), Some(line_end)) = (indent_at(text, place.start), line_end) {
             place = place.start - indent.len()..place.end + line_end.len();
         }
-        removals.push((place, String::new()));
+        removals.push((place, Vec::new()));
     }
     with_replacements(text, removals)
 }
 
 /// The text in which `common` and each resource have this option in that section, if they have it
 /// in another. `None` also if one of them gives it several values.
-pub(crate) fn with_option_moved(text: &str, name: &str, section: &str) -> Option<String> {
-    let mut text = text.to_string();
+pub(crate) fn with_option_moved(text: &[u8], name: &str, section: &str) -> Option<Vec<u8>> {
+    let mut text = text.to_vec();
     for position in 0..statements(&text)?.len() {
         let outer = statements(&text)?.swap_remove(position);
         let options = outer.all_named(name);
@@ -247,7 +269,7 @@ pub(crate) fn with_option_moved(text: &str, name: &str, section: &str) -> Option
         if sections.flat_map(|it| it.inner_named(name)).count() == options.len() {
             continue;
         }
-        let [value] = unique(options.iter().map(|it| it.word(1)))[..] else {
+        let [value] = unique(options.iter().map(|it| it.word_bytes(1)))[..] else {
             return None;
         };
         let without = without_option(&text, &outer, name);
@@ -322,17 +344,18 @@ mod tests {
             ),
         ] {
             let common = &statements(before).unwrap()[0];
-            assert_eq!(with_option(before, common, "net", "protocol", "C"), after);
+            let edited = with_option(before.as_bytes(), common, "net", "protocol", b"C");
+            assert_eq!(edited, after.as_bytes());
         }
     }
 
     #[test]
     fn an_option_moves_into_a_section_and_not_into_the_disk_of_that_name() {
-        let moved = |text| with_option_moved(text, "fencing", "disk");
+        let moved = |text: &str| with_option_moved(text.as_bytes(), "fencing", "disk");
         let before = "resource a { disk /dev/a; net {\n fencing x;\n} } resource b { }";
         let after = "resource a { disk /dev/a; net {\n} disk { fencing x; } } resource b { }";
-        assert_eq!(moved(before).unwrap(), after);
-        assert_eq!(moved(after).unwrap(), after);
+        assert_eq!(moved(before).unwrap(), after.as_bytes());
+        assert_eq!(moved(after).unwrap(), after.as_bytes());
         let uneven = "resource a { net { fencing x; } connection { net { fencing y; } } }";
         assert_eq!(moved(uneven), None);
     }
@@ -350,5 +373,18 @@ mod tests {
             "shared-secret \"x;x\"; # was x\n# shared-secret x;\nshared-secret # new\n  x;\nend";
         let shown = without_secrets(text);
         assert!(!shown.contains('x') && shown.ends_with("end"), "{shown}");
+    }
+
+    #[test]
+    fn comments_and_values_keep_their_encoding() {
+        for word in [b"caf\xe9".as_slice(), "voilà".as_bytes()] {
+            let filled = |text: &str| Vec::from_iter(text.split('%').map(str::as_bytes)).join(word);
+            let before = filled("# %\nresource a { net { fencing %; shared-secret \"%\"; } }");
+            let after = "# %\nresource a { net {  shared-secret \"%\"; } disk { fencing %; } }";
+            assert_eq!(
+                with_option_moved(&before, "fencing", "disk"),
+                Some(filled(after))
+            );
+        }
     }
 }

@@ -1,6 +1,7 @@
 //! Replaces a host's old name in the state file and in `authorized_keys` after the host was
 //! renamed, and checks first that the two names can be the same host.
 
+use crate::core::config::plain_text::searchable;
 use crate::core::login::key_lines::peer_in_line;
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;
@@ -84,22 +85,23 @@ impl HostRename<'_> {
     }
 
     /// Binds the migration key of the renamed host to its new name. Nothing else changes.
-    pub(crate) fn rename_in_authorized_keys(self, text: &str) -> String {
-        let mut renamed = String::new();
-        for line in text.split_inclusive('\n') {
-            renamed += self.rename_in_key_line(line).as_deref().unwrap_or(line);
+    pub(crate) fn rename_in_authorized_keys(self, file: &[u8]) -> Vec<u8> {
+        let mut renamed = Vec::new();
+        for line in file.split_inclusive(|byte| *byte == b'\n') {
+            renamed.extend(self.rename_in_key_line(line).as_deref().unwrap_or(line));
         }
         renamed
     }
 
     /// The line with the new name. `None` unless it is the migration key of the renamed host.
-    fn rename_in_key_line(self, line: &str) -> Option<String> {
-        let (start, name) = peer_in_line(line)?;
+    fn rename_in_key_line(self, line: &[u8]) -> Option<Vec<u8>> {
+        let text = searchable(line);
+        let (start, name) = peer_in_line(&text)?;
         if name.parse::<HostName>().ok()? != *self.old {
             return None;
         }
         let (before, after) = (&line[..start], &line[start + name.len()..]);
-        Some(format!("{before}{}{after}", self.new))
+        Some([before, self.new.to_string().as_bytes(), after].concat())
     }
 }
 
@@ -127,8 +129,12 @@ mod tests {
             )
         };
         assert_eq!(
-            rename.rename_in_authorized_keys(&lines("xen1")),
-            lines("xen9")
+            rename.rename_in_authorized_keys(lines("xen1").as_bytes()),
+            lines("xen9").as_bytes()
+        );
+        assert_eq!(
+            rename.rename_in_authorized_keys(b"command=\"/\xe9/migrate2 --peer xen1\" \xc3\xa9"),
+            b"command=\"/\xe9/migrate2 --peer xen9\" \xc3\xa9"
         );
     }
 

@@ -2,9 +2,8 @@
 
 use crate::core::cluster::config::{ClusterConfig, WATCHDOG_WAIT};
 use crate::core::cluster::watchdog::{
-    MODULES_FILE, SBD_SETTINGS, SbdSettings, WATCHDOG_SECONDS, XEN_DRIVER,
+    MODULES_FILE, SBD_SETTINGS, WATCHDOG_SECONDS, XEN_DRIVER, with_our_values,
 };
-use crate::core::config::plain_text::FileText;
 use crate::core::report::message::Message;
 use crate::host::act::services::{delete, read, run, write, write_unit_file};
 use crate::host::observe::cluster_installation::{
@@ -42,9 +41,8 @@ pub(super) fn write_settings(
     start_delay: u32,
 ) -> Result<(), Message> {
     let before = read(system, SBD_SETTINGS)?.unwrap_or_default();
-    let settings = SbdSettings(FileText::of_bytes(&before).0);
-    let text = settings.with_our_values(watchdog_seconds, start_delay);
-    write(system, SBD_SETTINGS, &FileText(text).to_bytes())
+    let text = with_our_values(&before, watchdog_seconds, start_delay);
+    write(system, SBD_SETTINGS, &text)
 }
 
 /// If the watchdog gets slower, the stopped Pacemaker must start with the longer wait. The set-up

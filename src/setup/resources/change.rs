@@ -47,7 +47,7 @@ pub(in crate::setup) fn make(
     if after == before {
         return put_in_force(system, change).map(|()| None);
     }
-    if after.0.contains(SECRET_OPTION) {
+    if after.contains(SECRET_OPTION) {
         run(system, "chmod", &["600", &system.real_path(path)])?;
     }
     let kept = edit(system, path, &before, &after)?;
@@ -59,7 +59,7 @@ pub(in crate::setup) fn make(
 }
 
 fn edited(before: &FileText, change: &ResourceChange) -> Option<FileText> {
-    let mut text = before.0.clone();
+    let mut text = before.to_bytes();
     for setting in &change.in_file {
         let mut all = statements(&text)?.into_iter();
         let resource =
@@ -67,14 +67,13 @@ fn edited(before: &FileText, change: &ResourceChange) -> Option<FileText> {
         let (section, name) = (&setting.section, &setting.name);
         text = match &setting.value {
             Some(value) => {
-                // The text of a file keeps bytes that are not ASCII in a form of its own.
-                let value = FileText::of_bytes(value_in_file(name, value).as_bytes());
-                with_option(&text, &resource, section, name, &value.0)
+                let value = value_in_file(name, value);
+                with_option(&text, &resource, section, name, value.as_bytes())
             }
             None => without_option(&text, &resource, name),
         };
     }
-    Some(FileText(text))
+    Some(FileText::from(text))
 }
 
 /// Only `drbdadm` knows what the files mean. An option that is taken away may still be inherited.

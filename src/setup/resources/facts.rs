@@ -78,7 +78,7 @@ pub(in crate::setup) fn read_all(
             in_kernel: in_kernel.of(name),
             program: handler_program(),
             names_a_handler: text.option_of(name, HANDLERS[0]).is_some(),
-            is_from_disk_add: devices.any(|it| text.0.contains(&head_of_our_resource(name, it))),
+            is_from_disk_add: devices.any(|it| text.contains(&head_of_our_resource(name, it))),
             is_foreign: uses.shared.contains(name) || drbd.conf.managed_by_linstor.contains(name),
             may_be_promoted_by_others: has_other_manager
                 || guests.iter().any(|it| managed.refusal(it).is_some()),

@@ -21,10 +21,10 @@ pub(in crate::setup) fn move_all(system: &dyn System) -> Result<String, Message>
         if let Some(why) = why_uneditable(system, &path, &before) {
             return Err(msg!("{}: {}", path, why));
         }
-        let after = with_option_moved(&before.0, FENCING_OPTION, section);
-        let after = after.filter(|it| *it != before.0);
+        let after = with_option_moved(before.as_bytes(), FENCING_OPTION, section);
+        let after = after.filter(|it| it != before.as_bytes());
         let after = after.ok_or_else(|| msg!("{} has an error", path))?;
-        kept.push(edit(system, &path, &before, &FileText(after))?);
+        kept.push(edit(system, &path, &before, &FileText::from(after))?);
     }
     Ok(join(kept, ", "))
 }

@@ -9,9 +9,9 @@ use super::removal::check_is_unused;
 use crate::admin::engine::decide::file_change::{FileChange, address_words, path_word};
 use crate::admin::engine::decide::job::{AddedDisk, DiskImage, DiskJob, DiskStep, NextStep};
 use crate::admin::engine::decide::survey::{HostDisks, Survey, volume_below};
-use crate::core::drbd::conf_text::head_of_our_resource;
+use crate::core::drbd::conf_text::{head_of_our_resource, quoted_value};
 use crate::core::drbd::layout::Site;
-use crate::core::drbd::own_options::{self, OwnOption};
+use crate::core::drbd::own_options;
 use crate::core::drbd::{ConfiguredVolume, DrbdVersion};
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::names::{HostName, ResourceName, join, unique};
@@ -144,9 +144,13 @@ pub(super) fn conf_changes(
     Ok(changes)
 }
 
+/// A statement for drbd.conf, after the name of its section. It has bytes, because its value may
+/// come from a file.
+type SectionLine = (&'static str, Vec<u8>);
+
 /// The options by which the peers authenticate each other, unless `common` sees to that alike on
 /// all hosts.
-fn authentication(job: &DiskJob, survey: &Survey) -> Vec<OwnOption> {
+fn authentication(job: &DiskJob, survey: &Survey) -> Vec<SectionLine> {
     let hosts = Vec::from_iter(survey.answering(&job.sites));
     let begun = hosts
         .iter()
@@ -159,22 +163,32 @@ fn authentication(job: &DiskJob, survey: &Survey) -> Vec<OwnOption> {
             // An interrupted run has decided it.
             Some(host) => host.option_of(&job.resource, ours.name),
             None if matches!(in_common[..], [Some(_)]) => None,
-            None => Some(ours.value).filter(|it| !it.is_empty()),
+            None => Some(ours.value.as_bytes()).filter(|it| !it.is_empty()),
         };
-        options.extend(value.map(|it| OwnOption::new(ours.section, ours.name, &it)));
+        if let Some(value) = value {
+            let line = [ours.name.as_bytes(), b" ", &quoted_value(value)].concat();
+            options.push((ours.section, line));
+        }
     }
     options
 }
 
-fn definition(job: &DiskJob, host: &HostDisks, authentication: Vec<OwnOption>) -> String {
+fn definition(job: &DiskJob, host: &HostDisks, authentication: Vec<SectionLine>) -> Vec<u8> {
     let is_drbd9 = host.version == Some(DrbdVersion::V9);
-    let mut text = head_of_our_resource(&job.resource, &job.sites[0].volumes[0].device);
+    let mut text =
+        head_of_our_resource(&job.resource, &job.sites[0].volumes[0].device).into_bytes();
     let handler_program = host.handler_program.as_deref();
-    let mut options = own_options::options(host.version, handler_program, &host.conf.common);
+    let mut options = Vec::new();
+    for option in own_options::options(host.version, handler_program, &host.conf.common) {
+        options.push((option.section, option.statement().into_bytes()));
+    }
     options.extend(authentication);
     for section in ["startup", "disk", "net", "handlers"] {
-        let own = options.iter().filter(|it| it.section == section);
-        text += &section_text(section, own.map(OwnOption::statement).collect());
+        let own = options.iter().filter(|(of, _)| *of == section);
+        text.extend(section_text(
+            section,
+            &Vec::from_iter(own.map(|(_, line)| line)),
+        ));
     }
     for (node_id, site) in job.sites.iter().enumerate() {
         let mut lines = vec![
@@ -184,23 +198,24 @@ fn definition(job: &DiskJob, host: &HostDisks, authentication: Vec<OwnOption>) -
         if is_drbd9 {
             lines.push(format!("node-id {node_id}"));
         }
-        text += &section_text(&format!("on {}", site.host), lines);
+        text.extend(section_text(&format!("on {}", site.host), &lines));
     }
     if is_drbd9 {
-        text += &section_text(
-            "connection-mesh",
-            vec![format!("hosts {}", join(job.hosts(), " "))],
-        );
+        let hosts = format!("hosts {}", join(job.hosts(), " "));
+        text.extend(section_text("connection-mesh", &[hosts]));
     }
-    text + "}"
+    text.push(b'}');
+    text
 }
 
-fn section_text(head: &str, lines: Vec<String>) -> String {
+fn section_text(head: &str, lines: &[impl AsRef<[u8]>]) -> Vec<u8> {
     if lines.is_empty() {
-        return String::new();
+        return Vec::new();
     }
-    format!(
-        "    {head} {{\n        {};\n    }}\n",
-        lines.join(";\n        ")
-    )
+    let mut text = format!("    {head} {{\n").into_bytes();
+    for line in lines {
+        text.extend([b"        ", line.as_ref(), b";\n"].concat());
+    }
+    text.extend(b"    }\n");
+    text
 }

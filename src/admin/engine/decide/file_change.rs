@@ -1,9 +1,9 @@
 //! Changes to the operator's files. Everything but the words in question stays as it is.
 
 use crate::core::config::file_error::printable;
-use crate::core::config::plain_text::FileText;
+use crate::core::config::plain_text::{FileText, TextReplacement, byte_lines};
 use crate::core::config::{migrate_tab, plain_text};
-use crate::core::drbd::conf_text::{Statement, statements, with_replacements, without_secrets};
+use crate::core::drbd::conf_text::{Statement, start_of_blanks, statements, without_secrets};
 use crate::core::drbd::layout::Site;
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::message::Message;
@@ -50,7 +50,7 @@ pub(crate) struct FileChange {
 
 impl FileText {
     fn decoded(&self) -> String {
-        plain_text::normalized_text(&self.to_bytes())
+        plain_text::normalized_text(self.as_bytes())
     }
 
     /// The comment which says that a tool would undo an edit.
@@ -62,30 +62,33 @@ impl FileText {
     }
 
     fn statement_of(&self, resource: &ResourceName) -> Option<Statement<'_>> {
-        let mut all = statements(&self.0)?.into_iter();
+        let mut all = statements(self.as_bytes())?.into_iter();
         all.find(|it| it.word(0) == "resource" && it.word(1) == resource.as_str())
     }
 
     /// The text of `resource NAME { … }`.
-    pub(crate) fn definition_of(&self, resource: &ResourceName) -> Option<&str> {
-        Some(&self.0[self.statement_of(resource)?.place])
+    pub(crate) fn definition_of(&self, resource: &ResourceName) -> Option<&[u8]> {
+        Some(&self.as_bytes()[self.statement_of(resource)?.place])
     }
 
     /// The value of an option, wherever it is in the resource.
-    pub(crate) fn option_of(&self, resource: &ResourceName, name: &str) -> Option<&str> {
+    pub(crate) fn option_of(&self, resource: &ResourceName, name: &str) -> Option<&[u8]> {
         let definition = self.statement_of(resource)?;
-        Some(definition.all_named(name).first()?.word(1))
+        Some(definition.all_named(name).first()?.word_bytes(1))
     }
 
     /// The file with this text in place of the resource, or at its end.
-    pub(crate) fn with_definition(&self, resource: &ResourceName, definition: &str) -> FileText {
-        FileText(match self.statement_of(resource) {
-            Some(old) => with_replacements(&self.0, vec![(old.place, definition.to_string())]),
-            None if self.0.is_empty() || self.0.ends_with('\n') => {
-                format!("{}{definition}\n", self.0)
-            }
-            None => format!("{}\n{definition}\n", self.0),
-        })
+    pub(crate) fn with_definition(&self, resource: &ResourceName, definition: &[u8]) -> FileText {
+        if let Some(old) = self.statement_of(resource) {
+            return self.with_replacements(vec![(old.place, definition.to_vec())]);
+        }
+        let mut text = self.to_bytes();
+        if !text.is_empty() && !text.ends_with(b"\n") {
+            text.push(b'\n');
+        }
+        text.extend(definition);
+        text.push(b'\n');
+        FileText::from(text)
     }
 
     /// A word in the resource with which it can be neither edited nor copied to another host.
@@ -125,11 +128,11 @@ impl FileText {
             naming.retain(|it| old.host != new.host && NAMING_HOSTS.contains(&it.word(0)));
             for word in naming.iter().flat_map(|it| &it.words[1..]) {
                 if word.text == old.host.as_str() {
-                    replacements.push((word.place.clone(), new.host.to_string()));
+                    replacements.push((word.place.clone(), new.host.to_string().into_bytes()));
                 }
             }
         }
-        Some(FileText(with_replacements(&self.0, replacements)))
+        Some(self.with_replacements(replacements))
     }
 
     /// The file with a section for `new` that is like that of `model`, with a free node id. `None`
@@ -156,20 +159,18 @@ impl FileText {
         let moved_definition = moved.statement_of(resource)?;
         let section = moved_definition.section_of(&new.host)?;
         let old_id = &section.all_named("node-id").first()?.words.get(1)?.place;
-        let (head, tail) = (
-            section.place.start..old_id.start,
-            old_id.end..section.place.end,
-        );
+        let head = &moved.as_bytes()[section.place.start..old_id.start];
+        let tail = &moved.as_bytes()[old_id.end..section.place.end];
         let place = &definition.section_of(&model.host)?.place;
-        let indent =
-            &self.0[self.0[..place.start].trim_end_matches([' ', '\t']).len()..place.start];
-        let section = format!("\n{indent}{}{id}{}", &moved.0[head], &moved.0[tail]);
+        let text = self.as_bytes();
+        let indent = &text[start_of_blanks(text, place.start)..place.start];
+        let section = [b"\n", indent, head, id.to_string().as_bytes(), tail].concat();
         let mesh_end = mesh.words.last()?.place.end;
         let additions = vec![
             (place.end..place.end, section),
-            (mesh_end..mesh_end, format!(" {}", new.host)),
+            (mesh_end..mesh_end, format!(" {}", new.host).into_bytes()),
         ];
-        Some(FileText(with_replacements(&self.0, additions)))
+        Some(self.with_replacements(additions))
     }
 
     /// The file without the section and the connections of a host.
@@ -195,14 +196,15 @@ impl FileText {
                     .map(|it| it.place.clone()),
             );
         }
+        let text = self.as_bytes();
         let with_indent = |place: Range<usize>| {
-            let start = self.0[..place.start].trim_end_matches([' ', '\t']).len();
+            let start = start_of_blanks(text, place.start);
             let has_own_line =
-                self.0[..start].ends_with('\n') && self.0[place.end..].starts_with('\n');
-            (start..place.end + usize::from(has_own_line), String::new())
+                text[..start].ends_with(b"\n") && text[place.end..].starts_with(b"\n");
+            (start..place.end + usize::from(has_own_line), Vec::new())
         };
         let removals = places.into_iter().map(with_indent).collect();
-        Some(FileText(with_replacements(&self.0, removals)))
+        Some(self.with_replacements(removals))
     }
 
     pub(crate) fn has_faulty_entry(&self, domu: &DomuName) -> bool {
@@ -216,7 +218,7 @@ impl FileText {
         let mut new_line = entry.map(|entry| {
             let mut words = vec![domu.to_string(), join(&entry.hosts, ",")];
             words.extend(entry.options.clone());
-            FileText::of_bytes(words.join(" ").as_bytes()).0
+            words.join(" ").into_bytes()
         });
         let mut lines = Vec::new();
         for (number, line) in (1..).zip(self.table_lines()) {
@@ -228,20 +230,23 @@ impl FileText {
         }
         lines.extend(new_line);
         // An empty table is taken for an accident.
-        let edited = FileText(lines.join("\n") + "\n");
+        let edited = text_of_lines(&lines);
         if edited.decoded().trim().is_empty() {
-            return FileText(format!("# {domu} no longer has its home here.\n"));
+            return FileText::from(format!("# {domu} no longer has its home here.\n"));
         }
         edited
     }
 
     /// The lines of the table with the bytes that they have, as its parser counts them.
-    fn table_lines(&self) -> Vec<String> {
-        let text = FileText::for_editing(&self.to_bytes())
-            .0
-            .replace("\r\n", "\n")
-            .replace('\r', "\n");
-        text.lines().map(String::from).collect()
+    fn table_lines(&self) -> Vec<Vec<u8>> {
+        let mut text = FileText::for_editing(self.as_bytes()).to_bytes();
+        // A carriage return ends a line too, unless it is only the first half of a line end.
+        for position in 0..text.len() {
+            if text[position] == b'\r' && text.get(position + 1) != Some(&b'\n') {
+                text[position] = b'\n';
+            }
+        }
+        byte_lines(&text).into_iter().map(Vec::from).collect()
     }
 
     /// The table with another host in the entry of a domU. `None` if that does not name `from`.
@@ -270,10 +275,16 @@ impl FileText {
 
         let mut lines = self.table_lines();
         let line = lines.get_mut(index)?;
-        let comment_start = line.find('#').unwrap_or(line.len());
-        line.replace_range(..comment_start, &FileText::of_bytes(edited.as_bytes()).0);
-        Some(FileText(lines.join("\n") + "\n"))
+        let comment_start = line.iter().take_while(|byte| **byte != b'#').count();
+        line.splice(..comment_start, edited.into_bytes());
+        Some(text_of_lines(&lines))
     }
+}
+
+fn text_of_lines(lines: &[Vec<u8>]) -> FileText {
+    let mut text = lines.join(&b'\n');
+    text.push(b'\n');
+    FileText::from(text)
 }
 
 fn is_mark_of_tool(comment: &str) -> bool {
@@ -296,7 +307,7 @@ fn section_edits(
     old: &Site,
     new: &Site,
     has_volume_sections: bool,
-) -> Option<Vec<(Range<usize>, String)>> {
+) -> Option<Vec<TextReplacement>> {
     let mut edits = Vec::new();
     let address = section.inner.iter().find(|it| it.word(0) == "address")?;
     if old.address != new.address {
@@ -336,7 +347,12 @@ fn section_edits(
             None => edits.push((after(address), format!(" volume {number} {{{added} }}"))),
         }
     }
-    Some(edits)
+    let edits = edits.into_iter();
+    Some(
+        edits
+            .map(|(place, new)| (place, new.into_bytes()))
+            .collect(),
+    )
 }
 
 /// LVM allows a `+`, which drbd.conf takes only in quotes.
@@ -476,8 +492,9 @@ mod tests {
         let new = site("c", "10.0.0.3:7789", &["/y"]);
         let joined = |rest: &str| {
             let text = format!("resource web {{\n\ton b {{ address b; node-id 2; }}\n{rest} }}");
-            let joined = FileText(text).with_further_site(&"web".parse().unwrap(), &old, &new);
-            joined.map(|it| it.0)
+            let joined =
+                FileText::from(text).with_further_site(&"web".parse().unwrap(), &old, &new);
+            joined.map(|it| String::from_utf8(it.to_bytes()).unwrap())
         };
         assert_eq!(
             joined("on a { node-id 0; } connection-mesh { hosts a b; }").unwrap(),
@@ -501,7 +518,7 @@ mod tests {
             ("# db is managed by Pacemaker", false),
             ("# the secret was generated by pwgen", false),
         ] {
-            let text = FileText(comment.to_string());
+            let text = FileText::from(comment);
             assert_eq!(text.mark_of_tool().is_some(), is_mark, "{comment}");
         }
     }
@@ -522,6 +539,20 @@ mod tests {
                 &to,
             );
             assert_eq!(edited.unwrap().to_bytes(), after.as_bytes());
+        }
+    }
+
+    #[test]
+    fn a_resource_is_copied_in_the_encoding_that_it_has() {
+        let web = "web".parse().unwrap();
+        for word in [b"caf\xe9".as_slice(), "voilà".as_bytes()] {
+            let filled = |text: &str| Vec::from_iter(text.split('%').map(str::as_bytes)).join(word);
+            let source = FileText::from(filled("resource web { # %\n shared-secret \"%\"; }\n"));
+            assert_eq!(source.option_of(&web, "shared-secret"), Some(word));
+            let definition = source.definition_of(&web).unwrap();
+            let copy = FileText::from(filled("# %")).with_definition(&web, definition);
+            let expected = filled("# %\nresource web { # %\n shared-secret \"%\"; }\n");
+            assert_eq!(copy.as_bytes(), expected);
         }
     }
 }

@@ -6,8 +6,8 @@ use super::steps::check_is_as_meant;
 use crate::admin::engine::decide::file_change::FileChange;
 use crate::admin::engine::decide::job::{DiskJob, DiskStep};
 use crate::admin::engine::decide::survey::DRBD_CONF;
-use crate::core::config::plain_text::FileText;
-use crate::core::drbd::conf_text::{statements, with_replacements};
+use crate::core::config::plain_text::with_replacements;
+use crate::core::drbd::conf_text::statements;
 use crate::core::paths::{file_name, folder_of};
 use crate::core::report::message::Message;
 use crate::host::act::services::read;
@@ -15,8 +15,11 @@ use crate::host::observe::hostname;
 use crate::host::observe::programs::output_of;
 use crate::system::{Call, Input, System};
 use crate::{drbd, msg};
+use encoding_rs::mem::decode_latin1;
 use glob::Pattern;
 use std::collections::BTreeSet;
+use std::ffi::OsStr;
+use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
 /// Tries a step on this host, without an effect.
@@ -44,13 +47,13 @@ fn check_conf(system: &dyn System, job: &DiskJob, change: &FileChange) -> Result
         change,
         included: BTreeSet::new(),
     };
-    let text = FileText(conf.text_of(DRBD_CONF)?);
+    let text = conf.text_of(DRBD_CONF)?;
     if !conf.included.contains(&change.path) {
         return Err(msg!("no include of {} is seen to lead to it", DRBD_CONF));
     }
     let mut call = drbd::argv::dump_xml();
     call.args.splice(0..0, ["-c".to_string(), "-".to_string()]);
-    call.stdin = Input::Bytes(text.to_bytes());
+    call.stdin = Input::Bytes(text);
     let us = hostname::host(system)?;
     let (changed, layout) = read_dump(system, &us, system.run(&call)?)?;
     for dangling in &changed.conf.dangling_resync_afters {
@@ -76,25 +79,30 @@ pub(crate) struct ChangedConf<'a> {
 
 impl ChangedConf<'_> {
     /// A file, with the files that it includes in their places. Like `drbdadm`, it takes each once.
-    fn text_of(&mut self, path: &str) -> Result<String, Message> {
+    fn text_of(&mut self, path: &str) -> Result<Vec<u8>, Message> {
         if !self.included.insert(path.to_string()) {
-            return Ok(String::new());
+            return Ok(Vec::new());
         }
-        let FileText(text) = if path == self.change.path {
-            self.change.after.clone()
+        let text = if path == self.change.path {
+            self.change.after.to_bytes()
         } else {
-            FileText::of_bytes(&read(self.system, path)?.unwrap_or_default())
+            read(self.system, path)?.unwrap_or_default()
         };
         let outermost = statements(&text).unwrap_or_default();
         let mut replacements = Vec::new();
         for statement in outermost.iter().flat_map(|it| it.with_descendants()) {
-            let named = Path::new(folder_of(path)).join(statement.word(1));
+            let folder = Path::new(folder_of(path));
+            let name = statement.word_bytes(1);
             let new = match statement.word(0) {
-                "template-file" => format!("template-file \"{}\";", named.display()),
+                "template-file" => {
+                    let file = folder.join(OsStr::from_bytes(name));
+                    [b"template-file \"", file.as_os_str().as_bytes(), b"\";"].concat()
+                }
                 "include" => {
-                    let mut texts = String::new();
-                    for file in self.files_matching(&named) {
-                        texts += &(self.text_of(&file)? + "\n");
+                    let mut texts = Vec::new();
+                    for file in self.files_matching(&folder.join(&*decode_latin1(name))) {
+                        texts.extend(self.text_of(&file)?);
+                        texts.push(b'\n');
                     }
                     texts
                 }
@@ -144,6 +152,7 @@ impl ChangedConf<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::core::config::plain_text::FileText;
     use crate::system::real::RealSystem;
     use std::fs;
 
@@ -170,11 +179,11 @@ mod tests {
             change: &FileChange {
                 path: "/etc/drbd.d/b.res".to_string(),
                 before: FileText::default(),
-                after: FileText("b;".to_string()),
+                after: FileText::from("b;"),
             },
             included: BTreeSet::new(),
         };
-        let text = conf.text_of(DRBD_CONF).unwrap();
+        let text = String::from_utf8(conf.text_of(DRBD_CONF).unwrap()).unwrap();
         let words = Vec::from_iter(text.split_whitespace()).join(" ");
         assert_eq!(words, "a; template-file \"/etc/drbd.d/t\"; b; c;");
     }

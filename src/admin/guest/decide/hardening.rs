@@ -1,5 +1,6 @@
 //! The settings that keep a guest and Dom0 apart, for a new config and for one that lacks them.
 
+use super::config_text::{list_of, name_of_option, options_of};
 use crate::admin::engine::decide::survey::host_disks::GRUB_LOADERS;
 use crate::core::config::plain_text::FileText;
 use crate::core::host_facts::exposure::Exposure;
@@ -19,8 +20,8 @@ pub(super) fn boot_lines(guest_type: &str, loaders: &[&str]) -> String {
     match GRUB_LOADERS.iter().find(fits) {
         Some((_, path)) => format!("kernel = \"{path}\""),
         None => {
-            let pygrub = FileText("bootloader = \"pygrub\"".to_string());
-            with_unprivileged_pygrub(&pygrub).0.trim_end().to_string()
+            let arguments = UNPRIVILEGED_PYGRUB.map(|it| format!("\"{it}\"")).join(", ");
+            format!("bootloader = \"pygrub\"\nbootloader_args = [ {arguments} ]")
         }
     }
 }
@@ -40,10 +41,10 @@ pub(crate) fn hardened(config: &FileText, exposures: &[Exposure]) -> FileText {
 fn without_vnc(config: &FileText) -> FileText {
     let mut frame_buffers = Vec::new();
     for frame_buffer in config.items("vfb") {
-        let mut options = Vec::from_iter(frame_buffer.split(',').map(str::trim));
-        options.retain(|it| !it.is_empty() && it.split('=').next().map(str::trim) != Some("vnc"));
-        options.push("vnc=0");
-        frame_buffers.push(options.join(","));
+        let mut options = Vec::from_iter(options_of(frame_buffer));
+        options.retain(|it| !it.is_empty() && name_of_option(it) != b"vnc");
+        options.push(b"vnc=0");
+        frame_buffers.push(options.join(&b','));
     }
     let config = config.with_setting("vnc", "0");
     if frame_buffers.is_empty() {
@@ -57,12 +58,15 @@ fn with_unprivileged_pygrub(config: &FileText) -> FileText {
     const KEY: &str = "bootloader_args";
     let mut words = config.items(KEY);
     // xl also takes one string, which it splits at the blanks.
-    if config.setting(KEY).is_some_and(|it| !it.starts_with('[')) {
-        words = words.iter().flat_map(|it| it.split_whitespace()).collect();
+    if config.setting(KEY).is_some_and(|it| !it.starts_with(b"[")) {
+        words = words
+            .iter()
+            .flat_map(|it| it.split(u8::is_ascii_whitespace))
+            .collect();
+        words.retain(|word| !word.is_empty());
     }
-    words.extend(UNPRIVILEGED_PYGRUB);
-    let quoted = Vec::from_iter(words.iter().map(|it| format!("\"{it}\"")));
-    config.with_setting(KEY, &format!("[ {} ]", quoted.join(", ")))
+    words.extend(UNPRIVILEGED_PYGRUB.map(str::as_bytes));
+    config.with_setting(KEY, list_of(&words))
 }
 
 #[cfg(test)]
@@ -70,7 +74,7 @@ mod tests {
     use super::*;
 
     fn without(exposure: Exposure, text: &str) -> String {
-        hardened(&FileText(text.to_string()), &[exposure]).0
+        String::from_utf8(hardened(&FileText::from(text), &[exposure]).to_bytes()).unwrap()
     }
 
     #[test]

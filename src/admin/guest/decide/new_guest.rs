@@ -1,5 +1,6 @@
 //! The config and the entry of a new guest, and the disks that a guest is given.
 
+use super::config_text::{name_of_option, options_of};
 use super::hardening::boot_lines;
 use super::removal::saved_jobs;
 use crate::admin::disk::decide::checks::unfinished;
@@ -178,7 +179,7 @@ pub(crate) fn fresh_config(
         }
     }
     let boot = boot_lines(guest_type, &loaders);
-    FileText(format!(
+    FileText::from(format!(
         "name = \"{name}\"\ntype = \"{guest_type}\"\n{boot}\nmemory = 1024\nvcpus = 1\nvif = [ \"\" ]\n"
     ))
 }
@@ -192,24 +193,24 @@ pub(crate) fn with_own_cards(
     let mut cards = Vec::new();
     for (card, mac) in config.items("vif").into_iter().zip(macs) {
         let bridge = bridge.filter(|_| cards.is_empty());
-        let mut options = vec![format!("mac={mac}")];
-        options.extend(bridge.map(|it| format!("bridge={it}")));
-        for option in card.split(',').map(str::trim) {
-            match option.split('=').next().unwrap_or_default().trim() {
-                "" | "mac" | "vifname" => {}
+        let mut options = vec![format!("mac={mac}").into_bytes()];
+        options.extend(bridge.map(|it| format!("bridge={it}").into_bytes()));
+        for option in options_of(card) {
+            match name_of_option(option) {
+                b"" | b"mac" | b"vifname" => {}
                 // With these, Dom0 would route the original's address to the clone.
-                "bridge" | "ip" | "gatewaydev" if bridge.is_some() => {}
-                "script" if bridge.is_some() && is_routing(option) => {}
-                _ => options.push(option.to_string()),
+                b"bridge" | b"ip" | b"gatewaydev" if bridge.is_some() => {}
+                b"script" if bridge.is_some() && is_routing(option) => {}
+                _ => options.push(option.to_vec()),
             }
         }
-        cards.push(options.join(","));
+        cards.push(options.join(&b','));
     }
     config.with_items("vif", &cards)
 }
 
-fn is_routing(script: &str) -> bool {
-    script.ends_with("vif-route") || script.ends_with("vif-nat")
+fn is_routing(script: &[u8]) -> bool {
+    script.ends_with(b"vif-route") || script.ends_with(b"vif-nat")
 }
 
 /// Whether a clone may meet its original on a network. It has the same fixed addresses, cron jobs
@@ -258,8 +259,9 @@ pub(crate) fn with_further_disk(
     if !letter.is_ascii_lowercase() {
         return Err(msg!("No device name is free for {}.", resource).into());
     }
-    let mut disks = Vec::from_iter(config.items("disk").into_iter().map(String::from));
-    disks.push(format!("drbd:{resource},xvd{},w", char::from(letter)));
+    let new = format!("drbd:{resource},xvd{},w", char::from(letter));
+    let mut disks = config.items("disk");
+    disks.push(new.as_bytes());
     Ok(config.with_items("disk", &disks))
 }
 
@@ -330,10 +332,10 @@ mod tests {
         let original =
             "vif = ['bridge=br0, mac=00:16:3e:00:00:01,vifname=web0,rate=1Mb/s', 'bridge=dmz']";
         let macs = ["A", "B"].map(String::from).into_iter();
-        let clone = with_own_cards(&FileText(original.into()), Some("test"), macs);
+        let clone = with_own_cards(&FileText::from(original), Some("test"), macs);
         assert_eq!(
-            clone.0,
-            "vif = ['mac=A,bridge=test,rate=1Mb/s', 'mac=B,bridge=dmz']"
+            clone,
+            FileText::from("vif = ['mac=A,bridge=test,rate=1Mb/s', 'mac=B,bridge=dmz']")
         );
     }
 
@@ -347,9 +349,12 @@ mod tests {
                 ",script=vif-openvswitch",
             ),
         ] {
-            let original = FileText(format!("vif = ['{card}']"));
+            let original = FileText::from(format!("vif = ['{card}']"));
             let clone = with_own_cards(&original, Some("test"), ["A".to_string()].into_iter());
-            assert_eq!(clone.0, format!("vif = ['mac=A,bridge=test{expected}']"));
+            assert_eq!(
+                clone,
+                FileText::from(format!("vif = ['mac=A,bridge=test{expected}']"))
+            );
         }
     }
 

@@ -414,9 +414,9 @@ impl HostDisks {
     }
 
     /// The value of an option in the resource's own definition.
-    pub(crate) fn option_of(&self, resource: &ResourceName, name: &str) -> Option<String> {
+    pub(crate) fn option_of(&self, resource: &ResourceName, name: &str) -> Option<&[u8]> {
         let text = self.files.get(&self.any_layout(resource)?.file)?;
-        text.option_of(resource, name).map(String::from)
+        text.option_of(resource, name)
     }
 
     /// The change to this text, if it is safe.
@@ -440,7 +440,7 @@ impl HostDisks {
     pub(crate) fn change_to_define(
         &self,
         resource: &ResourceName,
-        definition: &str,
+        definition: &[u8],
     ) -> Result<FileChange, Note> {
         let known = self.any_layout(resource).map(|layout| layout.file.clone());
         let path = known
@@ -471,12 +471,15 @@ impl HostDisks {
         remark: &str,
     ) -> Result<FileChange, Note> {
         let text = self.file(&layout.file);
-        self.change(&layout.file, text.with_definition(&layout.name, remark))
+        self.change(
+            &layout.file,
+            text.with_definition(&layout.name, remark.as_bytes()),
+        )
     }
 
     fn includes_resource_folder(&self) -> bool {
         let text = self.file(DRBD_CONF);
-        let mut all = statements(&text.0).into_iter().flatten();
+        let mut all = statements(text.as_bytes()).into_iter().flatten();
         all.any(|it| {
             it.word(0) == "include" && it.word(1).trim_start_matches("/etc/") == "drbd.d/*.res"
         })
