@@ -1,5 +1,6 @@
 //! The plain data that all verbs of [`crate::admin`] decide from, and the rules that they share.
 
+pub(crate) mod config_text;
 pub(crate) mod file_change;
 pub(crate) mod guest;
 pub(crate) mod image_file;

@@ -1,6 +1,6 @@
 //! The settings that keep a guest and Dom0 apart, for a new config and for one that lacks them.
 
-use super::config_text::{list_of, name_of_option, options_of};
+use crate::admin::engine::decide::config_text::{list_of, name_of_option, options_of};
 use crate::admin::engine::decide::survey::host_disks::GRUB_LOADERS;
 use crate::core::config::plain_text::FileText;
 use crate::core::host_facts::exposure::Exposure;

@@ -2,7 +2,6 @@
 //! --for`, `edit`, `migrate --make-home` and `remove`. They work on the same [`Survey`] as the disk
 //! jobs, because they too write the operator's files, through root's own login.
 
-pub(crate) mod config_text;
 pub(crate) mod edited;
 pub(crate) mod hardening;
 pub(crate) mod home;

@@ -1,12 +1,12 @@
 //! The config and the entry of a new guest, and the disks that a guest is given.
 
-use super::config_text::{name_of_option, options_of};
 use super::hardening::boot_lines;
 use super::removal::saved_jobs;
 use crate::admin::disk::decide::checks::unfinished;
 use crate::admin::disk::decide::choose::Choices;
 use crate::admin::disk::decide::domus::task_for;
 use crate::admin::disk::decide::request::{DiskRequest, DiskWish};
+use crate::admin::engine::decide::config_text::{name_of_option, options_of};
 use crate::admin::engine::decide::guest::SurveyedGuest;
 use crate::admin::engine::decide::job::{AddedDisk, DiskJob, DiskTask, GuestDisk};
 use crate::admin::engine::decide::survey::Survey;

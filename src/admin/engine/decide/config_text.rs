@@ -69,7 +69,7 @@ fn assignments(text: &[u8], key: &str) -> Vec<ConfigSetting> {
 }
 
 /// A list of these strings, as a config spells it.
-pub(super) fn list_of(items: &[impl AsRef<[u8]>]) -> Vec<u8> {
+pub(crate) fn list_of(items: &[impl AsRef<[u8]>]) -> Vec<u8> {
     let strings = Vec::from_iter(items.iter().map(|it| in_quotes(it.as_ref(), b'"')));
     [b"[ ", strings.join(b", ".as_slice()).as_slice(), b" ]"].concat()
 }
@@ -79,12 +79,12 @@ fn in_quotes(item: &[u8], quote: u8) -> Vec<u8> {
 }
 
 /// The options of a network card or a frame buffer, such as `mac=…, bridge=br0`.
-pub(super) fn options_of(item: &[u8]) -> impl Iterator<Item = &[u8]> {
+pub(crate) fn options_of(item: &[u8]) -> impl Iterator<Item = &[u8]> {
     item.split(|byte| *byte == b',').map(<[u8]>::trim_ascii)
 }
 
 /// What an option has before its `=`.
-pub(super) fn name_of_option(option: &[u8]) -> &[u8] {
+pub(crate) fn name_of_option(option: &[u8]) -> &[u8] {
     let mut parts = option.split(|byte| *byte == b'=');
     parts.next().unwrap_or_default().trim_ascii()
 }
