@@ -232,8 +232,8 @@ fn add_images(
     plan: &mut DiskPlan,
 ) -> CommandResult<()> {
     if let (Some(original), None) = (&args.from, &args.snapshot) {
-        snapshot::delete(hosts, original, Some(&label_for(&args.domu)))?;
-        snapshot::take(hosts, original, &label_for(&args.domu))?;
+        snapshot::delete::without_asking(hosts, original, Some(&label_for(&args.domu)))?;
+        snapshot::take::without_asking(hosts, original, &label_for(&args.domu))?;
     }
     for (planned, (_, source)) in plan.jobs.iter_mut().zip(&template.disks) {
         let job = &mut planned.job;
@@ -297,7 +297,9 @@ fn delete_sources(
         hosts.tell(host, &order)?;
     }
     match &args.from {
-        Some(original) => snapshot::delete(hosts, original, Some(&label_for(&args.domu))),
+        Some(original) => {
+            snapshot::delete::without_asking(hosts, original, Some(&label_for(&args.domu)))
+        }
         None => Ok(()),
     }
 }

@@ -124,7 +124,7 @@ fn carry_out(
         hosts.order_all(&Vec::from_iter(orders)).map_err(failed)?;
     }
     let found = snapshots_of(domu, &plan.jobs, &hosts.survey);
-    snapshot::delete_found(hosts, &found).map_err(failed)?;
+    snapshot::delete::delete_found(hosts, &found).map_err(failed)?;
     take_out::take_out(hosts, &plan.disks)?;
     do_tasks(hosts, domu, &plan.tasks)?;
 

@@ -123,7 +123,7 @@ fn snapshot_of(
     let survey = &hosts.survey;
     SurveyedGuest::to_change(original, survey)?;
     if args.snapshot.is_none() {
-        let plan = snapshot::plan(hosts, original, None, None)?;
+        let plan = snapshot::take::plan(hosts, original, None, None)?;
         let mut sources = Vec::from_iter(plan.volumes.keys().cloned());
         sources.retain(|host| plan.volumes[host].len() == plan.snapshot.disks.len());
         return Ok((plan.snapshot, sources));

@@ -1,0 +1,145 @@
+//! Takes a snapshot.
+
+use super::decide::take::{self, SnapshotPlan, SnapshotWish};
+use super::delete::delete_found;
+use super::orders::order_each;
+use crate::admin::engine::command::is_agreed;
+use crate::admin::engine::decide::snapshots::of_domu;
+use crate::admin::engine::failure::unchanged;
+use crate::admin::engine::hosts::AdminHosts;
+use crate::admin::engine::order::SnapshotOrder;
+use crate::cli::snapshot::SnapshotArgs;
+use crate::core::report::exit::{CommandResult, Exit, failed};
+use crate::core::report::message::Message;
+use crate::core::report::names::DomuName;
+use crate::core::report::size::Size;
+use crate::core::stored::guest_snapshot::{GuestSnapshot, Label};
+use crate::core::stored::history::Operation;
+use crate::core::stored::state_file::Moment;
+use crate::host::store::history::HistoryRecorder;
+use crate::msg;
+
+pub(super) fn run(
+    hosts: &mut AdminHosts<'_>,
+    domu: &DomuName,
+    label: Option<&Label>,
+    args: &SnapshotArgs,
+) -> CommandResult {
+    let context = hosts.context;
+    let plan = plan(hosts, domu, label, args.size).map_err(unchanged)?;
+    print_plan(hosts, &plan);
+    if is_agreed(context, args.how.consent, true)? {
+        carry_out(hosts, &plan)?;
+        context.out(msg!("Done."));
+    }
+    Ok(Exit::Done)
+}
+
+/// Takes a snapshot without a question.
+pub(crate) fn without_asking(
+    hosts: &mut AdminHosts<'_>,
+    domu: &DomuName,
+    label: &Label,
+) -> CommandResult<()> {
+    let plan = plan(hosts, domu, Some(label), None)?;
+    carry_out(hosts, &plan)?;
+    hosts.refresh(&Vec::from_iter(plan.volumes.into_keys()), false)
+}
+
+pub(crate) fn plan(
+    hosts: &AdminHosts<'_>,
+    domu: &DomuName,
+    label: Option<&Label>,
+    room: Option<Size>,
+) -> CommandResult<SnapshotPlan> {
+    let wish = SnapshotWish {
+        domu,
+        label,
+        room,
+        id: hosts.random_id(),
+        time: Moment::from(hosts.context.system.now()),
+    };
+    take::plan(&wish, &hosts.survey)
+}
+
+fn print_plan(hosts: &AdminHosts<'_>, plan: &SnapshotPlan) {
+    let (context, snapshot) = (hosts.context, &plan.snapshot);
+    context.out(msg!(
+        "Take the snapshot {} of {}:",
+        snapshot.label,
+        snapshot.domu
+    ));
+    for (host, volumes) in &plan.volumes {
+        for volume in volumes {
+            context.out(match volume.room {
+                Some(room) => msg!(
+                    "  {}: {}, with room for {} of changes",
+                    host,
+                    volume.origin,
+                    room
+                ),
+                None => msg!("  {}: {}, in its thin pool", host, volume.origin),
+            });
+        }
+    }
+    for (host, resource) in &plan.left_out {
+        context.warn(msg!(
+            "Warning: {} gets no snapshot of {}, because its replica may not be current.",
+            host,
+            resource
+        ));
+    }
+    if let Some(disk) = &plan.local_disk {
+        context.warn(msg!(
+            "Warning: {} is outside DRBD, and not in the snapshot.",
+            disk
+        ));
+    }
+}
+
+fn carry_out(hosts: &mut AdminHosts<'_>, plan: &SnapshotPlan) -> CommandResult {
+    // The first order logs in, so that the guest waits for no login.
+    hosts.share_connections(plan.volumes.keys().chain(plan.holds.keys()));
+    let (domu, id) = (&plan.snapshot.domu, plan.snapshot.id);
+    let history = HistoryRecorder::begin(hosts.context, Operation::Snapshot, domu);
+    let made = make(hosts, plan).map_err(|why| {
+        let _ = order_each(hosts, plan.volumes.keys(), |_| {
+            SnapshotOrder::Delete(vec![id])
+        });
+        failed(msg!("{}\nNo snapshot was made.", why))
+    });
+    history.end_with(made.map(|()| Exit::Done))
+}
+
+/// The hosts save the snapshot before they make it, so that no volume is ever unaccounted for.
+fn make(hosts: &AdminHosts<'_>, plan: &SnapshotPlan) -> Result<(), Message> {
+    let mut earlier = of_domu(&hosts.survey, &plan.snapshot.domu);
+    earlier.retain(|it| !it.is_valid());
+    delete_found(hosts, &earlier)?;
+
+    let (id, time) = (plan.snapshot.id, Moment::from(hosts.context.system.now()));
+    let save = |is_complete| {
+        let snapshot = GuestSnapshot {
+            time,
+            is_complete,
+            ..plan.snapshot.clone()
+        };
+        order_each(hosts, plan.volumes.keys(), |_| {
+            SnapshotOrder::Save(snapshot.clone())
+        })
+    };
+    save(false)?;
+    let held = order_each(hosts, plan.holds.keys(), |host| SnapshotOrder::Hold {
+        id,
+        replicas: plan.holds[host].clone(),
+        seconds: plan.hold_seconds(),
+    });
+    let created = held.and_then(|()| {
+        order_each(hosts, plan.volumes.keys(), |host| {
+            SnapshotOrder::Create(id, plan.volumes[host].clone())
+        })
+    });
+    let released = order_each(hosts, plan.holds.keys(), |_| SnapshotOrder::Release(id));
+    created.and(released)?;
+    save(true)
+}
