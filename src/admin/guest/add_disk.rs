@@ -1,7 +1,7 @@
 //! `xen-migrate disk add --for DOMU`.
 
-use super::edit::print_what_is_left;
-use super::{new_disks, try_config};
+use super::config::{print_what_is_left, try_config};
+use super::new_disks;
 use crate::admin::disk::decide::checks;
 use crate::admin::disk::decide::plan::DiskPlan;
 use crate::admin::disk::request::{choices_of, examine_named_image, image_reader, size_to_hold};

@@ -1,8 +1,9 @@
 //! Finds the hosts of a new guest: the first pair, by its spare memory, that passes every check.
 
+use super::config::try_config;
 use super::create::command_line;
+use super::new_disks;
 use super::template::Template;
-use super::{new_disks, try_config};
 use crate::admin::disk::decide::plan::DiskPlan;
 use crate::admin::disk::request::{choices_of, named_host};
 use crate::admin::engine::decide::job::GuestDisk;

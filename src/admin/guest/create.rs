@@ -1,8 +1,10 @@
 //! `xen-migrate create`. All that the command has decided is in its disk jobs, so a second run needs
 //! neither the same host nor the same free memory.
 
+use super::config::try_config;
+use super::tasks::{do_tasks, print_tasks};
 use super::template::{self, DiskSource, Template};
-use super::{choose_hosts, do_tasks, new_disks, print_tasks, try_config};
+use super::{choose_hosts, new_disks};
 use crate::admin::disk::decide::checks;
 use crate::admin::disk::decide::plan::DiskPlan;
 use crate::admin::disk::request::{choices_of, examine_image, replica_hosts};

@@ -1,6 +1,6 @@
 //! `xen-migrate edit`.
 
-use super::{harden, try_config, with_resources};
+use super::config::{harden, print_what_is_left, try_config, with_resources};
 use crate::admin::engine::command::{HostSearch, is_agreed};
 use crate::admin::engine::decide::guest::{SurveyedGuest, text_of};
 use crate::admin::engine::decide::refusal::refusal;
@@ -11,7 +11,6 @@ use crate::admin::guest::decide::edited::check_edit;
 use crate::admin::guest::decide::placing::Rooms;
 use crate::cli::guests::EditArgs;
 use crate::core::config::plain_text::FileText;
-use crate::core::report::command::OwnCommand;
 use crate::core::report::exit::{CommandResult, Exit, failed};
 use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, join};
@@ -19,7 +18,7 @@ use crate::core::stored::history::Operation;
 use crate::host::act::services::{delete, read, write};
 use crate::host::context::Context;
 use crate::host::store::history::HistoryRecorder;
-use crate::system::{Call, Input, To};
+use crate::system::{Call, Input};
 use crate::{fleet, msg};
 
 /// Root's own variables may have options after the program, so a shell has to read them.
@@ -192,17 +191,4 @@ fn ask_and_save(
         print_what_is_left(hosts, domu);
     }
     Ok(Exit::Done)
-}
-
-pub(super) fn print_what_is_left(hosts: &AdminHosts<'_>, domu: &DomuName) {
-    let (context, guest) = (hosts.context, SurveyedGuest::of(domu, &hosts.survey));
-    for note in guest.differing_configs() {
-        context.print_with_advice(To::Warning, &msg!("Warning: {}", note.what), &note.advice);
-    }
-    if guest.runner().is_some() {
-        context.out(msg!(
-            "That takes effect with: {}",
-            OwnCommand::Restart(domu)
-        ));
-    }
 }

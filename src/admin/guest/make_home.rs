@@ -1,6 +1,6 @@
 //! `xen-migrate migrate DOMU HOST --make-home`.
 
-use super::{do_tasks, print_tasks};
+use super::tasks::{do_tasks, print_tasks};
 use crate::admin::disk::request::named_host;
 use crate::admin::engine::command::{HostSearch, is_agreed};
 use crate::admin::engine::decide::guest::SurveyedGuest;

@@ -1,6 +1,7 @@
 //! `xen-migrate remove`.
 
-use super::{check_takes_part, do_tasks, print_tasks};
+use super::check_takes_part;
+use super::tasks::{do_tasks, print_tasks};
 use crate::admin::disk::{dry_run, take_out};
 use crate::admin::engine::command::{HostSearch, is_agreed};
 use crate::admin::engine::decide::guest::SurveyedGuest;

@@ -1,6 +1,6 @@
 //! What `create` makes a guest from: an image, or a snapshot of another guest.
 
-use super::{harden, try_config, with_resources};
+use super::config::{harden, try_config, with_resources};
 use crate::admin::disk::decide::alike::{USUAL_SECTOR_SIZE, check_data_fits, check_image_fits};
 use crate::admin::disk::request::{examine_named_image, image_reader, size_to_hold};
 use crate::admin::engine::decide::guest::SurveyedGuest;
