@@ -6,7 +6,7 @@ use super::all_hosts::FleetSetup;
 use super::cluster::steps::ClusterStep;
 use super::steps::SetupStep;
 use super::way_back::edit_authorized_keys;
-use crate::admin::engine::serve::end_removals_that_await;
+use crate::admin::engine::serve::jobs::end_removals_that_await;
 use crate::cli::xen_migrate::SetupArgs;
 use crate::core::login::key_lines::without_keys_of;
 use crate::core::report::command::OwnCommand;

@@ -3,6 +3,7 @@
 use super::{lvm, qemu_image};
 use crate::admin::engine::decide::image_file::{HEAD_BYTES, ImageFile, TAIL_BYTES};
 use crate::admin::engine::decide::job::{DiskImage, ImageFormat};
+use crate::admin::engine::order::AdminAnswer;
 use crate::core::report::message::Message;
 use crate::core::report::size::Size;
 use crate::core::storage::lvm::VolumeName;
@@ -152,6 +153,22 @@ pub(super) fn is_inconsistent_replica(
     size: Size,
 ) -> Result<bool, Message> {
     Ok(read_superblock(system, path, size)?.is_some_and(|it| !it.is_consistent))
+}
+
+/// What this host answers when it is asked about an image.
+pub(super) fn answer(
+    system: &dyn System,
+    path: &str,
+    format: Option<ImageFormat>,
+) -> Result<AdminAnswer, Message> {
+    let image = examine_in_depth(system, path, format)?;
+    Ok(AdminAnswer::Image {
+        size: image.size,
+        version: image.version,
+        format: image.format,
+        sector_size: image.sector_size,
+        resolved_path: system.resolve(Path::new(path)).unwrap_or(image.path),
+    })
 }
 
 #[cfg(test)]
