@@ -60,6 +60,34 @@ pub(super) fn inspect(
     if jobs.iter().any(|job| matches!(job.work, DiskWork::Grow(_))) {
         roles::record_without_domains(system, &drbd);
     }
+    let mut host = basic_facts(system, us, in_kernel, drbd, conf, jobs)?;
+    add_details(system, &mut host)?;
+    if with_domus && host.configured.iter().any(|it| !it.has_no_disk_at_all()) {
+        add_domus(context, &mut host, with_records)?;
+    } else if with_records {
+        // A tiebreaker need not have Xen, nor a host that has no resource.
+        let _ = add_domus(context, &mut host, with_records);
+    }
+    let of_jobs = host.jobs.iter().flat_map(|job| &job.domus);
+    let domus = host
+        .configs
+        .iter()
+        .map(|config| &config.domu)
+        .chain(of_jobs);
+    host.busy_domus = busy_domus(system, &host.host, domus)?;
+    Ok(host)
+}
+
+/// The facts that can be read without the others. The fields that it leaves empty are filled by
+/// [`add_details`] and [`add_domus`].
+fn basic_facts(
+    system: &dyn System,
+    us: HostName,
+    in_kernel: UsedByDrbd,
+    drbd: DrbdState,
+    conf: ConfLayout,
+    jobs: Vec<DiskJob>,
+) -> Result<HostDisks, Message> {
     let is_in_cluster = cluster_status::our_config(system).is_some();
     let wants_handlers = is_in_cluster || !drbd.conf.with_our_handler.is_empty();
     let volumes = drbd.conf.resources.iter().flat_map(|it| &it.volumes);
@@ -69,7 +97,7 @@ pub(super) fn inspect(
     let with_space =
         |job: &DiskJob| Some((job.id, unused_space(system, job, &us, &in_kernel)?.data));
     let unused_spaces = jobs.iter().filter_map(with_space).collect();
-    let mut host = HostDisks {
+    Ok(HostDisks {
         snapshots: record::known(system).snapshots.clone(),
         half_written: half_written_disks(system, &drbd),
         groups: lvm::groups(system, &below_drbd)?,
@@ -122,28 +150,19 @@ pub(super) fn inspect(
             .lock_holder(COMMAND_LOCK)
             .map(|holder| holder.purpose),
         host: us,
-    };
-    host.peers = known_hosts(system, &host);
-    host.bitmap_slots = bitmap_slots(system, &host);
+    })
+}
+
+/// Adds the facts for which the resources, volumes and jobs of the host have to be known.
+fn add_details(system: &dyn System, host: &mut HostDisks) -> Result<(), Message> {
+    host.peers = known_hosts(system, host);
+    host.bitmap_slots = bitmap_slots(system, host);
     host.last_fills = fill::last_fills(system, &host.jobs);
-    host.connections = owed_verify::connections(system, &host)?;
-    add_files(system, &mut host)?;
-    add_metadata(system, &mut host);
-    host.inconsistent_volumes = inconsistent_volumes(system, &host);
-    if with_domus && host.configured.iter().any(|it| !it.has_no_disk_at_all()) {
-        add_domus(context, &mut host, with_records)?;
-    } else if with_records {
-        // A tiebreaker need not have Xen, nor a host that has no resource.
-        let _ = add_domus(context, &mut host, with_records);
-    }
-    let of_jobs = host.jobs.iter().flat_map(|job| &job.domus);
-    let domus = host
-        .configs
-        .iter()
-        .map(|config| &config.domu)
-        .chain(of_jobs);
-    host.busy_domus = busy_domus(system, &host.host, domus)?;
-    Ok(host)
+    host.connections = owed_verify::connections(system, host)?;
+    add_files(system, host)?;
+    add_metadata(system, host);
+    host.inconsistent_volumes = inconsistent_volumes(system, host);
+    Ok(())
 }
 
 pub(super) fn read_kernel(system: &dyn System) -> Result<UsedByDrbd, Message> {

@@ -43,15 +43,7 @@ const BLOCK: u64 = 4096;
 pub(crate) const COPIES_FOLDER: &str = "/var/lib/xen-migrate/replaced";
 
 pub(super) fn perform(system: &dyn System, job: &DiskJob, step: &DiskStep) -> Result<(), Message> {
-    let us = hostname::host(system)?;
-    let own_volume = job.site(&us).and_then(|site| site.volumes.first());
-    let minor = own_volume.map_or(String::new(), |it| it.minor.to_string());
-    let here = JobOnHost {
-        system,
-        job,
-        us,
-        minor,
-    };
+    let here = JobOnHost::new(system, job)?;
     match step {
         DiskStep::CreateVolume(..) => {
             fill::forget(system, job)?;
@@ -72,65 +64,20 @@ pub(super) fn perform(system: &dyn System, job: &DiskJob, step: &DiskStep) -> Re
         DiskStep::CompleteVolume { volume, minor } => here.complete_volume(volume, *minor),
         DiskStep::LeaveBehind(volume) => here.leave_behind(volume),
         DiskStep::DeleteVolume(volume) => here.delete_volume(volume),
-        DiskStep::WriteConf(change) => {
-            old_hosts::remember(system, job, true)?;
-            if let DiskWork::Move(relocation) = &job.work
-                && (relocation.is_reduction() || relocation.fills_first)
-            {
-                here.forget_peer(&relocation.from.host)?;
-            }
-            here.write_conf(change)
-        }
-        DiskStep::Join(change) => {
-            let job = &job.joining().unwrap_or_else(|| job.clone());
-            old_hosts::remember(system, job, true)?;
-            JobOnHost { job, ..here }.write_conf(change)
-        }
-        DiskStep::DropHost(host, change) => {
-            let mut rest = job.clone();
-            let layouts = read_drbd(system, &here.us)?.1.resources.into_iter();
-            let sites = layouts
-                .filter(|it| it.name == job.resource)
-                .flat_map(|it| it.sites);
-            rest.sites = sites.filter(|it| it.host != *host).collect();
-            here.forget_peer(host)?;
-            JobOnHost { job: &rest, ..here }.write_conf(change)
-        }
+        DiskStep::WriteConf(change) => here.write_final_conf(change),
+        DiskStep::Join(change) => here.join(change),
+        DiskStep::DropHost(host, change) => here.drop_host(host, change),
         DiskStep::WriteTable(change) => here.write_file(change),
         DiskStep::WriteRecord(domu, write) => {
             let keep = |path: &str, text: &[u8]| here.keep_copy(path, text);
             replica_move::save(system, &here.us, domu, write, keep)
         }
         DiskStep::Leave(change) => here.leave(change.as_ref()),
-        DiskStep::DropPeer(peer) => {
-            old_hosts::remember(system, job, true)?;
-            let connection = format!("{}:{peer}", job.resource);
-            match drbd::major_version(system)? {
-                Some(DrbdVersion::V9) => here.run("drbdadm", &["del-peer", &connection]),
-                _ => here.drbdadm(&["disconnect"]),
-            }
-        }
+        DiskStep::DropPeer(peer) => here.drop_peer(peer),
         DiskStep::Adjust => here.drbdadm(&["adjust"]),
-        DiskStep::DeclareEqual => {
-            here.check_all_disks_are_new()?;
-            here.run(
-                "drbdsetup",
-                &["new-current-uuid", &here.minor, "--clear-bitmap"],
-            )
-        }
-        DiskStep::DeclareSource => {
-            here.check_all_disks_are_new()?;
-            here.as_primary(&["primary", "--force"], || Ok(()))
-        }
-        DiskStep::RecordMetadata => {
-            // The new record is no sign of an attach, and must not hide one.
-            let is_owed = owed_verify::is_owed(system, job);
-            if is_owed {
-                owed_verify::watch(system, job, true)?;
-            }
-            here.run("drbdsetup", &["check-resize", &here.minor])?;
-            owed_verify::watch_again(system, job, is_owed)
-        }
+        DiskStep::DeclareEqual => here.declare_equal(),
+        DiskStep::DeclareSource => here.declare_source(),
+        DiskStep::RecordMetadata => here.record_metadata(),
         DiskStep::ExtendOntoZeros(volume, size) => {
             owed_verify::watch(system, job, owed_verify::is_owed(system, job))?;
             placeholder::extend_onto_zeros(system, job, volume, *size)
@@ -162,7 +109,19 @@ struct JobOnHost<'a> {
     minor: String,
 }
 
-impl JobOnHost<'_> {
+impl<'s> JobOnHost<'s> {
+    fn new(system: &'s dyn System, job: &'s DiskJob) -> Result<JobOnHost<'s>, Message> {
+        let us = hostname::host(system)?;
+        let own_volume = job.site(&us).and_then(|site| site.volumes.first());
+        let minor = own_volume.map_or(String::new(), |it| it.minor.to_string());
+        Ok(JobOnHost {
+            system,
+            job,
+            us,
+            minor,
+        })
+    }
+
     fn run(&self, program: &str, words: &[&str]) -> Result<(), Message> {
         change(self.system, self.job, program, words)
     }
@@ -352,6 +311,45 @@ impl JobOnHost<'_> {
         checked.map_err(|why| msg!("the change to {} was taken back: {}", change.path, why))
     }
 
+    /// Writes the drbd.conf that has the hosts as they are to be at the end of the job.
+    fn write_final_conf(&self, change: &FileChange) -> Result<(), Message> {
+        old_hosts::remember(self.system, self.job, true)?;
+        if let DiskWork::Move(relocation) = &self.job.work
+            && (relocation.is_reduction() || relocation.fills_first)
+        {
+            self.forget_peer(&relocation.from.host)?;
+        }
+        self.write_conf(change)
+    }
+
+    /// Writes the drbd.conf that has both the old and the new replica of a move.
+    fn join(self, change: &FileChange) -> Result<(), Message> {
+        let job = &self.job.joining().unwrap_or_else(|| self.job.clone());
+        old_hosts::remember(self.system, job, true)?;
+        JobOnHost { job, ..self }.write_conf(change)
+    }
+
+    /// Takes back [`Self::join`]. The new drbd.conf has to have the present hosts without this one.
+    fn drop_host(self, host: &HostName, change: &FileChange) -> Result<(), Message> {
+        let mut rest = self.job.clone();
+        let layouts = read_drbd(self.system, &self.us)?.1.resources.into_iter();
+        let sites = layouts
+            .filter(|it| it.name == self.job.resource)
+            .flat_map(|it| it.sites);
+        rest.sites = sites.filter(|it| it.host != *host).collect();
+        self.forget_peer(host)?;
+        JobOnHost { job: &rest, ..self }.write_conf(change)
+    }
+
+    fn drop_peer(&self, peer: &HostName) -> Result<(), Message> {
+        old_hosts::remember(self.system, self.job, true)?;
+        let connection = format!("{}:{peer}", self.job.resource);
+        match drbd::major_version(self.system)? {
+            Some(DrbdVersion::V9) => self.run("drbdadm", &["del-peer", &connection]),
+            _ => self.drbdadm(&["disconnect"]),
+        }
+    }
+
     /// Frees the slot and the vote that a peer has in the metadata. drbd.conf must still have it.
     fn forget_peer(&self, peer: &HostName) -> Result<(), Message> {
         let (drbd, _) = read_drbd(self.system, &self.us)?;
@@ -402,6 +400,29 @@ impl JobOnHost<'_> {
         self.run("drbdsetup", &["down", self.job.resource.as_str()])?;
         old_hosts::remember_leaving(self.system, self.job)?;
         growing_disks::remove(self.system, &self.job.resource)
+    }
+
+    fn declare_equal(&self) -> Result<(), Message> {
+        self.check_all_disks_are_new()?;
+        self.run(
+            "drbdsetup",
+            &["new-current-uuid", &self.minor, "--clear-bitmap"],
+        )
+    }
+
+    fn declare_source(&self) -> Result<(), Message> {
+        self.check_all_disks_are_new()?;
+        self.as_primary(&["primary", "--force"], || Ok(()))
+    }
+
+    fn record_metadata(&self) -> Result<(), Message> {
+        // The new record is no sign of an attach, and must not hide one.
+        let is_owed = owed_verify::is_owed(self.system, self.job);
+        if is_owed {
+            owed_verify::watch(self.system, self.job, true)?;
+        }
+        self.run("drbdsetup", &["check-resize", &self.minor])?;
+        owed_verify::watch_again(self.system, self.job, is_owed)
     }
 
     fn check_all_disks_are_new(&self) -> Result<(), Message> {

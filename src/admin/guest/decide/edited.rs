@@ -6,9 +6,12 @@ use crate::admin::engine::decide::guest::SurveyedGuest;
 use crate::admin::engine::decide::job::DiskJob;
 use crate::core::domu_config::disks::parse_script_target;
 use crate::core::domu_config::{DomuConfig, resolve_resource};
+use crate::core::drbd::layout::ResourceLayout;
+use crate::core::lifecycle::events::replica_move::RecordedConfig;
 use crate::core::report::advice::Note;
 use crate::core::report::command::OwnCommand;
 use crate::core::report::message::Message;
+use crate::core::report::names::HostName;
 use crate::core::report::xen::DomainDisk;
 use crate::msg;
 
@@ -17,7 +20,7 @@ pub(crate) fn check_edit(
     guest: &SurveyedGuest<'_>,
     edited: &DomuConfig,
 ) -> Result<Vec<Message>, Note> {
-    let (domu, survey) = (guest.name, guest.survey);
+    let domu = guest.name;
     let Some((keeper, present)) = guest.keeper() else {
         return Ok(Vec::new());
     };
@@ -34,20 +37,47 @@ pub(crate) fn check_edit(
     if !present.targets.is_empty() {
         check_disk_list(&edited.disks)?;
     }
+    check_new_cards(guest, present, edited)?;
+    let warnings = check_new_disks(guest, keeper.name, present, edited)?;
+    // This comes last, so that nobody stops a guest for a mistyped disk.
+    let is_kept = |target: &&String| edited.disks.iter().any(|it| it.target == **target);
+    for target in present.targets.iter().filter(|it| !is_kept(it)) {
+        check_is_detached(guest, target)?;
+    }
+    Ok(warnings)
+}
+
+/// Refuses an added network card that has the MAC address of another guest on the same bridge.
+fn check_new_cards(
+    guest: &SurveyedGuest<'_>,
+    present: &RecordedConfig,
+    edited: &DomuConfig,
+) -> Result<(), Note> {
     let mut cards = edited.settings.cards_with_mac();
     if let Some(earlier) = &present.settings {
         cards.retain(|it| !earlier.cards_with_mac().contains(it));
     }
-    for card in cards {
-        for (other, bridge, mac) in known_cards(survey) {
-            if other != domu && (&bridge, &mac) == (&card.0, &card.1) {
+    for (new_bridge, new_mac) in cards {
+        for (other, bridge, mac) in known_cards(guest.survey) {
+            if other != guest.name && bridge == new_bridge && mac == new_mac {
                 return Err(msg!("{} has the MAC address {} on {}.", other, mac, bridge).into());
             }
         }
     }
+    Ok(())
+}
 
-    let (mut warnings, at_keeper) = (Vec::new(), survey.host(keeper.name)?);
-    let mut summaries = at_keeper.configs_of(domu);
+/// Checks the disks that the edit adds or may make writable. Returns warnings about those that a
+/// standby would lack.
+fn check_new_disks(
+    guest: &SurveyedGuest<'_>,
+    keeper: &HostName,
+    present: &RecordedConfig,
+    edited: &DomuConfig,
+) -> Result<Vec<Message>, Note> {
+    let mut warnings = Vec::new();
+    let at_keeper = guest.survey.host(keeper)?;
+    let mut summaries = at_keeper.configs_of(guest.name);
     let read_only = summaries.next().map_or(&[][..], |it| &it.read_only);
     let is_new = |disk: &&DomainDisk| {
         !present.targets.contains(&disk.target) || (disk.writable && !read_only.is_empty())
@@ -66,35 +96,44 @@ pub(crate) fn check_edit(
             }
             continue;
         };
-        let other = survey.domus_on(layout).into_iter().find(|it| it != domu);
-        if let Some(other) = other.filter(|_| disk.writable) {
-            return Err(msg!("{} is a disk of {}.", layout.name, other).into());
-        }
-        let place = guest.runner().unwrap_or(keeper.name);
-        let mut others = survey
-            .answering(&layout.sites)
-            .filter(|it| it.host != *place);
-        if let Some(user) = others.find(|it| it.is_primary(&layout.name)) {
-            return Err(msg!("{} is in use on {}.", layout.name, user.host).into());
-        }
-        let is_not_ready = |job: &&DiskJob| {
-            job.image().is_some() || job.guest_disk().is_some_and(|it| it.domu != *domu)
-        };
-        if let Some(job) = survey.jobs_on(&layout.name).find(is_not_ready) {
-            return Err(unfinished(job, survey));
-        }
+        check_disk_is_free(guest, keeper, disk, layout)?;
         for host in guest.replica_hosts() {
             if !layout.has_host(&host) {
                 warnings.push(msg!("DRBD {} has no disk on {}", layout.name, host));
             }
         }
     }
-    // This comes last, so that nobody stops a guest for a mistyped disk.
-    let is_kept = |target: &&String| edited.disks.iter().any(|it| it.target == **target);
-    for target in present.targets.iter().filter(|it| !is_kept(it)) {
-        check_is_detached(guest, target)?;
-    }
     Ok(warnings)
+}
+
+/// Refuses to write to another guest's disk. It also refuses a disk that is Primary on another host
+/// than the guest's, that is still getting its image, or that is being made for another guest.
+fn check_disk_is_free(
+    guest: &SurveyedGuest<'_>,
+    keeper: &HostName,
+    disk: &DomainDisk,
+    layout: &ResourceLayout,
+) -> Result<(), Note> {
+    let domu = guest.name;
+    let survey = guest.survey;
+    let other = survey.domus_on(layout).into_iter().find(|it| it != domu);
+    if let Some(other) = other.filter(|_| disk.writable) {
+        return Err(msg!("{} is a disk of {}.", layout.name, other).into());
+    }
+    let place = guest.runner().unwrap_or(keeper);
+    let mut others = survey
+        .answering(&layout.sites)
+        .filter(|it| it.host != *place);
+    if let Some(user) = others.find(|it| it.is_primary(&layout.name)) {
+        return Err(msg!("{} is in use on {}.", layout.name, user.host).into());
+    }
+    let is_not_ready = |job: &&DiskJob| {
+        job.image().is_some() || job.guest_disk().is_some_and(|it| it.domu != *domu)
+    };
+    match survey.jobs_on(&layout.name).find(is_not_ready) {
+        Some(job) => Err(unfinished(job, survey)),
+        None => Ok(()),
+    }
 }
 
 /// A failover may refuse a config that lacks a disk which the guest was using.
