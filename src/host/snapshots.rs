@@ -138,7 +138,7 @@ fn problem_of(snapshot: &GuestSnapshot, volumes: &[LvmVolume], now: Moment) -> O
         );
         return Some(useless(what, msg!("it is no longer needed")));
     }
-    let all = own.iter().filter_map(|it| it.fullness(volumes));
+    let all = own.iter().filter_map(|it| it.snapshot_space(volumes));
     let fullest = all.max_by_key(|it| it.percent)?;
     let what = msg!(
         "the snapshot {} of {} will be lost when {} is full, which is at {}%",

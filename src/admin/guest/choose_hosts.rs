@@ -42,7 +42,8 @@ pub(super) fn place(
     args: &CreateArgs,
     template: &Template,
 ) -> CommandResult<(DiskPlan, Vec<Message>)> {
-    let (domu, survey) = (&args.domu, &hosts.survey);
+    let domu = &args.domu;
+    let survey = &hosts.survey;
     let mut named = Vec::new();
     for host in &args.on {
         named.push(named_host(host, survey)?.host.clone());
@@ -166,7 +167,8 @@ impl Chooser<'_> {
             image: None,
             config: Some(self.template.config.clone()),
         };
-        let (choices, command) = (choices_of(&self.args.place), command_line(self.args, on));
+        let choices = choices_of(&self.args.place);
+        let command = command_line(self.args, on);
         let disks = self.template.disks.iter();
         let requests =
             disks.map(|(disk, _)| disk.request(&guest, &self.template.sources, &choices, &command));

@@ -71,7 +71,8 @@ fn with_room_for(config: FileText, ceiling: &str, value: u64) -> FileText {
 }
 
 pub(super) fn print_what_is_left(hosts: &AdminHosts<'_>, domu: &DomuName) {
-    let (context, guest) = (hosts.context, SurveyedGuest::of(domu, &hosts.survey));
+    let context = hosts.context;
+    let guest = SurveyedGuest::of(domu, &hosts.survey);
     for note in guest.differing_configs() {
         context.print_with_advice(To::Warning, &msg!("Warning: {}", note.what), &note.advice);
     }

@@ -79,7 +79,8 @@ pub(super) fn command_line(args: &CreateArgs, on: &[HostName]) -> String {
 }
 
 fn create(hosts: &mut AdminHosts<'_>, args: &CreateArgs) -> CommandResult {
-    let (context, domu) = (hosts.context, &args.domu);
+    let context = hosts.context;
+    let domu = &args.domu;
 
     let (mut plan, template) = checked_plan(hosts, args).map_err(unchanged)?;
     let first = plan.jobs.first().map(|it| it.job.clone());
@@ -188,7 +189,8 @@ fn print_plan(
     guest: &GuestDisk,
     template: Option<&Template>,
 ) -> CommandResult<()> {
-    let (context, config) = (hosts.context, &guest.config.clone().unwrap_or_default());
+    let context = hosts.context;
+    let config = &guest.config.clone().unwrap_or_default();
     let tasks =
         home_tasks(&args.domu, config, None, &guest.hosts, &hosts.survey).map_err(refusal)?;
     let reader = plan.jobs.first().map(|it| &it.job.sites[0].host);
@@ -313,7 +315,8 @@ fn write_and_start(
     config: &FileText,
     stays_off: bool,
 ) -> CommandResult {
-    let (domu, home) = (&guest.domu, &guest.hosts[0]);
+    let domu = &guest.domu;
+    let home = &guest.hosts[0];
     hosts.refresh(&guest.hosts, true)?;
     check_has_its_disks(hosts, domu, config, home)?;
     let stop = stays_off.then(|| stop_mark(hosts, domu));
@@ -344,7 +347,8 @@ fn stop_mark(hosts: &AdminHosts<'_>, domu: &DomuName) -> StopMark {
         .views_of(domu)
         .filter_map(|it| it.records.mark.as_ref());
     let by = history::requester(hosts.context).unwrap_or(hosts.us().to_string());
-    let (is_off, now) = (true, Moment::from(hosts.context.system.now()));
+    let is_off = true;
+    let now = Moment::from(hosts.context.system.now());
     StopMark::superseding(domu_record::newest(marks), is_off, now, &by, None)
 }
 

@@ -31,7 +31,8 @@ struct Review {
 }
 
 pub(crate) fn run(context: Context<'_>, args: &EditArgs) -> CommandResult {
-    let (domu, command) = (&args.domu, format!("xen-migrate edit {}", args.domu));
+    let domu = &args.domu;
+    let command = format!("xen-migrate edit {}", args.domu);
     let search = HostSearch::for_domus(args.how.program.as_ref());
     let present_text = |hosts: &mut AdminHosts<'_>| {
         let guest = SurveyedGuest::to_change(domu, &hosts.survey).map_err(unchanged)?;
@@ -164,7 +165,8 @@ fn ask_and_save(
     after: &FileText,
     review: Review,
 ) -> CommandResult {
-    let (context, domu) = (hosts.context, &args.domu);
+    let context = hosts.context;
+    let domu = &args.domu;
     let mut changes = SurveyedGuest::of(domu, &hosts.survey).config_changes(after)?;
     changes.retain(|(_, change)| change.before != change.after);
     if let Some((_, kept)) = changes.last() {

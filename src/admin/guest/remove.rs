@@ -51,11 +51,12 @@ pub(crate) fn run(context: Context<'_>, args: &RemoveArgs) -> CommandResult {
 }
 
 fn checked_plan(hosts: &AdminHosts<'_>, args: &RemoveArgs) -> CommandResult<GuestRemoval> {
-    let (domu, survey) = (&args.domu, &hosts.survey);
+    let domu = &args.domu;
+    let survey = &hosts.survey;
     let mut guest = SurveyedGuest::of(domu, survey);
     // An unfinished `create` has no records yet, and an unfinished `remove` may have none left.
     let has_traces = !jobs_for(domu, survey).is_empty()
-        || !removal::saved_jobs(domu, survey).is_empty()
+        || !removal::removal_jobs(domu, survey).is_empty()
         || !snapshots_of(domu, &[], survey).is_empty();
     if !guest.hosts.is_empty() || !has_traces {
         guest = SurveyedGuest::to_change(domu, survey)?;
@@ -72,7 +73,8 @@ fn checked_plan(hosts: &AdminHosts<'_>, args: &RemoveArgs) -> CommandResult<Gues
 }
 
 fn print_plan(hosts: &AdminHosts<'_>, args: &RemoveArgs, plan: &GuestRemoval) {
-    let (context, domu) = (hosts.context, &args.domu);
+    let context = hosts.context;
+    let domu = &args.domu;
     context.out(msg!("Remove {}:", domu));
     if let Some(runner) = SurveyedGuest::of(domu, &hosts.survey).runner() {
         context.out(msg!("  {}: stop {}", runner, domu));
@@ -137,8 +139,14 @@ fn carry_out(
 
 /// This goes to all hosts, because those without its disks remember where it has run.
 fn forget(hosts: &AdminHosts<'_>, domu: &DomuName, plan: &GuestRemoval) -> Result<(), Message> {
-    let jobs = [plan.jobs.clone(), removal::saved_jobs(domu, &hosts.survey)].concat();
-    let (mut records, mut lists, mut ends) = (Vec::new(), Vec::new(), Vec::new());
+    let jobs = [
+        plan.jobs.clone(),
+        removal::removal_jobs(domu, &hosts.survey),
+    ]
+    .concat();
+    let mut records = Vec::new();
+    let mut lists = Vec::new();
+    let mut ends = Vec::new();
     for host in hosts.survey.hosts.iter().filter(|it| it.takes_guest_orders) {
         let Some(domus) = &host.domus else {
             continue;

@@ -21,7 +21,8 @@ pub(super) fn run(
     label: Option<&Label>,
     consent: DiskConsent,
 ) -> CommandResult {
-    let (context, survey) = (hosts.context, &hosts.survey);
+    let context = hosts.context;
+    let survey = &hosts.survey;
     let found = to_delete(survey, domu, label).map_err(|why| unchanged(refusal(why)))?;
     for snapshot in &found {
         let label = &snapshot.saved.label;

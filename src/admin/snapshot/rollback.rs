@@ -146,9 +146,11 @@ fn write_back(
     id: u32,
     disk: &DiskToWrite,
 ) -> Result<u64, Message> {
-    let (context, size) = (hosts.context, disk.disk.size.0);
+    let context = hosts.context;
+    let size = disk.disk.size.0;
     let mut progress = DiskProgress::new(context, &disk.disk.resource, msg!("rollback"));
-    let (mut offset, mut all_written) = (FIRST_BLOCK as u64, 0);
+    let mut offset = FIRST_BLOCK as u64;
+    let mut all_written = 0;
     while offset < size {
         if context.should_stop() {
             return Err(msg!("{}: cancelled", disk.disk.resource));

@@ -63,7 +63,8 @@ pub(crate) fn plan(
 }
 
 fn print_plan(hosts: &AdminHosts<'_>, plan: &SnapshotPlan) {
-    let (context, snapshot) = (hosts.context, &plan.snapshot);
+    let context = hosts.context;
+    let snapshot = &plan.snapshot;
     context.out(msg!(
         "Take the snapshot {} of {}:",
         snapshot.label,
@@ -100,7 +101,8 @@ fn print_plan(hosts: &AdminHosts<'_>, plan: &SnapshotPlan) {
 fn carry_out(hosts: &mut AdminHosts<'_>, plan: &SnapshotPlan) -> CommandResult {
     // The first order logs in, so that the guest waits for no login.
     hosts.share_connections(plan.volumes.keys().chain(plan.holds.keys()));
-    let (domu, id) = (&plan.snapshot.domu, plan.snapshot.id);
+    let domu = &plan.snapshot.domu;
+    let id = plan.snapshot.id;
     let history = HistoryRecorder::begin(hosts.context, Operation::Snapshot, domu);
     let made = make(hosts, plan).map_err(|why| {
         let _ = order_each(hosts, plan.volumes.keys(), |_| {
@@ -117,7 +119,8 @@ fn make(hosts: &AdminHosts<'_>, plan: &SnapshotPlan) -> Result<(), Message> {
     earlier.retain(|it| !it.is_valid());
     delete_found(hosts, &earlier)?;
 
-    let (id, time) = (plan.snapshot.id, Moment::from(hosts.context.system.now()));
+    let id = plan.snapshot.id;
+    let time = Moment::from(hosts.context.system.now());
     let save = |is_complete| {
         let snapshot = GuestSnapshot {
             time,

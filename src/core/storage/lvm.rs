@@ -48,14 +48,15 @@ pub(crate) struct LvmVolume {
     pub used_percent: Option<u8>,
 }
 
-/// How full the volume is that takes the changes since a snapshot.
-pub(crate) struct Fullness {
+/// The volume that takes the changes since a snapshot, and how full it is. That is the snapshot's
+/// own volume, or its thin pool.
+pub(crate) struct SnapshotSpace {
     pub volume: VolumeName,
     pub percent: u8,
     size: Size,
 }
 
-impl Fullness {
+impl SnapshotSpace {
     pub(crate) fn advice(&self) -> Advice {
         let more_mib = (self.size.0 / 2).div_ceil(MIB);
         Advice::Fix(format!("lvextend -L +{more_mib}m {}", self.volume))
@@ -201,7 +202,7 @@ impl LvmVolume {
     }
 
     /// Of a snapshot among the `volumes` of its host. `None`: it has room for every block.
-    pub(crate) fn fullness(&self, volumes: &[LvmVolume]) -> Option<Fullness> {
+    pub(crate) fn snapshot_space(&self, volumes: &[LvmVolume]) -> Option<SnapshotSpace> {
         let is_pool = |it: &&LvmVolume| {
             it.name.group == self.name.group && Some(&it.name.name) == self.pool.as_ref()
         };
@@ -209,7 +210,7 @@ impl LvmVolume {
             Some(pool) => (pool, pool.size),
             None => (self, self.room.filter(|room| *room <= self.size)?),
         };
-        Some(Fullness {
+        Some(SnapshotSpace {
             volume: volume.name.clone(),
             percent: volume.used_percent?,
             size,

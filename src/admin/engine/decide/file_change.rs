@@ -376,11 +376,10 @@ impl FileChange {
     pub(crate) fn difference(&self) -> Vec<String> {
         let [before, after] =
             [&self.before, &self.after].map(|text| without_secrets(&text.decoded()));
-        let (before, after) = (
-            Vec::from_iter(before.lines()),
-            Vec::from_iter(after.lines()),
-        );
-        let (mut old, mut new) = (&before[..], &after[..]);
+        let before = Vec::from_iter(before.lines());
+        let after = Vec::from_iter(after.lines());
+        let mut old = &before[..];
+        let mut new = &after[..];
         while !old.is_empty() && old.first() == new.first() {
             (old, new) = (&old[1..], &new[1..]);
         }
@@ -419,8 +418,10 @@ mod tests {
 
     #[test]
     fn an_edit_of_the_table_keeps_the_bytes_of_its_comments() {
-        let (web, db) = ("web".parse().unwrap(), "db".parse().unwrap());
-        let (a, b) = ("a".parse().unwrap(), "b".parse().unwrap());
+        let web = "web".parse().unwrap();
+        let db = "db".parse().unwrap();
+        let a = "a".parse().unwrap();
+        let b = "b".parse().unwrap();
         let table = FileText::of_bytes(b"# Z\xfcrich\r\nweb  a --live # caf\xe9\r\ndb a\r\n");
         let moved = table
             .with_standby(&web, &a, &b)

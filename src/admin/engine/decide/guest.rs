@@ -61,7 +61,8 @@ impl<'a> SurveyedGuest<'a> {
 
     /// The hosts of its disks, shared ones too. If they are unknown, those to which it has gone.
     fn possible_runners(&self) -> Vec<&'a HostName> {
-        let (mut disks, mut gone_to) = (self.disks(), Vec::new());
+        let mut disks = self.disks();
+        let mut gone_to = Vec::new();
         for host in &self.hosts {
             gone_to.extend(host.records.state_entry.iter().map(|it| &it.host));
             if let Some(there) = self.survey.find(host.name) {

@@ -109,7 +109,8 @@ impl<'a> FoundSnapshot<'a> {
     }
 
     pub(crate) fn unfinished_rollback(&self) -> Note {
-        let (domu, label) = (self.domu, &self.saved.label);
+        let domu = self.domu;
+        let label = &self.saved.label;
         let what = msg!("The rollback of {} to {} has not ended.", domu, label);
         if self.is_usable() {
             return Note::new(what, [advice_to_end_rollback(domu)]);
@@ -199,7 +200,8 @@ pub(crate) fn effect_of_leaving(
         let of_disk = copies.filter(|it| it.disk.resource == *resource);
         let mut others = unique(of_disk.map(|it| &it.host.host));
         others.retain(|it| *it != host);
-        let (label, domu) = (&found.saved.label, found.domu);
+        let label = &found.saved.label;
+        let domu = found.domu;
         lines.push(if others.is_empty() {
             msg!(
                 "No other replica has the snapshot {} of {}. It is lost with the old volume.",

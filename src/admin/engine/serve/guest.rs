@@ -76,7 +76,8 @@ fn replace_config(
     change: &FileChange,
 ) -> Result<(), Message> {
     let system = context.system;
-    let (before, after) = (change.before.to_bytes(), change.after.to_bytes());
+    let before = change.before.to_bytes();
+    let after = change.after.to_bytes();
     if read(system, &change.path)?.as_ref() != Some(&before) {
         return Err(msg!(
             "{} has just been changed by somebody else",

@@ -33,10 +33,8 @@ pub(super) fn check_is_saved(system: &dyn System, job: &DiskJob) -> Result<(), M
 
 pub(super) fn save(system: &dyn System, jobs: &[DiskJob]) -> Result<(), Message> {
     let _lock = step_lock(system, "xen-migrate disk")?;
-    let (us, others) = (
-        hostname::host(system)?,
-        disk_jobs::read_all::<DiskJob>(system),
-    );
+    let us = hostname::host(system)?;
+    let others = disk_jobs::read_all::<DiskJob>(system);
     // The record would take a job on a full disk, where only one that has begun should go on.
     let is_new = |job: &DiskJob| others.iter().all(|it| it.id != job.id);
     if jobs.iter().any(is_new)
@@ -129,7 +127,8 @@ pub(super) fn finish(
 
 /// `remove` keeps its jobs until each dead host is back, or has lost its key.
 pub(crate) fn end_removals_that_await(system: &dyn System, host: &HostName) -> Result<(), Message> {
-    let (dead, members) = (dead_hosts::read(system), remembered_fleet::members(system));
+    let dead = dead_hosts::read(system);
+    let members = remembered_fleet::members(system);
     let is_awaited =
         |other: &HostName| members.contains(other) && dead.iter().any(|it| it.host == *other);
     for job in disk_jobs::read_all::<DiskJob>(system) {

@@ -19,7 +19,8 @@ pub(super) fn probe(
         return Err(msg!("it does not have the address {}", own));
     }
     for other in others {
-        let (address, port) = (other.ip().to_string(), other.port().to_string());
+        let address = other.ip().to_string();
+        let port = other.port().to_string();
         let options = [
             "-n",
             "-F",

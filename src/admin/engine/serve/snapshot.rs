@@ -85,7 +85,8 @@ fn create(system: &dyn System, id: u32, volumes: &[NewVolume]) -> Result<(), Mes
     let filter = lvm_reports::filter_option(system);
     let mut calls = Vec::new();
     for volume in volumes {
-        let (tag, origin) = (tag_of_job(id), volume.origin.to_string());
+        let tag = tag_of_job(id);
+        let origin = volume.origin.to_string();
         let mut words = vec!["--snapshot", "--permission", "r", "--addtag", &tag];
         let room = volume.room.map(|it| format!("{}b", it.0));
         match &room {
@@ -106,7 +107,8 @@ fn create(system: &dyn System, id: u32, volumes: &[NewVolume]) -> Result<(), Mes
 
 /// The record goes last, so that a second try finds what is left.
 fn delete(system: &dyn System, ids: &[u32]) -> Result<(), Message> {
-    let (record, volumes) = (record::known(system), lvm_reports::volumes(system)?);
+    let record = record::known(system);
+    let volumes = lvm_reports::volumes(system)?;
     for snapshot in record.snapshots.iter().filter(|it| ids.contains(&it.id)) {
         let disks = snapshot.disks.iter();
         for volume in disks.filter_map(|it| snapshot.volume_among(&volumes, it)) {
@@ -155,14 +157,15 @@ fn begin_rollback(
     demote(system, &resources)?;
     let (drbd, _) = read_drbd(system, &hostname::host(system)?)?;
     for name in &resources {
-        let claimed = claim(system, &drbd, name, disks);
+        let promoted = promote_safely(system, &drbd, name, disks);
         let restored = actions::restore_configured_options(system, name);
-        if let Err(why) = claimed.and(restored) {
+        if let Err(why) = promoted.and(restored) {
             system.log_error(demote(system, &resources));
             return Err(why);
         }
     }
-    let (domu, label) = (&snapshot.domu, &snapshot.label);
+    let domu = &snapshot.domu;
+    let label = &snapshot.label;
     system.log(&format!("{domu}: rolling back to the snapshot {label}"));
     for disk in disks {
         write_first_block(system, disk, &half_written_mark(snapshot.id))?;
@@ -171,7 +174,7 @@ fn begin_rollback(
 }
 
 /// Promotes a resource as a start does, so that no other host can use it at the same time.
-fn claim(
+fn promote_safely(
     system: &dyn System,
     drbd: &DrbdState,
     name: &ResourceName,
@@ -198,7 +201,11 @@ fn claim(
 }
 
 /// A write would promote DRBD 9 by itself, and a disk without the mark may be a guest's again.
-fn check_is_ours(system: &dyn System, id: u32, disk: &DiskToWrite) -> Result<(), Message> {
+fn check_rollback_holds_disk(
+    system: &dyn System,
+    id: u32,
+    disk: &DiskToWrite,
+) -> Result<(), Message> {
     let name = &disk.disk.resource;
     let replica = crate::drbd::replica_of(system, name.as_str());
     let replica = replica.ok_or_else(|| msg!("{} is gone", name))?;
@@ -217,10 +224,13 @@ fn write_back(
     disk: &DiskToWrite,
     offset: u64,
 ) -> Result<AdminAnswer, Message> {
-    check_is_ours(system, id, disk)?;
-    let (source, target, size) = (disk.source.path(), device_of(disk), disk.disk.size.0);
+    check_rollback_holds_disk(system, id, disk)?;
+    let source = disk.source.path();
+    let target = device_of(disk);
+    let size = disk.disk.size.0;
     let until = system.clock() + STEP_TIME;
-    let (mut reached, mut written) = (offset.max(FIRST_BLOCK as u64), 0);
+    let mut reached = offset.max(FIRST_BLOCK as u64);
+    let mut written = 0;
     while reached < size && system.clock() < until && !system.is_stop_requested() {
         let end = size.min((reached + 1).next_multiple_of(PART_BYTES));
         written += system
@@ -238,7 +248,7 @@ fn end_rollback(
 ) -> Result<(), Message> {
     let _lock = lock_domu(system, &snapshot.domu)?;
     for disk in disks {
-        check_is_ours(system, snapshot.id, disk)?;
+        check_rollback_holds_disk(system, snapshot.id, disk)?;
         write_first_block(system, disk, &first_block(system, disk)?)?;
     }
     demote(system, &resources_of(disks))

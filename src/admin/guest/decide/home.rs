@@ -24,7 +24,8 @@ fn former_home<'a>(guest: &SurveyedGuest<'a>, new: &HostName) -> Option<&'a Host
         return Some(home.name);
     }
     for host in &guest.hosts {
-        let (entry, takeover) = (&host.records.state_entry, &host.records.takeover);
+        let entry = &host.records.state_entry;
+        let takeover = &host.records.takeover;
         let of_visit = entry.as_ref().map(|it| it.home_for(host.name));
         let of_takeover = takeover.as_ref().and_then(|it| it.home.as_ref());
         if let Some(home) = of_visit.or(of_takeover).filter(|it| *it != new) {
@@ -40,7 +41,8 @@ pub(crate) fn tasks(
     new: &HostName,
     survey: &Survey,
 ) -> Result<Vec<DiskTask>, Note> {
-    let (domu, names) = (guest.name, guest.replica_hosts());
+    let domu = guest.name;
+    let names = guest.replica_hosts();
     if !names.contains(new) {
         let what = msg!(
             "{} lacks a disk of {}; these have all: {}",
@@ -49,7 +51,8 @@ pub(crate) fn tasks(
             join(&names, ", ")
         );
         let advice = names.get(1).map(|from| {
-            let (name, to) = (domu.as_str(), Some(new));
+            let name = domu.as_str();
+            let to = Some(new);
             OwnCommand::MoveDisk { name, from, to }.as_fix_if(msg!("{} is to be its standby", new))
         });
         return Err(Note::new(what, advice));

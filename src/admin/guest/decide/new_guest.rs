@@ -1,7 +1,7 @@
 //! The config and the entry of a new guest, and the disks that a guest is given.
 
 use super::hardening::boot_lines;
-use super::removal::saved_jobs;
+use super::removal::removal_jobs;
 use crate::admin::disk::decide::checks::unfinished;
 use crate::admin::disk::decide::choose::Choices;
 use crate::admin::disk::decide::domus::task_for;
@@ -93,7 +93,7 @@ pub(crate) fn check_name_is_free(name: &DomuName, survey: &Survey) -> Result<(),
         return Err(msg!("{} is a host, not a domU.", name).into());
     }
     // The advice to finish that `remove` would mean the new domU.
-    if let Some(job) = saved_jobs(name, survey).first() {
+    if let Some(job) = removal_jobs(name, survey).first() {
         return Err(unfinished(job, survey));
     }
     let guest = SurveyedGuest::of(name, survey);
@@ -294,7 +294,8 @@ pub(crate) fn home_tasks(
     hosts: &[HostName],
     survey: &Survey,
 ) -> Result<Vec<DiskTask>, Note> {
-    let (home, standbys) = (&hosts[0], &hosts[1..]);
+    let home = &hosts[0];
+    let standbys = &hosts[1..];
     // It may have got another home since an earlier run.
     let guest = SurveyedGuest::of(domu, survey);
     if guest.hosts.iter().any(|it| it.name != home && it.is_home()) {
@@ -360,7 +361,8 @@ mod tests {
 
     #[test]
     fn the_disks_of_a_clone_are_named_after_it() {
-        let (web, shop) = ("web".parse().unwrap(), "shop".parse().unwrap());
+        let web = "web".parse().unwrap();
+        let shop = "shop".parse().unwrap();
         for (disk, name) in [
             ("web", "shop"),
             ("web-data", "shop-data"),

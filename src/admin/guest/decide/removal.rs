@@ -43,8 +43,7 @@ impl GuestRemoval {
 /// Whoever finishes it may not have seen the plan, so its command deletes no volume.
 fn job_to_save(domu: &DomuName, disk: &ResourceLayout, removal: &Removal) -> DiskJob {
     DiskJob {
-        // Volumes with the id of a saved job do not count as left behind.
-        id: !removal.job.id,
+        id: id_unlike(removal.job.id),
         command: OwnCommand::Remove(domu).to_string(),
         sites: disk.sites.clone(),
         domus: vec![domu.clone()],
@@ -53,15 +52,25 @@ fn job_to_save(domu: &DomuName, disk: &ResourceLayout, removal: &Removal) -> Dis
     }
 }
 
+/// The id for the saved job, which must differ from the id of the steps that take the disk away.
+/// Those steps put their id into the names of the volumes that they leave behind. A volume with the
+/// id of a saved job counts as part of that job, so the operator would not be told of it.
+///
+/// Any other number would do. With all bits inverted, it is sure to differ.
+fn id_unlike(id_of_steps: u32) -> u32 {
+    !id_of_steps
+}
+
 /// A host that was away may have the work on an earlier domU of the name. To end that must not take
 /// the present one, whose keeper knows nothing of it.
-fn check_work_is_its_own(guest: &SurveyedGuest<'_>) -> Result<(), Note> {
-    let (domu, survey) = (guest.name, guest.survey);
+fn check_no_job_is_of_earlier_domu(guest: &SurveyedGuest<'_>) -> Result<(), Note> {
+    let domu = guest.name;
+    let survey = guest.survey;
     let Some((keeper, _)) = guest.keeper().filter(|_| !guest.disks().is_empty()) else {
         return Ok(());
     };
     let own = &survey.host(keeper.name)?.jobs;
-    let mut jobs = saved_jobs(domu, survey);
+    let mut jobs = removal_jobs(domu, survey);
     jobs.retain(|job| !guest.disks().iter().any(|it| is_disk_of(job, it)));
     let begun = jobs_for(domu, survey).into_iter();
     jobs.extend(begun.filter(|it| survey.is_cancelled(it)).cloned());
@@ -86,7 +95,7 @@ fn is_disk_of(job: &DiskJob, disk: &ResourceLayout) -> bool {
 }
 
 /// Those of a `remove` that has not ended.
-pub(crate) fn saved_jobs(domu: &DomuName, survey: &Survey) -> Vec<DiskJob> {
+pub(crate) fn removal_jobs(domu: &DomuName, survey: &Survey) -> Vec<DiskJob> {
     let jobs = survey.saved_jobs();
     let own = jobs.filter(|it| matches!(&it.work, DiskWork::Remove(of) if of == domu));
     own.cloned().collect()
@@ -124,8 +133,9 @@ pub(crate) fn plan(
     deletes_volumes: bool,
     run: u32,
 ) -> CommandResult<GuestRemoval> {
-    let (name, survey) = (guest.name, guest.survey);
-    check_work_is_its_own(guest).map_err(refusal)?;
+    let name = guest.name;
+    let survey = guest.survey;
+    check_no_job_is_of_earlier_domu(guest).map_err(refusal)?;
     let without_it = without_guest(guest);
     let begun = jobs_for(name, survey);
     let mut plan = GuestRemoval {
@@ -135,7 +145,7 @@ pub(crate) fn plan(
     };
     let mut hosts = Vec::from_iter(begun.iter().flat_map(|job| job.hosts()));
     let mut disks = guest.disks();
-    for job in saved_jobs(name, survey) {
+    for job in removal_jobs(name, survey) {
         survey
             .check_answer_unless_dead(&job.sites)
             .map_err(unreachable)?;
@@ -191,7 +201,8 @@ pub(crate) fn plan(
 
 /// Nothing records whose disk it was that an edit or a rollback has taken out of a config.
 fn unused_disks_beside(guest: &SurveyedGuest<'_>) -> Vec<Message> {
-    let (own, survey) = (guest.disks(), guest.survey);
+    let own = guest.disks();
+    let survey = guest.survey;
     let mut lines = Vec::new();
     for disk in survey.disks() {
         if own.iter().any(|it| it.hosts() == disk.hosts())

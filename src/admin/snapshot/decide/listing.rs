@@ -97,11 +97,11 @@ impl<'a> SnapshotListing<'a> {
 fn listed_disk<'a>(snapshot: &FoundSnapshot<'a>, disk: &'a SnapshotDisk) -> DiskWithCopies<'a> {
     let mut copies = Vec::new();
     for copy in snapshot.copies_of(disk) {
-        let fullness = copy.volume.fullness(&copy.host.volumes);
+        let space = copy.volume.snapshot_space(&copy.host.volumes);
         copies.push(ListedCopy {
             host: &copy.host.host,
             device: copy.volume.name.path(),
-            used_percent: fullness.map(|it| it.percent),
+            used_percent: space.map(|it| it.percent),
         });
     }
     copies.sort_by_key(|it| it.host);

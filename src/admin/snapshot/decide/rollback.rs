@@ -10,7 +10,7 @@ use crate::admin::engine::decide::survey::{HostDisks, Survey};
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, HostName, ResourceName, unique};
-use crate::core::storage::lvm::Fullness;
+use crate::core::storage::lvm::SnapshotSpace;
 use crate::core::stored::guest_snapshot::{GuestSnapshot, half_written};
 use crate::msg;
 use std::collections::BTreeMap;
@@ -34,7 +34,8 @@ pub(crate) struct RollbackPlan {
 }
 
 pub(crate) fn plan(found: &FoundSnapshot<'_>, survey: &Survey) -> Result<RollbackPlan, Note> {
-    let (snapshot, domu) = (&found.renamed(), found.domu);
+    let snapshot = &found.renamed();
+    let domu = found.domu;
     let runner = survey.hosts.iter().find(|host| runs(host, domu));
     let (keeper, config) = present_config(survey, domu)?;
     let mut plan = RollbackPlan {
@@ -159,7 +160,7 @@ fn choose_writer<'a>(
     prefer(&mut hosts, |host| host.is_up_to_date(name));
     prefer(&mut hosts, |host| {
         let mut copies = found.copies_on(&host.host);
-        copies.all(|copy| too_full(copy).is_none())
+        copies.all(|copy| nearly_full_space(copy).is_none())
     });
     prefer(&mut hosts, |host| host.is_primary(name));
     match hosts.first() {
@@ -174,9 +175,9 @@ fn choose_writer<'a>(
     }
 }
 
-fn too_full(copy: &SnapshotCopy<'_>) -> Option<Fullness> {
-    let fullness = copy.volume.fullness(&copy.host.volumes);
-    fullness.filter(|it| it.percent >= TOO_FULL_PERCENT)
+fn nearly_full_space(copy: &SnapshotCopy<'_>) -> Option<SnapshotSpace> {
+    let space = copy.volume.snapshot_space(&copy.host.volumes);
+    space.filter(|it| it.percent >= TOO_FULL_PERCENT)
 }
 
 /// A host that DRBD does not reach may run the domU, unless it counts as dead.
@@ -201,15 +202,16 @@ pub(crate) fn dead_hosts(
 }
 
 fn disk_to_write(copy: &SnapshotCopy<'_>, dead_hosts: Vec<HostName>) -> Result<DiskToWrite, Note> {
-    let (host, disk) = (copy.host, copy.disk);
-    if let Some(fullness) = too_full(copy) {
+    let host = copy.host;
+    let disk = copy.disk;
+    if let Some(space) = nearly_full_space(copy) {
         let what = msg!(
             "{} on {} is {}% full, and could overflow during the rollback.",
-            fullness.volume,
+            space.volume,
             host.host,
-            fullness.percent
+            space.percent
         );
-        return Err(Note::new(what, [fullness.advice().on(&host.host)]));
+        return Err(Note::new(what, [space.advice().on(&host.host)]));
     }
     let configured = host.config_of(&disk.resource);
     let mut volumes = configured.iter().flat_map(|it| &it.volumes);

@@ -158,8 +158,8 @@ fn hosts_with_disks<'a>(
     hosts.retain(|it| it.config_of(name).is_some());
     let primary = hosts.iter().find(|it| it.is_primary(name));
     for peer in peers_with_disks(configured) {
-        let is_left = primary.is_some_and(|it| !has_in_sync(it, name, &peer));
-        if !is_left {
+        let is_left_behind = primary.is_some_and(|it| !has_in_sync(it, name, &peer));
+        if !is_left_behind {
             survey.check_answers_or_is_dead(&peer)?;
         }
     }
