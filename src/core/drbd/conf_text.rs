@@ -380,7 +380,7 @@ mod tests {
         for word in [b"caf\xe9".as_slice(), "voilà".as_bytes()] {
             let filled = |text: &str| Vec::from_iter(text.split('%').map(str::as_bytes)).join(word);
             let before = filled("# %\nresource a { net { fencing %; shared-secret \"%\"; } }");
-            let after = "# %\nresource a { net {  shared-secret \"%\"; } disk { fencing %; } }";
+            let after = "# %\nresource a { net {  shared-secret \"%\"; }\n    disk {\n        fencing %;\n    }\n}";
             assert_eq!(
                 with_option_moved(&before, "fencing", "disk"),
                 Some(filled(after))
