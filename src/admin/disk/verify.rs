@@ -1,4 +1,6 @@
 //! Compares the replicas after a growing, if that is owed. [`growing_disks`] says when it is.
+//!
+//! [`growing_disks`]: crate::host::store::growing_disks
 
 use super::work::{do_tasks, fail_if_interrupted, pause_since, raise_resync_rate};
 use crate::admin::disk::decide::checks::check_nothing_differs;

@@ -1,5 +1,10 @@
-//! What every command over root's login begins with: it takes the lock, finds the hosts, and asks
-//! the operator whether to carry out its plan.
+//! What every command over root's login begins with.
+//!
+//! 1. [`HostSearch::run`] takes this host's lock, and only then surveys the hosts. It refuses if
+//!    another host shows its lock as taken. So of two commands that begin at once, at least one
+//!    sees the other.
+//! 2. The verb makes its plan and prints it.
+//! 3. [`is_agreed`] asks the operator whether to carry it out.
 
 use super::failure::{refused, unchanged};
 use super::hosts::AdminHosts;
@@ -15,12 +20,16 @@ use crate::system::LockError;
 /// The hosts that a command needs, as [`AdminHosts::find`] takes them.
 #[derive(Clone, Copy)]
 pub(crate) struct HostSearch<'a> {
+    /// The hosts to ask even if no other host knows them.
     pub named: &'a [HostName],
+    /// The path of `xen-migrate` on the other hosts, if the operator has named it.
     pub program: Option<&'a String>,
+    /// Whether the survey needs all that the hosts have of their domUs.
     pub with_records: bool,
 }
 
 impl<'a> HostSearch<'a> {
+    /// The search of a verb that works on a domU and names no host.
     pub(crate) fn for_domus(program: Option<&'a String>) -> HostSearch<'a> {
         HostSearch {
             named: &[],

@@ -1,4 +1,6 @@
-//! The orders for a whole guest that both `rollback` and the guests' verbs give.
+//! What both `rollback` and the guests' verbs have the hosts do for a whole guest: keep it off
+//! while its disks change, and save its config. It is part of the engine because `snapshot` must
+//! not depend on `guest`.
 
 use super::decide::file_change::FileChange;
 use super::decide::guest::{SurveyedGuest, is_marked_off};
@@ -10,6 +12,7 @@ use crate::core::report::exit::{CommandResult, Exit, Failure, failed};
 use crate::core::report::names::{DomuName, HostName};
 use crate::msg;
 
+/// Replaces the config files, in the order that [`SurveyedGuest::config_changes`] has given them.
 pub(crate) fn save_config(
     hosts: &AdminHosts<'_>,
     domu: &DomuName,
@@ -22,8 +25,9 @@ pub(crate) fn save_config(
     Ok(())
 }
 
-/// Has a host shut the guest down if it runs. The mark of that `stop` also keeps it from starting at a
-/// boot, while its disks are changed.
+/// Runs `stop` for the guest, even if it is not running, unless it is marked as stopped already or
+/// has no disks. The mark of that `stop` keeps a boot from starting the guest while its disks are
+/// changed.
 pub(crate) fn keep_off(hosts: &AdminHosts<'_>, domu: &DomuName) -> CommandResult<()> {
     let guest = SurveyedGuest::of(domu, &hosts.survey);
     let host = match (guest.runner(), guest.keeper()) {

@@ -1,4 +1,12 @@
 //! Finds the hosts, gives them orders, and keeps the [`Survey`] of them.
+//!
+//! 1. [`AdminHosts::find`] inspects this host, and then in rounds all hosts that an answer has
+//!    named. So a command also reaches hosts that this one does not know. A host that fails to
+//!    answer is recorded as missing, and each verb decides whether it can do without it.
+//! 2. [`AdminHosts::order`] gives an order: directly on this host, and over root's login on
+//!    another.
+//! 3. The survey does not follow those changes by itself. [`AdminHosts::refresh`] inspects hosts
+//!    again.
 
 use super::order::{AdminAnswer, AdminOrder};
 use super::serve;
@@ -22,10 +30,11 @@ use std::collections::BTreeMap;
 use std::mem;
 use std::time::Duration;
 
-/// The most hosts that are followed.
+/// The search asks no more hosts than this.
 const MAX_HOSTS: usize = 100;
 
-/// A guest has five minutes to shut down, and Xen can take longer yet to free its memory.
+/// The limit for a `start` or `stop`. A guest has five minutes to shut down, and Xen can take
+/// longer yet to free its memory.
 const VERB_TIME_LIMIT: Duration = Duration::from_mins(30);
 
 /// What the operator sees of a verb that has succeeded. A failure is always shown.
@@ -41,7 +50,7 @@ pub(crate) struct AdminHosts<'a> {
     pub survey: Survey,
     /// The command needs all that the hosts have of their domUs.
     with_records: bool,
-    /// For each other host that has answered, with the path of its `xen-migrate`.
+    /// The login to each other host that has answered, and the path of its `xen-migrate`.
     logins: BTreeMap<HostName, (RootLogin<'a>, String)>,
 }
 
@@ -94,6 +103,8 @@ impl<'a> AdminHosts<'a> {
         Ok(hosts)
     }
 
+    /// Reads a host's first answer, and keeps its login for later orders if it is the host that was
+    /// meant.
     fn keep_login(
         &mut self,
         name: &HostName,
@@ -113,7 +124,8 @@ impl<'a> AdminHosts<'a> {
         Ok(found)
     }
 
-    /// Each connection has to be closed in the end, so this is only for the hosts with work to do.
+    /// Lets all further orders to each of these hosts use one ssh connection. Each such connection
+    /// has to be closed in the end, so this is only for the hosts with work to do.
     pub(crate) fn share_connections<'h>(&mut self, hosts: impl IntoIterator<Item = &'h HostName>) {
         for host in hosts {
             if let Some((login, _)) = self.logins.get_mut(host) {
@@ -122,17 +134,18 @@ impl<'a> AdminHosts<'a> {
         }
     }
 
+    /// The host on which the command was typed.
     pub(crate) fn us(&self) -> &HostName {
         &self.survey.hosts[0].host
     }
 
-    /// `None` for this host, and for one that has never answered.
+    /// The ssh call that gives a host an order. `None` for this host, and for one that is missing.
     fn call(&self, host: &HostName, order: &AdminOrder) -> Option<Call> {
         let (login, program) = self.logins.get(host)?;
         Some(step_call(login, program, order))
     }
 
-    /// The error names the host.
+    /// Gives one host an order, and returns its answer. The error names the host.
     pub(crate) fn order(
         &self,
         host: &HostName,
@@ -146,7 +159,7 @@ impl<'a> AdminHosts<'a> {
         answer.map_err(|why| msg!("{}: {}", host, why))
     }
 
-    /// The same for an order without a result, whose failure ends the command.
+    /// Gives an order that has no result, and whose failure ends the command.
     pub(crate) fn tell(&self, host: &HostName, order: &AdminOrder) -> CommandResult<()> {
         self.order(host, order).map(drop).map_err(failed)
     }
@@ -176,7 +189,8 @@ impl<'a> AdminHosts<'a> {
         Ok(())
     }
 
-    /// Types `start` or `stop` on a host.
+    /// Runs `start` or `stop` on a host as if the operator had typed it there, and returns its exit
+    /// code.
     pub(crate) fn run_verb(
         &self,
         host: &HostName,
@@ -219,12 +233,15 @@ impl<'a> AdminHosts<'a> {
             }
         }
         match output.code() {
+            // 255 is the exit code of ssh itself, so it says nothing about the verb.
             Some(255) | None => Err(failed(msg!("{}: {}", host, output.status))),
             Some(code) => Ok(Exit::from_code(code)),
         }
     }
 
-    /// Hours of work take hundreds of logins, so one that fails is tried again.
+    /// Runs the calls side by side. Hours of work take hundreds of logins, so one that fails is
+    /// tried again, unless the setup is at fault. After any other failure of ssh the order may have
+    /// been carried out, so it is given again only if it `can_be_repeated`.
     fn run_all(&self, calls: &[Call], can_be_repeated: bool) -> Vec<Result<Output, CallError>> {
         let is_worth_repeating = |output: &Output| match SshFailure::of(&output.stderr) {
             _ if output.code() != Some(255) => false,
@@ -278,6 +295,8 @@ impl<'a> AdminHosts<'a> {
         Ok(())
     }
 
+    /// Puts the new facts of a host into the survey. If its domUs were not read again, the earlier
+    /// facts about them stay.
     fn replace(&mut self, facts: HostDisks, has_domus: bool) {
         let mut hosts = self.survey.hosts.iter_mut();
         let Some(known) = hosts.find(|it| it.host == facts.host) else {

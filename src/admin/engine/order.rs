@@ -1,5 +1,8 @@
-//! What a host can be told to do, and what it answers. Both travel as JSON, so a host of the release
-//! before must still understand them.
+//! What a host can be told to do, and what it answers.
+//!
+//! [`super::hosts`] sends an [`AdminOrder`], [`super::serve`] carries it out, and an
+//! [`AdminAnswer`] comes back. Both travel as JSON, and a host of the release before must still
+//! understand them. So a name that changes here keeps its old spelling in JSON.
 
 use super::decide::file_change::FileChange;
 use super::decide::job::{DiskJob, DiskStep, ImageFormat};
@@ -25,6 +28,8 @@ use std::net::{IpAddr, SocketAddr};
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum AdminOrder {
+    /// Tell this host's part of the survey. Xen is slow to ask, so the configs of the domUs are
+    /// read only `with_domus`, and all else that the host has of them only `with_records`.
     Inspect {
         with_domus: bool,
         #[serde(default)]
@@ -40,21 +45,26 @@ pub(crate) enum AdminOrder {
     },
     /// Have LVM and `drbdadm` judge these steps, and change nothing.
     Rehearse(Box<DiskJob>, Vec<DiskStep>),
+    /// Tell what hardware these domUs have here, for a [`Trial`] on another host.
     ReadHardware(Configs),
     /// Tell what these domUs would lack here.
     Try(Trial),
+    /// Save these jobs, so that they outlast an interruption.
     Save(Vec<DiskJob>),
     /// End these jobs unfinished.
     Forget(Vec<DiskJob>),
     /// End this job, and remember that for the hosts that miss it.
     Cancel(Box<DiskJob>),
+    /// Do these steps, unless another command has taken over the saved job.
     Steps(Box<DiskJob>, Vec<DiskStep>),
-    /// The steps of `cancel` and `remove`, whose job is not saved.
+    /// Do steps whose job is not saved, as those of `cancel` and `remove`, or the changes to a
+    /// guest's files.
     TakeOut(Box<DiskJob>, Vec<DiskStep>),
-    /// A new standby needs the configs of its domUs.
+    /// Send the lists of domUs to the standbys, from which a new standby gets the configs.
     SendLists,
     /// Reconnect the resource if its resync is stuck.
     EndStuckResync(Box<DiskJob>),
+    /// End this job, whose work is done.
     Finish {
         job: Box<DiskJob>,
         has_old_host_left: bool,
@@ -117,25 +127,32 @@ pub(crate) enum GuestOrder {
     /// Tell what this config means, and what a start from it would lack here.
     TryConfig(DomuName, FileText),
     ReplaceConfig(DomuName, FileChange),
-    /// Make the image at [`seed_path`], from the user data and the id of the instance.
+    /// Make the image for cloud-init at [`super::serve::guest::seed_path`], from the user data and
+    /// the id of the instance.
     MakeSeed(DomuName, FileText, u32),
     DeleteSeed(DomuName),
+    /// Erase what the host remembers of a removed domU. While one of its hosts is dead, its stop
+    /// mark stays.
     Forget {
         domu: DomuName,
         has_dead_hosts: bool,
     },
 }
 
+/// A config as the toolstack reads it, and what a start from it would lack on that host.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct TriedConfig {
     pub config: DomuConfig,
     pub obstacles: Vec<StoredMessage>,
 }
 
+/// The steps of a snapshot, and then those of a rollback. Each `u32` without a name is the id of a
+/// snapshot.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum SnapshotOrder {
     Save(GuestSnapshot),
+    /// Hold the writes to these replicas until `Release`, but for no more than `seconds`.
     Hold {
         id: u32,
         replicas: Vec<HeldReplica>,
@@ -152,6 +169,7 @@ pub(crate) enum SnapshotOrder {
     Demote(Vec<ResourceName>),
     /// Promote the disks, and mark them as half-written.
     BeginRollback(GuestSnapshot, Vec<DiskToWrite>),
+    /// Copy the blocks that differ from `offset` on, for a limited time.
     WriteBack {
         id: u32,
         disk: DiskToWrite,
@@ -171,14 +189,16 @@ pub(crate) struct Hardware {
     pub pci_models: BTreeSet<String>,
 }
 
-/// In hex.
+/// The bytes of each domU's config, in hex.
 pub(crate) type Configs = BTreeMap<DomuName, String>;
 
-/// The domUs of one host, which its death would bring to the new standby together.
+/// The domUs that a host is to become the standby of. They are tried together, because the death of
+/// their present host would bring them all at once.
 #[derive(Default, Serialize, Deserialize)]
 pub(crate) struct Trial {
     pub configs: Configs,
-    /// Those whose standby it is already.
+    /// The domUs whose standby it is already. They need their memory too.
     pub earlier: Configs,
+    /// What the domUs have on their present host.
     pub present: Hardware,
 }

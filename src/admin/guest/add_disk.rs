@@ -1,4 +1,10 @@
-//! `xen-migrate disk add --for DOMU`.
+//! `xen-migrate disk add --for DOMU`: makes a disk on the hosts of a guest, and adds it to its
+//! config.
+//!
+//! 1. The change to the config and the disk job are planned and checked.
+//! 2. Once the operator has agreed, the job is saved on the hosts, and the disk is made and filled.
+//! 3. The config gets the disk.
+//! 4. The job ends. It ends last, so that the same command can finish an interrupted run.
 
 use super::config::{print_what_is_left, try_config};
 use super::new_disks;
@@ -46,6 +52,7 @@ pub(crate) fn run(
     history.end_with(done.map_err(|failure| unfinished(&failure, domu, command)))
 }
 
+/// Plans a new disk job, or goes on with the unfinished one of the same command.
 fn checked_plan(
     hosts: &AdminHosts<'_>,
     args: &DiskAddArgs,
@@ -86,7 +93,8 @@ fn checked_plan(
     crate::admin::disk::checked_plan(hosts, request)
 }
 
-/// There are none if the config has the disk.
+/// The changes that add the disk to the guest's config files. There are none if the config has the
+/// disk already, as after an interrupted run.
 fn config_changes(
     hosts: &AdminHosts<'_>,
     domu: &DomuName,
@@ -100,6 +108,8 @@ fn config_changes(
     let before = text_of(config);
     let present = try_config(hosts, keeper, domu, &before)?.config.disks;
     let after = with_further_disk(&before, &present, resource).map_err(refusal)?;
+    // The edit of the text could have hit the wrong place. So Xen has to see the same disks as
+    // before, and then the new one.
     let read = try_config(hosts, keeper, domu, &after)?.config.disks;
     let (earlier, new) = read.split_at(read.len().saturating_sub(1));
     if earlier != present || new.iter().any(|it| it.target != resource.as_str()) {
@@ -110,7 +120,8 @@ fn config_changes(
     guest.config_changes(&after)
 }
 
-/// The config is read again, because the copy of an image can take hours.
+/// Fills the disk, saves the config, and ends the job. The config is read again before it is
+/// changed, because the copy of an image can take hours.
 fn finish(
     hosts: &mut AdminHosts<'_>,
     domu: &DomuName,

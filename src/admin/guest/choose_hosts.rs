@@ -1,4 +1,10 @@
-//! Finds the hosts of a new guest: the first pair, by its spare memory, that passes every check.
+//! Finds the home and the standbys of a new guest.
+//!
+//! 1. The name and the config are checked, since no choice of hosts would mend those.
+//! 2. If `--on` names the hosts, only they are tried. A *risk*, such as too little memory after the
+//!    death of a host, is then only a warning.
+//! 3. Otherwise the pairs of hosts are tried, the one with the most spare memory first. The first
+//!    pair that passes every check and has no risk is taken.
 
 use super::config::try_config;
 use super::create::command_line;
@@ -23,20 +29,22 @@ use crate::core::report::names::{HostName, join, unique};
 use crate::{fleet, msg};
 use std::collections::BTreeMap;
 
-/// A refusal names the reasons of so many pairs.
+/// A refusal lists at most this many reasons why pairs were rejected.
 const MOST_REASONS: usize = 4;
 
+/// Tries sets of hosts for one guest.
 struct Chooser<'a> {
     hosts: &'a AdminHosts<'a>,
     args: &'a CreateArgs,
     template: &'a Template,
     fleet: Fleet,
-    /// Each host is asked once.
+    /// Why a host cannot take the guest, or `None` if it can. A host is in many pairs, and this
+    /// keeps it from being asked for each.
     obstacles: BTreeMap<HostName, Option<Failure>>,
 }
 
-/// The plan has one job for each disk of the template, in that order. It comes with its risks, which
-/// only hosts that the operator has named can have.
+/// Chooses the hosts, and returns the plan and its risks. The plan has one job for each disk of the
+/// template, in that order. Only hosts that the operator has named can have risks.
 pub(super) fn place(
     hosts: &AdminHosts<'_>,
     args: &CreateArgs,
@@ -49,6 +57,7 @@ pub(super) fn place(
         named.push(named_host(host, survey)?.host.clone());
     }
     let fleet = fleet::ask_all(hosts.context, &[])?;
+    // The survey shows only the hosts that answer, and a silent one may have a guest of this name.
     if let Some(host) = fleet
         .here
         .remembered
@@ -86,7 +95,8 @@ pub(super) fn place(
     Ok((chooser.plan_on(&named, &fit)?, fit.risks))
 }
 
-/// The config was edited as a text. If that has missed a line, a clone would use the original's disk.
+/// Checks that Xen reads the new name, disks, MAC addresses and type from the config. It was edited
+/// as a text, and if that has missed a line, a clone would use the original's disk.
 fn check_is_as_meant(
     hosts: &AdminHosts<'_>,
     config: &DomuConfig,
@@ -117,6 +127,8 @@ fn check_is_as_meant(
 }
 
 impl Chooser<'_> {
+    /// The plan for the first pair that has neither an obstacle nor a risk. If there is none, the
+    /// refusal tells why the pairs were rejected.
     fn first_that_works(&mut self, pairs: Vec<(Vec<HostName>, Fit)>) -> CommandResult<DiskPlan> {
         let mut failures = Vec::new();
         for (pair, fit) in pairs {
@@ -156,7 +168,8 @@ impl Chooser<'_> {
         Err(refusal(Note::new(what, advice)))
     }
 
-    /// The home comes first.
+    /// Plans the guest's disks on these hosts, of which the first is the home, and checks that each
+    /// of them could run the guest.
     fn plan_on(&mut self, on: &[HostName], fit: &Fit) -> CommandResult<DiskPlan> {
         if let Some(lack) = &fit.lack {
             return Err(refused(lack.clone()));

@@ -1,4 +1,7 @@
-//! A guest's config.
+//! What the guests' verbs share in their work on a config.
+//!
+//! A config is edited as a text, so that its comments stay. Only the toolstack knows what such a
+//! text means, so a verb has a host read its edit with [`try_config`] before it saves it.
 
 use super::check_takes_part;
 use super::decide::hardening::hardened;
@@ -15,6 +18,8 @@ use crate::core::report::size::MIB;
 use crate::msg;
 use crate::system::To;
 
+/// Has a host read a config without starting the guest. The answer has the settings, and what a
+/// start would lack on that host.
 pub(super) fn try_config(
     hosts: &AdminHosts<'_>,
     host: &HostName,
@@ -46,6 +51,7 @@ pub(super) fn harden(
     Ok(hardened(config, &exposures))
 }
 
+/// The config with the values of `--memory` and `--vcpus`.
 pub(super) fn with_resources(mut config: FileText, resources: GuestResources) -> FileText {
     if let Some(memory) = resources.memory {
         let mib = memory.0 / MIB;
@@ -70,6 +76,8 @@ fn with_room_for(config: FileText, ceiling: &str, value: u64) -> FileText {
     }
 }
 
+/// Tells what a saved config has not changed: the files of other hosts that have a text of their
+/// own, and the running guest.
 pub(super) fn print_what_is_left(hosts: &AdminHosts<'_>, domu: &DomuName) {
     let context = hosts.context;
     let guest = SurveyedGuest::of(domu, &hosts.survey);

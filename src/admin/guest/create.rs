@@ -1,5 +1,17 @@
-//! `xen-migrate create`. All that the command has decided is in its disk jobs, so a second run needs
-//! neither the same host nor the same free memory.
+//! `xen-migrate create`: makes a guest from an image, or as a clone of another guest.
+//!
+//! 1. [`template`] works out the config and the disks, and [`choose_hosts`] finds the hosts.
+//! 2. The plan is printed, and the operator is asked.
+//! 3. The temporary sources of data are made: a snapshot of a clone's original, and the *seed*,
+//!    which is the image from which cloud-init reads `--user-data`.
+//! 4. One job for each disk is saved on the hosts. The disks are made and filled, and the temporary
+//!    sources are deleted.
+//! 5. The home gets the config and the entry in its table, and the guest is started or marked as
+//!    stopped.
+//! 6. The jobs end.
+//!
+//! The saved jobs hold all that the command has decided, including the hosts and the config. So a
+//! second run can finish the work from another host, and whatever memory is free by then.
 
 use super::config::try_config;
 use super::tasks::{do_tasks, print_tasks};
@@ -53,7 +65,8 @@ pub(crate) fn run(context: Context<'_>, args: &CreateArgs) -> CommandResult {
     })
 }
 
-/// The command as it can be typed again on any host.
+/// The command as it can be typed again on any host. A job saves it, and a later run goes on with
+/// that job only if its own command is the same.
 pub(super) fn command_line(args: &CreateArgs, on: &[HostName]) -> String {
     let options = [
         ("image", args.image.clone()),
@@ -108,7 +121,8 @@ fn create(hosts: &mut AdminHosts<'_>, args: &CreateArgs) -> CommandResult {
         .and_then(|()| work::begin(hosts, &plan));
     if let Err(failure) = begun {
         if jobs_for(domu, &hosts.survey).is_empty() {
-            // What stays is named by `snapshot --list`, and goes with the next try.
+            // No job needs the sources. If they cannot be deleted, `snapshot --list` shows the
+            // snapshot that stays, and the next try deletes it.
             let _ = delete_sources(hosts, args, &job.sites[0].host);
         }
         return Err(failure);
@@ -132,7 +146,8 @@ fn create(hosts: &mut AdminHosts<'_>, args: &CreateArgs) -> CommandResult {
     })
 }
 
-/// The template is `None` if the plan goes on with saved jobs.
+/// Plans a new guest, or goes on with the saved jobs of an interrupted run. In that case there is
+/// no template, because the jobs have all that it had.
 fn checked_plan(
     hosts: &AdminHosts<'_>,
     args: &CreateArgs,
@@ -152,6 +167,8 @@ fn checked_plan(
     let (plan, risks) = choose_hosts::place(hosts, args, &template)?;
 
     dry_run::rehearse_plan(hosts, &plan)?;
+    // The seed is made once as a trial, so that a host without the tool for it is found before
+    // anything has changed.
     for (planned, (_, source)) in plan.jobs.iter().zip(&template.disks) {
         if let DiskSource::Seed(user_data) = source {
             make_seed(hosts, &planned.job, &args.domu, user_data)?;
@@ -167,7 +184,7 @@ fn checked_plan(
     Ok((plan, Some(template)))
 }
 
-/// Whether it is a clone that may meet its original on a network.
+/// Whether the new guest is a clone that may meet its original on a network.
 fn meets_original(
     hosts: &AdminHosts<'_>,
     args: &CreateArgs,
@@ -236,6 +253,7 @@ fn add_images(
     plan: &mut DiskPlan,
 ) -> CommandResult<()> {
     if let (Some(original), None) = (&args.from, &args.snapshot) {
+        // An interrupted run may have left a snapshot with this label.
         snapshot::delete::without_asking(hosts, original, Some(&label_for(&args.domu)))?;
         snapshot::take::without_asking(hosts, original, &label_for(&args.domu))?;
     }
@@ -252,6 +270,7 @@ fn add_images(
     Ok(())
 }
 
+/// The volume that has a disk of the original's snapshot on this host, as an image to copy from.
 fn snapshot_image(
     hosts: &AdminHosts<'_>,
     args: &CreateArgs,
@@ -274,6 +293,7 @@ fn snapshot_image(
     })
 }
 
+/// Has the first host of the job make the seed, since that host reads the image.
 fn make_seed(
     hosts: &AdminHosts<'_>,
     job: &DiskJob,
@@ -290,7 +310,8 @@ fn make_seed(
     examine_image(&seed_path(domu), ImageContent::default(), host, hosts)
 }
 
-/// Deletes what [`add_images`] has made on this host and for it.
+/// Deletes what [`add_images`] has made: the seed on `host`, and the temporary snapshot. A snapshot
+/// that the operator has named has another label, and stays.
 fn delete_sources(
     hosts: &mut AdminHosts<'_>,
     args: &CreateArgs,
@@ -308,7 +329,8 @@ fn delete_sources(
     }
 }
 
-/// Returns the exit code of the start.
+/// Gives the home the config and the entry, and then starts the guest or keeps it off. Returns the
+/// exit code of that `start` or `stop`.
 fn write_and_start(
     hosts: &mut AdminHosts<'_>,
     guest: &GuestDisk,
@@ -322,7 +344,7 @@ fn write_and_start(
     let stop = stays_off.then(|| stop_mark(hosts, domu));
     let tasks = home_tasks(domu, config, stop, &guest.hosts, &hosts.survey).map_err(refusal)?;
     do_tasks(hosts, domu, &tasks)?;
-    // The operator may have started it since an earlier run, or given it another home.
+    // Since an earlier run, the operator may have started the guest, or given it another home.
     let present = SurveyedGuest::of(domu, &hosts.survey);
     let home = present.keeper().map_or(home, |(keeper, _)| keeper.name);
     if stays_off && present.runner().is_some() {
@@ -331,7 +353,8 @@ fn write_and_start(
     if !stays_off {
         return hosts.run_verb(home, "start", domu, Shown::All);
     }
-    // `stop` sends the mark to the standbys. It would say that the domU was stopped already.
+    // `stop` sends the stop mark to the standbys. Its output is hidden, because it would say that
+    // the domU was stopped already.
     let exit = hosts.run_verb(home, "stop", domu, Shown::Warnings)?;
     if exit == Exit::Done {
         let start = OwnCommand::Start(domu);
@@ -341,6 +364,7 @@ fn write_and_start(
     Ok(exit)
 }
 
+/// A mark that keeps the guest off, and that is newer than any which the hosts have for this name.
 fn stop_mark(hosts: &AdminHosts<'_>, domu: &DomuName) -> StopMark {
     let marks = hosts
         .survey
@@ -352,7 +376,8 @@ fn stop_mark(hosts: &AdminHosts<'_>, domu: &DomuName) -> StopMark {
     StopMark::superseding(domu_record::newest(marks), is_off, now, &by, None)
 }
 
-/// `disk cancel` may have taken one away between two runs, and the name may be another disk's since.
+/// Refuses to write a config that names a disk without a job. `disk cancel` may have taken that
+/// disk away between two runs, and another disk may have got its name since.
 fn check_has_its_disks(
     hosts: &AdminHosts<'_>,
     domu: &DomuName,

@@ -1,4 +1,12 @@
-//! `xen-migrate edit`.
+//! `xen-migrate edit`: changes the config of a guest.
+//!
+//! 1. The config that counts is read from its host, the keeper.
+//! 2. The options change it, or else the operator does, in an editor.
+//! 3. [`review`] checks the result on each host of the guest. After a refusal, an operator at a
+//!    terminal can go back to the editor.
+//! 4. The differences are printed, the operator is asked, and the files are replaced.
+//!
+//! A running guest is left as it is, so the change takes effect with its next start.
 
 use super::config::{harden, print_what_is_left, try_config, with_resources};
 use crate::admin::engine::command::{HostSearch, is_agreed};
@@ -37,6 +45,7 @@ pub(crate) fn run(context: Context<'_>, args: &EditArgs) -> CommandResult {
     let present_text = |hosts: &mut AdminHosts<'_>| {
         let guest = SurveyedGuest::to_change(domu, &hosts.survey).map_err(unchanged)?;
         let text = text_of(guest.editable_config().map_err(unchanged)?.1);
+        // This refuses a config that a tool writes, before the operator has spent time on it.
         guest.config_changes(&text).map_err(unchanged)?;
         Ok(text)
     };
@@ -53,7 +62,8 @@ pub(crate) fn run(context: Context<'_>, args: &EditArgs) -> CommandResult {
         });
     }
 
-    // The editor may be open for hours, so the hosts are neither locked nor trusted to stay as they are.
+    // The editor may be open for hours. So no lock is held meanwhile, and the hosts are surveyed
+    // again afterwards.
     let before = search.run(context, &command, present_text)?;
     let mut after = before.clone();
     loop {
@@ -79,6 +89,7 @@ pub(crate) fn run(context: Context<'_>, args: &EditArgs) -> CommandResult {
     }
 }
 
+/// Opens a temporary copy of the config in the operator's editor, and returns what was saved.
 fn let_person_edit(
     context: Context<'_>,
     domu: &DomuName,
@@ -102,7 +113,8 @@ fn let_person_edit(
     Ok(FileText::of_bytes(&edited?.unwrap_or_default()))
 }
 
-/// Refuses a config that could not start where the domU is. What only a standby lacks is a warning.
+/// Checks the edited config. It is refused if the guest could not start with it on its present
+/// host. What only a standby lacks is a warning.
 fn review(
     hosts: &AdminHosts<'_>,
     domu: &DomuName,
@@ -169,6 +181,7 @@ fn ask_and_save(
     let domu = &args.domu;
     let mut changes = SurveyedGuest::of(domu, &hosts.survey).config_changes(after)?;
     changes.retain(|(_, change)| change.before != change.after);
+    // The keeper's file is written last, but named first.
     if let Some((_, kept)) = changes.last() {
         let changed = join(changes.iter().rev().map(|(host, _)| host), ", ");
         context.out(msg!("Change {} on {}:", kept.path, changed));

@@ -1,4 +1,10 @@
-//! `xen-migrate migrate DOMU HOST --make-home`.
+//! `xen-migrate migrate DOMU HOST --make-home`: makes one of a guest's standbys its home.
+//!
+//! 1. The changes to the files are planned by [`home`] and printed, and the operator is asked.
+//! 2. If the guest runs on another host, an ordinary migration brings it to the new home. If that
+//!    fails, the home stays as it is.
+//! 3. The hosts are surveyed again, because the migration has changed their records. Then the files
+//!    are changed.
 
 use super::tasks::{do_tasks, print_tasks};
 use crate::admin::disk::request::named_host;
@@ -23,8 +29,8 @@ use crate::host::context::Context;
 use crate::host::store::history::HistoryRecorder;
 use crate::msg;
 
-/// `migrate` brings the running domU to the host.
-/// Runs `xen-migrate migrate DOMU HOST --make-home`. Its migration is an ordinary one.
+/// Reads the domU and the host from the arguments, and passes the other options on to the
+/// migration.
 pub(crate) fn run(context: Context<'_>, args: &MigrateArgs, run_verb: RunVerb) -> CommandResult {
     let named = match (&args.which.words[..], &args.to) {
         ([DomuArgument::Domu(domu)], Some(to)) => Some((domu, to.clone())),
@@ -58,6 +64,7 @@ pub(crate) fn run(context: Context<'_>, args: &MigrateArgs, run_verb: RunVerb) -
     })
 }
 
+/// `migrate` brings the running domU to the new home.
 fn change_home(
     context: Context<'_>,
     domu: &DomuName,

@@ -1,4 +1,7 @@
-//! The disk jobs of `create` and `disk add --for`. They end only after the guest has got its disks.
+//! The disk jobs of `create` and `disk add --for`.
+//!
+//! A verb first calls [`fill`], then gives the guest its config, and only then calls [`end`]. So
+//! the jobs are saved for as long as anything is left to do, and a second run finds them.
 
 use crate::admin::disk::decide::next_step;
 use crate::admin::disk::decide::plan::{self, DiskPlan};

@@ -1,4 +1,13 @@
-//! `xen-migrate remove`.
+//! `xen-migrate remove`: takes a guest off all hosts. [`removal`] makes the plan.
+//!
+//! 1. The plan is printed, and the operator is asked.
+//! 2. The guest is stopped, and marked so that no boot starts it.
+//! 3. The plan is made again, and must still name the same disks.
+//! 4. A job is saved for each disk, so that a second run knows which hosts have had it.
+//! 5. The snapshots are deleted, and the disks are taken out of DRBD.
+//! 6. The configs and the entries go. They come after the disks, because the config tells which
+//!    disks are the guest's.
+//! 7. All hosts forget the guest, and the jobs end, unless a dead host still has its disks.
 
 use super::check_takes_part;
 use super::tasks::{do_tasks, print_tasks};
@@ -50,6 +59,7 @@ pub(crate) fn run(context: Context<'_>, args: &RemoveArgs) -> CommandResult {
     })
 }
 
+/// Makes the plan, and has the hosts judge the removal of each disk without carrying it out.
 fn checked_plan(hosts: &AdminHosts<'_>, args: &RemoveArgs) -> CommandResult<GuestRemoval> {
     let domu = &args.domu;
     let survey = &hosts.survey;
@@ -137,7 +147,9 @@ fn carry_out(
     Ok(Exit::Done)
 }
 
-/// This goes to all hosts, because those without its disks remember where it has run.
+/// Has the hosts erase their records of the guest, send their lists of domUs, and end the jobs, in
+/// that order. This goes to all hosts, because even those without its disks remember where it has
+/// run.
 fn forget(hosts: &AdminHosts<'_>, domu: &DomuName, plan: &GuestRemoval) -> Result<(), Message> {
     let jobs = [
         plan.jobs.clone(),
@@ -159,7 +171,8 @@ fn forget(hosts: &AdminHosts<'_>, domu: &DomuName, plan: &GuestRemoval) -> Resul
         if domus.get(domu).is_some_and(|it| it.is_in_own_list) {
             lists.push((host.host.clone(), AdminOrder::SendLists));
         }
-        // The jobs stay until a dead host has given up its disks too. Only they name those.
+        // The jobs stay until a dead host has given up its disks too, because nothing else names
+        // those disks any more.
         if plan.dead_hosts.is_empty() {
             ends.push((host.host.clone(), AdminOrder::Forget(jobs.clone())));
         }

@@ -1,4 +1,6 @@
-//! The steps that change a guest's files.
+//! Prints and carries out the steps that change a guest's config, its entry in the table, and the
+//! records of it. A *task* is such a step together with its host. `disk move` uses the same steps,
+//! but here they belong to no saved job: a second run works them out anew.
 
 use crate::admin::disk::decide::domus::line_about_config;
 use crate::admin::disk::output;
@@ -20,7 +22,8 @@ pub(super) fn print_tasks(hosts: &AdminHosts<'_>, tasks: &[DiskTask]) {
     }
 }
 
-/// Does steps that belong to no saved job. Those of one host share a login.
+/// Carries out the tasks in their order. Consecutive tasks of one host go in one order, to save
+/// logins.
 pub(super) fn do_tasks(
     hosts: &AdminHosts<'_>,
     domu: &DomuName,

@@ -1,4 +1,11 @@
-//! What `create` makes a guest from: an image, or a snapshot of another guest.
+//! What `create` makes a guest from: an image, or a snapshot of another guest. The result is a
+//! [`Template`], which does not yet depend on the hosts that are chosen later.
+//!
+//! 1. An image gets a fresh config with one disk. A clone gets the config of its original, with a
+//!    new name and new disks.
+//! 2. `--user-data` adds the *seed*, a small disk from which cloud-init reads that data.
+//! 3. Each network card gets a MAC address of its own.
+//! 4. `--memory` and `--vcpus` are applied.
 
 use super::config::{harden, try_config, with_resources};
 use crate::admin::disk::decide::alike::{USUAL_SECTOR_SIZE, check_data_fits, check_image_fits};
@@ -31,8 +38,9 @@ use std::path::Path;
 const LARGEST_USER_DATA: Size = Size(MIB);
 const SEED_DISK: Size = Size(3 * MIB);
 
+/// The config of a new guest, and its disks with the source of the data for each.
 pub(super) struct Template {
-    /// It names the new disks.
+    /// It has the names of the new disks already.
     pub config: FileText,
     pub disks: Vec<(WantedDisk, DiskSource)>,
     /// The hosts that can read the data. One of them has to get a replica.
@@ -43,7 +51,7 @@ pub(super) enum DiskSource {
     Image(DiskImage),
     /// This disk in the snapshot, with the size of its sectors if the host shows that.
     Snapshot(ResourceName, Option<u32>),
-    /// With this user data.
+    /// A seed that is yet to be made from this user data.
     Seed(FileText),
 }
 
@@ -134,6 +142,8 @@ fn snapshot_of(
     Ok((found.renamed(), sources))
 }
 
+/// The template of a clone. Each writable disk of the original becomes a new disk under the same
+/// device name. A read-only disk outside DRBD is shared, and any other disk is refused.
 fn of_guest(
     hosts: &AdminHosts<'_>,
     original: &DomuName,
@@ -148,6 +158,7 @@ fn of_guest(
         .config
         .disks;
     let mut items = Vec::from_iter(snapshot.config.items("disk").into_iter().map(Vec::from));
+    // The strings of the config are paired with Xen's disks by their position.
     if items.len() != present.len() {
         return Err(cannot_clone(msg!("its disks are not in one plain list")));
     }
@@ -163,6 +174,7 @@ fn of_guest(
         match saved[..] {
             [] if resource.is_none() && !disk.writable => {}
             [saved] => {
+                // `--size` is for the first disk only.
                 let wanted = args.size.filter(|_| disks.is_empty());
                 let size = size_to_hold(original.as_str(), saved.size, wanted)?;
                 let name = name_in_clone(&saved.resource, original, &args.domu);
@@ -192,7 +204,8 @@ fn of_guest(
     })
 }
 
-/// A clone's new seed takes the place of the original's.
+/// Adds the seed as the last disk. A clone may have inherited a disk of that name from its
+/// original. The new seed then takes that disk's place, and the config stays as it is.
 fn add_seed(
     hosts: &AdminHosts<'_>,
     template: &mut Template,

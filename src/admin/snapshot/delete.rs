@@ -1,4 +1,8 @@
-//! Deletes snapshots.
+//! Deletes snapshots, on the hosts that answer.
+//!
+//! A host that does not answer keeps its copy, which would look like a sound snapshot when it
+//! returns. So if there may be such a copy, the other hosts first record the deletion, and only
+//! then delete their volumes.
 
 use super::decide::{labeled, to_delete};
 use super::orders::order_each;
@@ -15,6 +19,7 @@ use crate::core::report::names::{DomuName, HostName};
 use crate::core::stored::guest_snapshot::Label;
 use crate::msg;
 
+/// `snapshot --delete`, for the snapshot with this label or for all of the domU.
 pub(super) fn run(
     hosts: &AdminHosts<'_>,
     domu: &DomuName,
@@ -41,7 +46,8 @@ pub(super) fn run(
     Ok(Exit::Done)
 }
 
-/// Deletes the snapshots with this label, or all, on the hosts that have answered.
+/// Deletes the snapshots with this label, or all, for another verb. It is no error if there are
+/// none.
 pub(crate) fn without_asking(
     hosts: &mut AdminHosts<'_>,
     domu: &DomuName,
@@ -52,7 +58,7 @@ pub(crate) fn without_asking(
     hosts.refresh(&changed, false)
 }
 
-/// Returns the hosts that have had one.
+/// Deletes these snapshots, and returns the hosts that have had any of them.
 pub(crate) fn delete_found(
     hosts: &AdminHosts<'_>,
     found: &[FoundSnapshot<'_>],
@@ -65,7 +71,8 @@ pub(crate) fn delete_found(
             holders.push(host.host.clone());
         }
     }
-    // A host remembers only so many ids, so the deletions that no host misses are not recorded.
+    // A host remembers only a limited number of ids. So a deletion is recorded only if some host
+    // may miss it.
     let missed = found.iter().filter(|it| it.may_have_unseen_copy(survey));
     let missed = Vec::from_iter(missed.map(|it| it.saved.id));
     if !missed.is_empty() {

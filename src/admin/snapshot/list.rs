@@ -1,4 +1,8 @@
-//! The list of snapshots.
+//! Lists the snapshots of one domU or of all, as a table or as JSON. It changes nothing, so it
+//! takes no lock.
+//!
+//! The hosts that do not answer are named after the list, and in the exit code, because they may
+//! have further snapshots.
 
 use crate::admin::engine::decide::snapshots::all;
 use crate::admin::engine::hosts::AdminHosts;

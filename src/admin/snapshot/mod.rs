@@ -1,5 +1,8 @@
-//! `xen-migrate snapshot` and `rollback`. [`decide`] makes the plans, and each host does its part in
-//! `engine/serve/snapshot.rs`.
+//! `xen-migrate snapshot` and `rollback`.
+//!
+//! This file only chooses among [`take`], [`delete`] and [`list`]; [`mod@rollback`] is a verb of
+//! its own. [`decide`] makes the plans, and each host does its part in
+//! [`super::engine::serve::snapshot`].
 
 pub(crate) mod decide;
 pub(super) mod delete;
@@ -18,6 +21,7 @@ use crate::host::write_hold;
 use crate::msg;
 
 pub(crate) fn run(context: Context<'_>, args: &SnapshotArgs) -> CommandResult {
+    // This is the process that lets held writes go on when their time is over.
     if args.watch_hold {
         write_hold::watch(context.system);
         return Ok(Exit::Done);

@@ -1,5 +1,16 @@
-//! `xen-migrate rollback`. Every disk is marked as half-written before any is changed, and no mark is
-//! removed before all are whole. A second run compares all blocks again, so it needs no records.
+//! `xen-migrate rollback`: gives a guest's disks and config the content of a snapshot.
+//!
+//! 1. The plan is printed, and the operator is asked.
+//! 2. The guest is stopped. For each disk, one host with the snapshot, its *writer*, becomes
+//!    Primary.
+//! 3. The first block of every disk is replaced by a mark that says "half-written". No host starts
+//!    a guest from such a disk, so all are marked before any other block changes.
+//! 4. The blocks that differ are written back through DRBD, which takes them to the other replicas.
+//! 5. The config is written back.
+//! 6. The marks are replaced by the real first blocks, now that all disks are complete.
+//!
+//! A second run compares all blocks again, so an interrupted rollback needs no record but the
+//! marks.
 
 use crate::admin::engine::command::{HostSearch, is_agreed};
 use crate::admin::engine::decide::guest::SurveyedGuest;
@@ -139,7 +150,8 @@ fn carry_out(hosts: &AdminHosts<'_>, plan: &RollbackPlan) -> Result<(), Message>
     Ok(())
 }
 
-/// Returns how many bytes have differed.
+/// Has the writer copy a disk, one order after the other, so that progress can be shown and the
+/// operator can cancel. Returns how many bytes have differed.
 fn write_back(
     hosts: &AdminHosts<'_>,
     host: &HostName,

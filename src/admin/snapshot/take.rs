@@ -1,4 +1,13 @@
-//! Takes a snapshot.
+//! Takes a snapshot of a guest, once its plan is printed and agreed to.
+//!
+//! 1. The guest's incomplete or deleted snapshots are cleared away.
+//! 2. The hosts save the snapshot as incomplete, so that no volume is ever unaccounted for.
+//! 3. DRBD holds the guest's writes, so that all disks on all hosts show the same instant.
+//! 4. LVM makes the volumes on all hosts at once.
+//! 5. The writes go on, also if step 3 or 4 has failed.
+//! 6. The hosts save the snapshot as complete. Only now can it be used.
+//!
+//! After a failure, what was made of it is deleted again.
 
 use super::decide::take::{self, SnapshotPlan, SnapshotWish};
 use super::delete::delete_found;
@@ -35,7 +44,8 @@ pub(super) fn run(
     Ok(Exit::Done)
 }
 
-/// Takes a snapshot without a question.
+/// Takes a snapshot for another verb. The survey is refreshed, so that the verb finds the new
+/// volumes.
 pub(crate) fn without_asking(
     hosts: &mut AdminHosts<'_>,
     domu: &DomuName,
@@ -46,6 +56,7 @@ pub(crate) fn without_asking(
     hosts.refresh(&Vec::from_iter(plan.volumes.into_keys()), false)
 }
 
+/// Plans a snapshot with a new id. `room` is the value of `--size`.
 pub(crate) fn plan(
     hosts: &AdminHosts<'_>,
     domu: &DomuName,
@@ -99,12 +110,14 @@ fn print_plan(hosts: &AdminHosts<'_>, plan: &SnapshotPlan) {
 }
 
 fn carry_out(hosts: &mut AdminHosts<'_>, plan: &SnapshotPlan) -> CommandResult {
-    // The first order logs in, so that the guest waits for no login.
+    // The first order logs in and the others reuse its connection, so no login is made while the
+    // writes are held.
     hosts.share_connections(plan.volumes.keys().chain(plan.holds.keys()));
     let domu = &plan.snapshot.domu;
     let id = plan.snapshot.id;
     let history = HistoryRecorder::begin(hosts.context, Operation::Snapshot, domu);
     let made = make(hosts, plan).map_err(|why| {
+        // If this fails too, the next snapshot clears away what is incomplete.
         let _ = order_each(hosts, plan.volumes.keys(), |_| {
             SnapshotOrder::Delete(vec![id])
         });
@@ -113,7 +126,7 @@ fn carry_out(hosts: &mut AdminHosts<'_>, plan: &SnapshotPlan) -> CommandResult {
     history.end_with(made.map(|()| Exit::Done))
 }
 
-/// The hosts save the snapshot before they make it, so that no volume is ever unaccounted for.
+/// Gives the orders that the top of this file lists.
 fn make(hosts: &AdminHosts<'_>, plan: &SnapshotPlan) -> Result<(), Message> {
     let mut earlier = of_domu(&hosts.survey, &plan.snapshot.domu);
     earlier.retain(|it| !it.is_valid());

@@ -1,12 +1,14 @@
 //! The decisions of `xen-migrate disk`. A *disk* is a DRBD resource on logical volumes.
 //!
-//! A command becomes one [`job::DiskJob`] for each disk, which is saved on the hosts of that disk.
+//! A command becomes one [`DiskJob`] for each disk, which is saved on the hosts of that disk.
 //! A job says what is wanted, and nothing of how far it has got: [`next_step`] finds that in a
-//! [`survey::Survey`] of the hosts. So an interrupted command and a new one take the same way.
+//! [`Survey`] of the hosts. So an interrupted command and a new one take the same way.
 //!
 //! Data and metadata are written only to a volume that still has its temporary name, which contains
 //! the job's random number. Renaming it is the one step that hands it over to DRBD. The exceptions are
-//! the unused space of a replica, see [`zeroing`], and the image of a [`job::GuestDisk`].
+//! the unused space of a replica, see [`zeroing`], and the image of a [`GuestDisk`].
+//!
+//! [`GuestDisk`]: crate::admin::engine::decide::job::GuestDisk
 
 pub(crate) mod add;
 pub(crate) mod alike;

@@ -1,5 +1,8 @@
-//! Edits of a domU's config that leave its other lines and its comments as they are. Only the
-//! toolstack knows what a config means, so the caller has it read the result.
+//! Edits of a domU's config that leave its other lines and its comments as they are.
+//!
+//! The bytes of the file are split into tokens, the assignments to a key are found among those, and
+//! only the bytes of a value are replaced. So the file may have any encoding. Only the toolstack
+//! knows what a config means, so the caller has it read the result.
 
 use crate::core::config::plain_text::{FileText, trim, trim_end};
 use crate::core::report::names::DomuName;
@@ -42,7 +45,7 @@ fn tokens(text: &[u8]) -> Vec<Range<usize>> {
     tokens
 }
 
-/// The last one is in force. A value is one token, or a list.
+/// All assignments to a key, of which the last is in force. A value is one token, or a list.
 fn assignments(text: &[u8], key: &str) -> Vec<ConfigSetting> {
     let tokens = tokens(text);
     let word = |token: &Range<usize>| &text[token.clone()];

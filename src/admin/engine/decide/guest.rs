@@ -1,4 +1,14 @@
-//! One guest, as a survey shows it.
+//! One guest, as a survey shows it: which hosts know it, which config counts, and which disks it
+//! has.
+//!
+//! * Its *runner* is the host that has its domain.
+//! * Its *keeper* is the host whose config counts. That is usually its home.
+//! * A *copy* is a config that a standby has got with a list of domUs. The other configs are the
+//!   operator's own files.
+//!
+//! A verb begins with [`SurveyedGuest::to_change`], which checks, in this order, that the guest
+//! exists, that no silent host could be running it, that no other guest has its name, and that it
+//! is not being migrated or started.
 
 use super::file_change::FileChange;
 use super::refusal::{refusal, unreachable, unseen_hosts};
@@ -17,13 +27,13 @@ use crate::msg;
 /// A domU, as the hosts that have answered know it.
 pub(crate) struct SurveyedGuest<'a> {
     pub name: &'a DomuName,
-    /// Those that have a domain, a file or a record of it.
+    /// The hosts that have a domain, a file or a record of the domU.
     pub hosts: Vec<DomuHost<'a>>,
     pub survey: &'a Survey,
 }
 
 impl<'a> SurveyedGuest<'a> {
-    /// It has no hosts if there is no such domU.
+    /// The domU without any check. Its `hosts` are empty if there is no such domU.
     pub(crate) fn of(name: &'a DomuName, survey: &'a Survey) -> SurveyedGuest<'a> {
         let all = survey.views_of(name);
         SurveyedGuest {
@@ -33,7 +43,7 @@ impl<'a> SurveyedGuest<'a> {
         }
     }
 
-    /// A domU that exists once, is at rest, and whose hosts all answer or count as dead.
+    /// The domU, if it passes the checks that the top of this file lists.
     pub(crate) fn to_change(
         name: &'a DomuName,
         survey: &'a Survey,
@@ -49,6 +59,7 @@ impl<'a> SurveyedGuest<'a> {
         Ok(guest)
     }
 
+    /// Refuses a name that two different domUs have, and a domU that is being migrated or started.
     pub(crate) fn check_is_one_and_at_rest(&self) -> Result<(), Note> {
         self.check_has_no_namesake()?;
         let mut hosts = self.survey.hosts.iter();
@@ -59,7 +70,8 @@ impl<'a> SurveyedGuest<'a> {
         Err(Note::new(busy_domu(self.name, &host.host), [recover]))
     }
 
-    /// The hosts of its disks, shared ones too. If they are unknown, those to which it has gone.
+    /// The hosts that could be running the domU: those of its disks, shared ones too. If neither
+    /// its disks nor its runner are known, they are the hosts that its migration states name.
     fn possible_runners(&self) -> Vec<&'a HostName> {
         let mut disks = self.disks();
         let mut gone_to = Vec::new();
@@ -81,12 +93,15 @@ impl<'a> SurveyedGuest<'a> {
         }
     }
 
+    /// Refuses if a host has another domU of the same name, which shows in a config with other
+    /// disks than the keeper's.
     fn check_has_no_namesake(&self) -> Result<(), Note> {
         let Some((keeper, kept)) = self.keeper() else {
             return Ok(());
         };
         for host in &self.hosts {
-            // A copy may lag behind the config that it is of.
+            // A copy may lag behind its original, so other disks in it prove nothing unless a
+            // domain runs there.
             let config = host.records.config.as_ref();
             let Some(config) = config.filter(|it| !it.is_copy() || host.records.has_domain) else {
                 continue;
@@ -114,7 +129,9 @@ impl<'a> SurveyedGuest<'a> {
         Some(runner.name)
     }
 
-    /// The host whose config counts, and that config. It is the home, if that has answered.
+    /// The host whose config counts, and that config. The operator's own file goes before a copy.
+    /// Among equals, the home is preferred, then the runner, and then a host that starts the domU
+    /// at boot.
     pub(crate) fn keeper(&self) -> Option<(DomuHost<'a>, &'a RecordedConfig)> {
         let with_config = |host: &DomuHost<'a>| Some((*host, host.records.config.as_ref()?));
         let mut configs = Vec::from_iter(self.hosts.iter().filter_map(with_config));
@@ -125,8 +142,9 @@ impl<'a> SurveyedGuest<'a> {
         configs.first().copied()
     }
 
-    /// The same, if an edit of it lasts. The next list would replace a copy, and a home that returns
-    /// goes on with its own config.
+    /// The keeper and its config, if an edit there would last. A copy is refused, because the next
+    /// list would replace it. Unless the keeper is the regular home, all hosts with a replica have
+    /// to answer, because a home that returns goes on with its own config.
     pub(crate) fn editable_config(&self) -> CommandResult<(&'a HostName, &'a RecordedConfig)> {
         let own = self.keeper().filter(|(_, it)| !it.is_copy());
         if !own.is_some_and(|(host, _)| host.is_home() && host.records.takeover.is_none()) {
@@ -144,7 +162,9 @@ impl<'a> SurveyedGuest<'a> {
         )))
     }
 
-    /// The DRBD resources in its config. A host that has given one up still names it as a target.
+    /// The DRBD resources in the keeper's config. A host that has given up a resource no longer
+    /// resolves it, so the targets of the config count too, and so does what the other hosts make
+    /// of the same targets.
     pub(crate) fn disks(&self) -> Vec<&'a ResourceLayout> {
         let Some((keeper, kept)) = self.keeper() else {
             return Vec::new();
@@ -229,6 +249,7 @@ impl<'a> SurveyedGuest<'a> {
     }
 }
 
+/// The file of a config, which the survey has in hex.
 pub(crate) fn text_of(config: &RecordedConfig) -> FileText {
     FileText::of_bytes(&decode_hex(&config.text).unwrap_or_default())
 }
@@ -237,7 +258,8 @@ pub(crate) fn is_marked_off(records: &DomuRecords) -> bool {
     records.mark.as_ref().is_some_and(|it| it.off)
 }
 
-/// A stop mark alone does not count: it outlasts a removal for the sake of dead hosts.
+/// Whether a host has anything of the domU. A stop mark alone does not count, because it outlasts a
+/// removal while a host of the domU is dead.
 fn is_known_by(records: &DomuRecords) -> bool {
     records.has_domain
         || records.config.is_some()
@@ -247,6 +269,8 @@ fn is_known_by(records: &DomuRecords) -> bool {
         || records.in_lists.values().any(|it| !it.is_removed)
 }
 
+/// The failure for a name that no host knows. A host that has not answered may have the domU, so
+/// that is reported first.
 fn unknown_guest(name: &DomuName, survey: &Survey) -> Failure {
     if let Some(Err(why)) = unseen_hosts(survey).first().map(|host| survey.host(host)) {
         return unreachable(why);

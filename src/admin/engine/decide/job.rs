@@ -113,7 +113,7 @@ pub(crate) struct Relocation {
     /// The leaving copy may be the newest, and the operator gives it up all the same.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub accepts_old_data: bool,
-    /// The old replica stays until the new one is filled, see [`crate::admin::disk::decide::overlap`].
+    /// The old replica stays until the new one is filled, see `disk/decide/overlap.rs`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub fills_first: bool,
 }

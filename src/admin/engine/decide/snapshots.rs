@@ -1,4 +1,11 @@
 //! The snapshots that a survey shows.
+//!
+//! Each host with a part of a snapshot has a record of it. [`all`] joins those records by their id,
+//! and then finds for each snapshot its readable volumes, the domU that it belongs to now, and
+//! whether any host knows it as deleted.
+//!
+//! A *copy* is one disk of a snapshot on one host. An *origin* is a volume that a copy was made of.
+//! It is known by its LVM uuid, because a later disk may have the same name.
 
 use super::survey::{HostDisks, Survey};
 use crate::core::drbd::layout::ResourceLayout;
@@ -16,11 +23,11 @@ use serde::{Deserialize, Serialize};
 /// A snapshot as the hosts that have answered show it.
 pub(crate) struct FoundSnapshot<'a> {
     pub saved: &'a GuestSnapshot,
-    /// Whose it is now. `saved` has the name that the domU had then.
+    /// The domU that the snapshot belongs to now. `saved` has the name that it had at the time.
     pub domu: &'a DomuName,
     /// It is left only on hosts that have missed its deletion.
     pub is_deleted: bool,
-    /// Only those that can be read.
+    /// The copies that can be read. One that has overflowed is not among them.
     pub copies: Vec<SnapshotCopy<'a>>,
 }
 
@@ -55,7 +62,7 @@ impl<'a> FoundSnapshot<'a> {
         found
     }
 
-    /// As if the domU had had its present name.
+    /// The snapshot as if the domU had always had its present name, also in the config.
     pub(crate) fn renamed(&self) -> GuestSnapshot {
         let mut snapshot = self.saved.clone();
         if snapshot.domu != *self.domu {
@@ -75,13 +82,15 @@ impl<'a> FoundSnapshot<'a> {
         delete.as_fix_if(msg!("it is no longer needed"))
     }
 
-    /// Whether it was completed, and not deleted since. The next snapshot replaces any other.
+    /// Whether it was completed, and not deleted since. Taking the domU's next snapshot clears away
+    /// those that are not valid.
     pub(crate) fn is_valid(&self) -> bool {
         self.saved.is_complete && !self.is_deleted
     }
 
-    /// Whether a host that does not answer may have a copy. The origins are counted, because hosts
-    /// that were installed from one image have the same uuids.
+    /// Whether a host that does not answer may have a copy, because fewer origins are seen than the
+    /// snapshot has. They are counted rather than looked up, because hosts that were installed from
+    /// one image have the same uuids.
     pub(crate) fn may_have_unseen_copy(&self, survey: &Survey) -> bool {
         let origins = &self.saved.origins;
         let volumes = survey.hosts.iter().flat_map(|host| &host.volumes);
@@ -97,6 +106,7 @@ impl<'a> FoundSnapshot<'a> {
         self.copies.iter().filter(|copy| copy.host.host == *host)
     }
 
+    /// Whether it is valid, and each of its disks has a readable copy.
     pub(crate) fn is_usable(&self) -> bool {
         let has_copy = |disk| self.copies_of(disk).next().is_some();
         self.is_valid() && self.saved.disks.iter().all(has_copy)
@@ -130,8 +140,9 @@ impl<'a> FoundSnapshot<'a> {
     }
 }
 
-/// A snapshot follows its first disk to the domU that boots from it, once no config of the earlier
-/// name has that disk.
+/// The domU that a snapshot belongs to now, so that it follows a renamed domU. It keeps its saved
+/// name while a config of that name has its first disk. After that, it belongs to the domU that has
+/// that disk as its first, writable one.
 fn owner<'a>(saved: &'a GuestSnapshot, survey: &'a Survey) -> &'a DomuName {
     let Some(first) = saved.disks.first().map(|it| &it.resource) else {
         return &saved.domu;
@@ -160,7 +171,7 @@ pub(crate) fn has_origin(host: &HostDisks, saved: &GuestSnapshot, name: &Resourc
 }
 
 /// The snapshots of all domUs, the oldest first. One host that calls a snapshot complete is enough,
-/// because none is told so before all are.
+/// because no host is told so before all have made their volumes.
 pub(crate) fn all(survey: &Survey) -> Vec<FoundSnapshot<'_>> {
     let mut saved: Vec<&GuestSnapshot> = Vec::new();
     for snapshot in survey.hosts.iter().flat_map(|host| &host.snapshots) {
@@ -181,7 +192,8 @@ pub(crate) fn of_domu<'a>(survey: &'a Survey, domu: &DomuName) -> Vec<FoundSnaps
     found
 }
 
-/// Those of a domU that had this name before. `status` advises with it, so a refusal gives the new one.
+/// The snapshots that were taken under this name, of a domU that has been renamed since. The advice
+/// of `status` has the old name, so a verb that is given it refuses, and tells the new one.
 pub(crate) fn of_namesake<'a>(survey: &'a Survey, domu: &DomuName) -> Vec<FoundSnapshot<'a>> {
     let mut found = all(survey);
     found.retain(|it| it.saved.domu == *domu && it.domu != domu);
@@ -229,14 +241,16 @@ pub(crate) fn with_resource<'a>(
     found
 }
 
+/// An LVM snapshot that a host is to create.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct NewVolume {
     pub name: VolumeName,
     pub origin: VolumeName,
-    /// `None` in a thin pool.
+    /// The room for later changes to the origin. `None` in a thin pool, which provides it.
     pub room: Option<Size>,
 }
 
+/// A disk that a rollback copies from the snapshot volume `source` to the DRBD device `minor`.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct DiskToWrite {
     pub disk: SnapshotDisk,

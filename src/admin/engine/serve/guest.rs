@@ -1,4 +1,8 @@
-//! What a host does for `create`, `edit` and `remove`, beside the steps of the disk jobs.
+//! What a host does for the guests' verbs, beside the steps of the disk jobs. Each order stands by
+//! itself: it has the toolstack read a config, replaces a config, makes or deletes a seed, or
+//! forgets a removed guest.
+//!
+//! A *seed* is the small disk image from which cloud-init reads the file of `create --user-data`.
 
 use crate::admin::engine::decide::file_change::FileChange;
 use crate::admin::engine::order::AdminAnswer;
@@ -19,7 +23,8 @@ use crate::system::{Call, CallError, System};
 use crate::{msg, standby, xen};
 use std::path::Path;
 
-/// It outlasts a boot, like the job that copies it.
+/// Where the seed of a domU is made. It is not in `/run`, because it has to outlast a boot, like
+/// the job that copies it.
 pub(crate) fn seed_path(domu: &DomuName) -> String {
     format!("/var/lib/xen-migrate/seed-{domu}.img")
 }
@@ -33,6 +38,7 @@ pub(crate) fn perform(context: Context<'_>, order: &GuestOrder) -> Result<AdminA
         }
         GuestOrder::ReplaceConfig(domu, change) => {
             replace_config(context, domu, change)?;
+            // The standbys get their copies of the config with the list of domUs.
             standby::send::sync_after_command(context);
         }
         GuestOrder::MakeSeed(domu, user_data, id) => make_seed(system, domu, user_data, *id)?,
@@ -48,6 +54,8 @@ pub(crate) fn perform(context: Context<'_>, order: &GuestOrder) -> Result<AdminA
     Ok(AdminAnswer::Done)
 }
 
+/// Has the toolstack read the text from a temporary file. An error names the config of the domU
+/// instead, since the operator has never seen that file.
 fn try_config(
     context: Context<'_>,
     domu: &DomuName,
@@ -69,7 +77,9 @@ fn try_config(
     })
 }
 
-/// The boot folder often has a link to the file, or a second file with the same text.
+/// Keeps a copy of the present config, and writes the new one to each of the domU's files that has
+/// the present text. There may be several, because the boot folder often has a link to the config,
+/// or a second file with the same text.
 fn replace_config(
     context: Context<'_>,
     domu: &DomuName,
@@ -107,7 +117,8 @@ fn replace_config(
     Ok(())
 }
 
-/// The user data may have passwords. So all files are made here first, where only root reads them.
+/// Makes the seed with `cloud-localds`. The user data may have passwords, so the image is created
+/// here before that tool fills it, as a file that only root can read.
 fn make_seed(
     system: &dyn System,
     domu: &DomuName,

@@ -1,7 +1,9 @@
-//! Carries out an order on this host. That of another host comes as `disk --step`, over root's login.
+//! Carries out an order on this host. That of another host comes as `disk --step`, over root's
+//! login.
 //!
-//! [`inspect`] answers a survey, [`steps`] does the steps of a disk job, and [`guest`] and [`snapshot`]
-//! do the orders of those verbs.
+//! This file only hands each order over. [`inspect`] answers a survey, [`jobs`] saves and ends disk
+//! jobs, [`steps`] does their steps, and [`guest`] and [`snapshot`] do the orders of those verbs.
+//! [`image`], [`probe`], [`rehearse`] and [`trial`] answer the questions that come before a plan.
 
 pub(crate) mod fill;
 pub(crate) mod guest;
@@ -41,6 +43,7 @@ const MAX_ORDER_BYTES: usize = 32 << 20;
 const STEP_LOCK: &str = "disk-step";
 const STEP_LOCK_WAIT: Duration = Duration::from_mins(2);
 
+/// `disk --step`: reads an order as JSON, and prints the answer. A failed order is an answer too.
 pub(crate) fn serve(context: Context<'_>) -> CommandResult {
     let input = context.system.read_input(MAX_ORDER_BYTES).map_err(failed)?;
     let order = serde_json::from_slice(&input).map_err(failed)?;

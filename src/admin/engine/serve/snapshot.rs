@@ -1,4 +1,11 @@
-//! What a host does for a snapshot or a rollback.
+//! What a host does for a snapshot or a rollback. The host on which the verb was typed gives the
+//! orders one by one.
+//!
+//! * For a snapshot, it saves the record, holds the writes, creates the volumes, releases the
+//!   writes, and saves the record again as complete.
+//! * For a rollback, it promotes the disks and marks them as half-written ([`begin_rollback`]),
+//!   copies the blocks that differ ([`write_back`]), and then replaces the marks and demotes the
+//!   disks ([`end_rollback`]).
 
 use crate::admin::engine::decide::snapshots::DiskToWrite;
 use crate::admin::engine::decide::snapshots::NewVolume;
@@ -30,7 +37,7 @@ use std::time::Duration;
 const PURPOSE: &str = "xen-migrate snapshot";
 const LVM_TIME_LIMIT: Duration = Duration::from_mins(2);
 
-/// A step of a rollback copies such parts until this time is over.
+/// One order of a rollback copies parts of this size until [`STEP_TIME`] is over.
 const PART_BYTES: u64 = 64 << 20;
 const STEP_TIME: Duration = Duration::from_secs(20);
 
@@ -80,7 +87,7 @@ fn lvm_call(system: &dyn System, program: &str, words: &[&str]) -> Call {
     call.with_time_limit(LVM_TIME_LIMIT).marked_as_change()
 }
 
-/// All at once, because the guest waits.
+/// Creates the read-only LVM snapshots. The calls run side by side, because the guest is waiting.
 fn create(system: &dyn System, id: u32, volumes: &[NewVolume]) -> Result<(), Message> {
     let filter = lvm_reports::filter_option(system);
     let mut calls = Vec::new();
@@ -105,7 +112,8 @@ fn create(system: &dyn System, id: u32, volumes: &[NewVolume]) -> Result<(), Mes
     Ok(())
 }
 
-/// The record goes last, so that a second try finds what is left.
+/// Deletes the volumes and the saved config of each snapshot. Its record goes last, so that a
+/// second try finds what is left.
 fn delete(system: &dyn System, ids: &[u32]) -> Result<(), Message> {
     let record = record::known(system);
     let volumes = lvm_reports::volumes(system)?;
@@ -138,7 +146,7 @@ fn device_of(disk: &DiskToWrite) -> String {
     format!("/dev/drbd{}", disk.minor)
 }
 
-/// DRBD refuses this while anything has a disk open.
+/// Makes the resources Secondary. DRBD refuses that while anything has a disk open.
 fn demote(system: &dyn System, resources: &[ResourceName]) -> Result<(), Message> {
     let mut all = resources.iter();
     all.try_for_each(|name| actions::demote(system, name))
@@ -151,9 +159,11 @@ fn begin_rollback(
 ) -> Result<(), Message> {
     let _lock = lock_domu(system, &snapshot.domu)?;
     for disk in disks {
+        // A snapshot that cannot be read has to be found before any disk is marked.
         first_block(system, disk)?;
     }
     let resources = resources_of(disks);
+    // A disk may be Primary already. Its demotion fails if a guest is still using it.
     demote(system, &resources)?;
     let (drbd, _) = read_drbd(system, &hostname::host(system)?)?;
     for name in &resources {
@@ -200,7 +210,9 @@ fn promote_safely(
     check_promoted(system, drbd, replica, proof, &declared)
 }
 
-/// A write would promote DRBD 9 by itself, and a disk without the mark may be a guest's again.
+/// Checks before a write that the disk is still Primary, takes writes, and has this rollback's
+/// mark. A write would promote DRBD 9 by itself, and a disk without the mark may be in use by a
+/// guest again.
 fn check_rollback_holds_disk(
     system: &dyn System,
     id: u32,
@@ -218,6 +230,8 @@ fn check_rollback_holds_disk(
     Ok(())
 }
 
+/// Copies the blocks that differ, from `offset` on, and answers how far it has come. The first
+/// block is left out, because it holds the mark until the end.
 fn write_back(
     system: &dyn System,
     id: u32,
@@ -254,6 +268,7 @@ fn end_rollback(
     demote(system, &resources_of(disks))
 }
 
+/// The first block of a disk as the snapshot has it.
 fn first_block(system: &dyn System, disk: &DiskToWrite) -> Result<Vec<u8>, Message> {
     let source = disk.source.path();
     let block = system.read_part(Path::new(&source), 0, FIRST_BLOCK);

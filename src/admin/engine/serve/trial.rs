@@ -1,4 +1,9 @@
-//! Tells what a domU would lack on this host, before the host gets a replica of it.
+//! Tells what domUs would lack on a host, before that host gets a replica of their disks.
+//!
+//! 1. The present host of the domUs describes their hardware, in [`hardware_here`].
+//! 2. The future standby compares that and their configs with what it has itself, in [`try_here`].
+//!
+//! The guests' verbs use [`needs_of`] and [`lacks`] to try a single config.
 
 use crate::admin::engine::order::{Configs, Hardware, Trial};
 use crate::core::fleet::failover::FailoverObstacle;
@@ -16,9 +21,10 @@ use crate::host::observe::inspect::{HostState, host_state};
 use crate::msg;
 use crate::system::System;
 
-/// The toolstack reads a config only from a file.
+/// The temporary file for a config that is tried. The toolstack reads a config only from a file.
 pub(crate) const CONFIG_PATH: &str = "/run/xen-migrate/trial.cfg";
 
+/// The CPUs, bridges and PCI devices that these domUs have on this host.
 pub(crate) fn hardware_here(context: Context<'_>, configs: &Configs) -> Result<Hardware, Message> {
     let system = context.system;
     let state = host_state(system, context.toolstack)?;
@@ -42,6 +48,8 @@ pub(crate) fn hardware_here(context: Context<'_>, configs: &Configs) -> Result<H
     Ok(hardware)
 }
 
+/// What a start from a config would need, apart from its DRBD disks, which this host may not have
+/// yet. `text` is the config in hex.
 pub(crate) fn needs_of(
     system: &dyn System,
     state: &HostState,
@@ -103,6 +111,8 @@ pub(crate) fn try_here(
     Ok(found)
 }
 
+/// Which of those needs this host cannot meet. The memory is left to the caller, since it depends
+/// on the other guests.
 pub(crate) fn lacks(needs: &DomuStartNeeds, us: &HostName, interfaces: &[String]) -> Vec<Message> {
     let mut lacks = Vec::new();
     if needs.has_qemu == Some(false) {

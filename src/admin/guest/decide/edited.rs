@@ -1,4 +1,9 @@
-//! What `edit` checks against the other guests and the other hosts, which the toolstack cannot.
+//! What `edit` checks that the toolstack cannot, or does only at a start. In this order:
+//!
+//! 1. the name, the memory and the list of disks;
+//! 2. added network cards, against those of the other guests;
+//! 3. added disks, against their other users and the guest's standbys;
+//! 4. dropped disks, which the running guest must not be using.
 
 use super::new_guest::{check_memory, known_cards};
 use crate::admin::disk::decide::checks::unfinished;
@@ -15,7 +20,8 @@ use crate::core::report::names::HostName;
 use crate::core::report::xen::DomainDisk;
 use crate::msg;
 
-/// Returns the warnings. Only what the edit adds is judged, so an older mistake holds up no repair.
+/// Refuses an edit, or returns warnings about it. The memory, the cards and the use of a disk are
+/// judged only where the edit changes them, so that an older mistake does not hold up a repair.
 pub(crate) fn check_edit(
     guest: &SurveyedGuest<'_>,
     edited: &DomuConfig,
@@ -136,7 +142,8 @@ fn check_disk_is_free(
     }
 }
 
-/// A failover may refuse a config that lacks a disk which the guest was using.
+/// Refuses to drop a disk that the running guest uses. A failover may refuse a config that lacks a
+/// disk which the guest was using.
 fn check_is_detached(guest: &SurveyedGuest<'_>, target: &str) -> Result<(), Note> {
     let Some(runner) = guest.runner().and_then(|it| guest.survey.find(it)) else {
         return Ok(());
@@ -160,7 +167,8 @@ fn check_is_detached(guest: &SurveyedGuest<'_>, target: &str) -> Result<(), Note
     ))
 }
 
-/// The toolstack reads these mistakes without a word, and fails only at the start.
+/// Refuses a config without disks, or with a disk or a device name twice. The toolstack reads these
+/// mistakes without a word, and fails only at the start.
 fn check_disk_list(disks: &[DomainDisk]) -> Result<(), Note> {
     if disks.is_empty() {
         return Err(msg!("The config has no disk.").into());

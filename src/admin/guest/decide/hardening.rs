@@ -1,4 +1,8 @@
-//! The settings that keep a guest and Dom0 apart, for a new config and for one that lacks them.
+//! The settings that keep a guest and Dom0 apart. An [`Exposure`] is a setting that does not: an
+//! open VNC console, or a pygrub that reads the guest's disk with root's rights.
+//!
+//! [`boot_lines`] keeps both out of a new config, and [`hardened`] takes them out of an existing
+//! one.
 
 use crate::admin::engine::decide::config_text::{list_of, name_of_option, options_of};
 use crate::admin::engine::decide::survey::host_disks::GRUB_LOADERS;
@@ -13,7 +17,7 @@ const UNPRIVILEGED_PYGRUB: [&str; 2] = ["--runas=6", "--quiet"];
 /// The lines by which a new guest boots. `loaders` are those that all its hosts have.
 pub(super) fn boot_lines(guest_type: &str, loaders: &[&str]) -> String {
     if guest_type == "hvm" {
-        // It boots the image's own loader, and logs to its serial port.
+        // An HVM guest boots the image's own loader, and logs to its serial port.
         return "serial = \"pty\"\nvnc = 0".to_string();
     }
     let fits = |(of, path): &&(&str, &str)| *of == guest_type && loaders.contains(path);
@@ -38,6 +42,7 @@ pub(crate) fn hardened(config: &FileText, exposures: &[Exposure]) -> FileText {
     config
 }
 
+/// Turns VNC off in both places that can turn it on: the setting `vnc`, and each frame buffer.
 fn without_vnc(config: &FileText) -> FileText {
     let mut frame_buffers = Vec::new();
     for frame_buffer in config.items("vfb") {
@@ -53,7 +58,8 @@ fn without_vnc(config: &FileText) -> FileText {
     config.with_items("vfb", &frame_buffers)
 }
 
-/// pygrub stays, because GRUB would not read the `menu.lst` that the guest may have.
+/// Adds the arguments with which pygrub gives up root's rights. It is not replaced by GRUB, because
+/// GRUB would not read the `menu.lst` that the guest may have.
 fn with_unprivileged_pygrub(config: &FileText) -> FileText {
     const KEY: &str = "bootloader_args";
     let mut words = config.items(KEY);

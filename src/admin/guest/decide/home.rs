@@ -1,5 +1,8 @@
-//! `migrate --make-home`. The files change as when the home's replica moves away, but the former
-//! home stays a standby.
+//! Plans `migrate --make-home`. [`tasks`] checks that the new home has all disks, finds the former
+//! home, and then works out the changes to the files.
+//!
+//! Those are the changes of a `disk move` that takes the home's replica away, so [`ReplicaMove`]
+//! decides them. The only difference is that the former home stays a standby.
 
 use crate::admin::disk::decide::domus::tasks_before;
 use crate::admin::engine::decide::guest::SurveyedGuest;
@@ -11,7 +14,9 @@ use crate::core::report::command::OwnCommand;
 use crate::core::report::names::{HostName, join};
 use crate::msg;
 
-/// The other host that is the home, or that an interrupted change still has traces of.
+/// The home that `new` is to replace. An interrupted run may have taken that host's entry already.
+/// It is then recognised by a config of its own that starts at boot, or by the record of a
+/// migration or a takeover that names it.
 fn former_home<'a>(guest: &SurveyedGuest<'a>, new: &HostName) -> Option<&'a HostName> {
     let mut others = Vec::from_iter(guest.hosts.iter().filter(|it| it.name != new));
     others.sort_by_key(|it| !it.is_home());
@@ -35,7 +40,8 @@ fn former_home<'a>(guest: &SurveyedGuest<'a>, new: &HostName) -> Option<&'a Host
     None
 }
 
-/// The steps that make `new` the home. They are as they will be once the domU runs there, if it runs.
+/// The steps that make `new` the home. A running domU is taken to be on `new` already, because the
+/// plan is shown before the migration.
 pub(crate) fn tasks(
     guest: &SurveyedGuest<'_>,
     new: &HostName,
@@ -70,7 +76,8 @@ pub(crate) fn tasks(
         ));
     };
 
-    // A host that misses this would come back as a second home, or with a wrong one.
+    // Every host with a replica has to answer. One that missed the change would come back as a
+    // second home, or would name the wrong one.
     let mut records: Vec<(&HostName, DomuRecords)> = Vec::new();
     for name in &names {
         let host = survey.host(name)?;

@@ -1,6 +1,9 @@
-//! The decisions of the commands that make, change and remove a whole guest: `create`, `disk add
-//! --for`, `edit`, `migrate --make-home` and `remove`. They work on the same [`Survey`] as the disk
-//! jobs, because they too write the operator's files, through root's own login.
+//! The decisions of the guests' verbs. They read a survey of the hosts, and change nothing.
+//!
+//! * `create` and `disk add --for`: [`new_guest`], with [`placing`] for the choice of hosts.
+//! * `edit`: [`edited`], and [`hardening`] for `--harden` and for new configs.
+//! * `migrate --make-home`: [`home`].
+//! * `remove`: [`removal`].
 
 pub(crate) mod edited;
 pub(crate) mod hardening;

@@ -1,4 +1,8 @@
-//! The config and the entry of a new guest, and the disks that a guest is given.
+//! The rules for a new guest, and for the disks that a guest is given.
+//!
+//! `create` uses them in this order: it looks for the jobs of an earlier run ([`jobs_for`]), checks
+//! the name ([`check_name_is_free`]), and builds the config with its disks and network cards. When
+//! the disks are ready, [`home_tasks`] gives the home its files.
 
 use super::hardening::boot_lines;
 use super::removal::removal_jobs;
@@ -39,7 +43,8 @@ pub(crate) struct WantedDisk {
 }
 
 impl WantedDisk {
-    /// One of `sources`, which have its image, becomes the first host of the job.
+    /// The request that adds this disk. `sources` are the hosts that have its data. One of them is
+    /// put first, because a job reads its image on its first host.
     pub(crate) fn request(
         &self,
         guest: &GuestDisk,
@@ -72,7 +77,7 @@ pub(crate) fn jobs_for<'a>(domu: &DomuName, survey: &'a Survey) -> Vec<&'a DiskJ
     jobs
 }
 
-/// The request that goes on with one of those.
+/// The request that goes on with an unfinished job of [`jobs_for`].
 pub(crate) fn request_to_resume(job: &DiskJob) -> Option<DiskRequest> {
     Some(DiskRequest {
         resource: Some(job.resource.clone()),
@@ -86,13 +91,15 @@ pub(crate) fn request_to_resume(job: &DiskJob) -> Option<DiskRequest> {
     })
 }
 
+/// Refuses the name of a host, of an existing domU, or of a removed one that is not yet gone
+/// everywhere.
 pub(crate) fn check_name_is_free(name: &DomuName, survey: &Survey) -> Result<(), Note> {
     let is_host =
         |host: HostName| survey.find(&host).is_some() || survey.missing.contains_key(&host);
     if name.as_str().parse().is_ok_and(is_host) {
         return Err(msg!("{} is a host, not a domU.", name).into());
     }
-    // The advice to finish that `remove` would mean the new domU.
+    // An unfinished `remove` is finished by typing it again, and that would remove the new domU.
     if let Some(job) = removal_jobs(name, survey).first() {
         return Err(unfinished(job, survey));
     }
@@ -117,7 +124,8 @@ pub(crate) fn check_name_is_free(name: &DomuName, survey: &Survey) -> Result<(),
     Ok(())
 }
 
-/// Xen reads such a config without a word. Its number was probably meant as GiB.
+/// Refuses a memory size that was probably meant as GiB. Xen would read such a config without a
+/// word.
 pub(crate) fn check_memory(settings: &Settings) -> Result<(), Note> {
     match settings.memory() {
         Some(mib @ ..LEAST_MEMORY_MIB) => {
@@ -165,7 +173,8 @@ pub(crate) fn free_macs(survey: &Survey, random: u32) -> impl Iterator<Item = St
     all.filter(move |mac| !taken.contains(mac))
 }
 
-/// It has no disks yet. `on` are the hosts of the guest, or none if it may get any.
+/// The config of a guest that is made from an image, still without disks. It names a GRUB loader
+/// only if all hosts in `on` have it. If `on` is empty, any host may be chosen, so all need it.
 pub(crate) fn fresh_config(
     name: &DomuName,
     guest_type: &str,
@@ -184,7 +193,8 @@ pub(crate) fn fresh_config(
     ))
 }
 
-/// Gives each network card an identity of its own, and the first one this bridge.
+/// Gives each network card a new MAC address, and takes away any fixed name of its interface, so
+/// that a clone shares neither with its original. `bridge` is for the first card.
 pub(crate) fn with_own_cards(
     config: &FileText,
     bridge: Option<&str>,
@@ -273,7 +283,8 @@ pub(crate) fn name_in_clone(disk: &ResourceName, original: &DomuName, clone: &Do
     }
 }
 
-/// The label of the snapshot that is made for this clone, and deleted again.
+/// The label of the temporary snapshot from which this clone is made. It depends only on the
+/// clone's name, so a second run and `remove` can find it.
 pub(crate) fn label_for(clone: &DomuName) -> Label {
     Label(format!(
         "{CLONE_LABEL}{:08x}",
@@ -285,8 +296,9 @@ pub(crate) fn config_path(domu: &DomuName) -> String {
     format!("{BOOT_FOLDER}/{domu}.cfg")
 }
 
-/// The steps that the home of a new guest still needs. `hosts` has the home first. `stop` is the
-/// mark for a guest that is to stay off.
+/// The steps that give the home of a new guest its config and its entry, as far as an earlier run
+/// has not done that. `hosts` has the home first. `stop` is the mark for a guest that is to stay
+/// off.
 pub(crate) fn home_tasks(
     domu: &DomuName,
     config: &FileText,
@@ -296,7 +308,7 @@ pub(crate) fn home_tasks(
 ) -> Result<Vec<DiskTask>, Note> {
     let home = &hosts[0];
     let standbys = &hosts[1..];
-    // It may have got another home since an earlier run.
+    // The guest may have got another home since an earlier run.
     let guest = SurveyedGuest::of(domu, survey);
     if guest.hosts.iter().any(|it| it.name != home && it.is_home()) {
         return Ok(Vec::new());
@@ -304,7 +316,7 @@ pub(crate) fn home_tasks(
     let present = survey.host(home)?.domu(domu).map(|it| it.records);
     let mut writes = Vec::new();
     if present.is_none_or(|it| it.config.is_none()) {
-        // With the config alone, the next boot would start it.
+        // The mark comes first. With the config alone, the next boot would start the guest.
         writes.extend(stop.map(|mark| MoveWrite::Placement(PlacementWrite::Mark(mark))));
         writes.push(MoveWrite::Config {
             path: config_path(domu),

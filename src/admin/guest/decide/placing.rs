@@ -1,4 +1,7 @@
-//! Which hosts have the memory for a guest, now and after the death of any one host.
+//! Works out which hosts have the memory for a guest, now and after the death of any one host.
+//!
+//! The *room* of a host is its free memory in both of those cases. [`Rooms::fit`] compares the room
+//! with and without the guest, and [`Rooms::pairs`] ranks all pairs of hosts by that.
 
 use crate::admin::engine::decide::survey::Survey;
 use crate::core::fleet::failover::{HostRoom, MemoryUse, PlannedGuest};
@@ -15,9 +18,10 @@ pub(crate) struct Rooms {
 
 /// How a guest would fit on some hosts.
 pub(crate) struct Fit {
-    /// Why it could not start.
+    /// Why the guest could not start on its first host even now.
     pub lack: Option<Message>,
-    /// The deaths that the fleet would no longer survive.
+    /// What could keep a failover from starting all guests: a host that would lack memory after a
+    /// death, or whose memory is unknown.
     pub risks: Vec<Message>,
     /// What the fullest of its hosts has left after the worst death.
     spare_mib: i64,
@@ -29,7 +33,7 @@ impl Rooms {
         Rooms { memory, before }
     }
 
-    /// The guest runs on the first of `hosts`.
+    /// How the guest would fit if it ran on the first of `hosts`, with the others as its standbys.
     pub(crate) fn fit(&self, name: &DomuName, memory_mib: u64, hosts: &[HostName]) -> Fit {
         let after = self.memory.room(Some(PlannedGuest {
             name,
@@ -51,6 +55,7 @@ impl Rooms {
             }
         }
         for (host, room) in &after {
+            // Another host's shortage counts only if this guest makes it worse.
             let is_worse = room.free_after_death_mib < self.before[host].free_after_death_mib;
             if *host == hosts[0] && room.free_mib < 0 {
                 fit.lack = Some(msg!("{} lacks {} MiB for it", host, -room.free_mib));
@@ -70,7 +75,8 @@ impl Rooms {
         fit
     }
 
-    /// Each home and standby among `hosts` of which one is a source, the roomiest pair first.
+    /// All pairs of a home and a standby among `hosts`, the best first. One host of each pair is
+    /// among `sources`, because the data has to be read there.
     pub(crate) fn pairs(
         &self,
         name: &DomuName,
@@ -102,7 +108,8 @@ impl Rooms {
     }
 }
 
-/// The silent host whose guests this one may have to take. They are missing from its room.
+/// A host that shares a disk with this one, and neither answers nor counts as dead. This host may
+/// have to take its guests, whose memory is not counted in the room.
 pub(crate) fn silent_partner<'a>(host: &HostName, survey: &'a Survey) -> Option<&'a HostName> {
     let disks = survey.find(host)?.own_layouts();
     let mut partners = disks

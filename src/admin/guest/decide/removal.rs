@@ -1,5 +1,12 @@
-//! `remove`. The config is the only record of which disks are the guest's, so it goes last, and a
-//! second run finds what the first has left.
+//! Plans `remove`. [`plan`] decides, in this order:
+//!
+//! 1. which jobs of an unfinished `create` or `disk add --for` are cancelled;
+//! 2. which disks go, and which stay because something else needs them;
+//! 3. which hosts of the guest are dead, so that the command has to be repeated for them;
+//! 4. which configs and entries go.
+//!
+//! The config tells which disks are the guest's. So it goes last, and a second run finds what the
+//! first has left.
 
 use super::new_guest::{jobs_for, label_for};
 use crate::admin::disk::decide::cancel;
@@ -23,14 +30,16 @@ use crate::msg;
 
 #[derive(Default)]
 pub(crate) struct GuestRemoval {
+    /// The steps that take each disk out of DRBD.
     pub disks: Vec<Removal>,
-    /// What the hosts save while its disks go.
+    /// The jobs that the hosts save while the disks go. They tell a second run which hosts have had
+    /// each disk.
     pub jobs: Vec<DiskJob>,
-    /// Why its other disks stay.
+    /// For each disk that stays, the reason.
     pub kept: Vec<Message>,
-    /// These remove its configs and its entries.
+    /// The steps that remove the guest's configs and entries.
     pub tasks: Vec<DiskTask>,
-    /// Its hosts that count as dead.
+    /// The guest's hosts that count as dead, and so keep their part of it for now.
     pub dead_hosts: Vec<HostName>,
 }
 
@@ -40,7 +49,8 @@ impl GuestRemoval {
     }
 }
 
-/// Whoever finishes it may not have seen the plan, so its command deletes no volume.
+/// The job that records the removal of a disk. Its command, which is advised for finishing the
+/// work, never has `--delete-volumes`: whoever follows that advice may not have seen the plan.
 fn job_to_save(domu: &DomuName, disk: &ResourceLayout, removal: &Removal) -> DiskJob {
     DiskJob {
         id: id_unlike(removal.job.id),
@@ -61,8 +71,11 @@ fn id_unlike(id_of_steps: u32) -> u32 {
     !id_of_steps
 }
 
-/// A host that was away may have the work on an earlier domU of the name. To end that must not take
-/// the present one, whose keeper knows nothing of it.
+/// Refuses if an unfinished job belongs to an earlier domU of the same name.
+///
+/// A host that was away may still have such a job. An operator who types `remove` to finish it
+/// would remove the present domU instead. The job is recognised by the fact that the keeper of the
+/// present domU does not have it.
 fn check_no_job_is_of_earlier_domu(guest: &SurveyedGuest<'_>) -> Result<(), Note> {
     let domu = guest.name;
     let survey = guest.survey;
@@ -94,14 +107,19 @@ fn is_disk_of(job: &DiskJob, disk: &ResourceLayout) -> bool {
     disk.name == job.resource && job.has_sites_of(disk)
 }
 
-/// Those of a `remove` that has not ended.
+/// The saved jobs of an unfinished `remove` of this domU.
 pub(crate) fn removal_jobs(domu: &DomuName, survey: &Survey) -> Vec<DiskJob> {
     let jobs = survey.saved_jobs();
     let own = jobs.filter(|it| matches!(&it.work, DiskWork::Remove(of) if of == domu));
     own.cloned().collect()
 }
 
-/// Its own, those of its disks under an earlier name, and the one that an unfinished clone is made of.
+/// The snapshots that are deleted with a domU:
+///
+/// * those that belong to it;
+/// * those that have only disks which go with it, even if they were taken under another name of the
+///   domU;
+/// * the temporary snapshot of its original, if it is an unfinished clone.
 pub(crate) fn snapshots_of<'a>(
     domu: &DomuName,
     disks: &[DiskJob],
@@ -127,7 +145,8 @@ pub(crate) fn snapshots_of<'a>(
     own
 }
 
-/// The plan as it is to be once the guest has stopped. `run` is a random number.
+/// The plan as it is to be once the guest has stopped. `run` is a random number, from which the
+/// steps of each disk get their id.
 pub(crate) fn plan(
     guest: &SurveyedGuest<'_>,
     deletes_volumes: bool,
@@ -192,14 +211,17 @@ pub(crate) fn plan(
     let local_disk = guest
         .keeper()
         .and_then(|(_, config)| config.local_disk.as_ref());
-    // A resource that is gone counts as one too, but has no path.
+    // A DRBD resource that is gone already is recorded as a local disk too. It has no path of its
+    // own, and is not worth a line.
     let local_disk = local_disk.filter(|it| it.starts_with('/') && !is_drbd_device(it));
     plan.kept
         .extend(local_disk.map(|disk| msg!("{} stays: it is not on DRBD.", disk)));
     Ok(plan)
 }
 
-/// Nothing records whose disk it was that an edit or a rollback has taken out of a config.
+/// Names the unused disks on the guest's hosts. An edit or a rollback may have taken such a disk
+/// out of the guest's config. But nothing records whose it was, so it stays, and the operator is
+/// told.
 fn unused_disks_beside(guest: &SurveyedGuest<'_>) -> Vec<Message> {
     let own = guest.disks();
     let survey = guest.survey;
@@ -216,6 +238,8 @@ fn unused_disks_beside(guest: &SurveyedGuest<'_>) -> Vec<Message> {
     lines
 }
 
+/// The reason to keep a disk of the guest: another domU uses it, a rollback of another domU would
+/// need it, or the guest only reads it.
 fn why_it_stays(disk: &ResourceLayout, domu: &DomuName, survey: &Survey) -> Option<Message> {
     if let Some(other) = survey.domus_on(disk).into_iter().find(|it| it != domu) {
         return Some(msg!("{} stays: it is also a disk of {}.", disk.name, other));
@@ -255,7 +279,8 @@ fn without_guest(guest: &SurveyedGuest<'_>) -> Survey {
     survey
 }
 
-/// Only the volumes that are below its disks now, or that an unfinished job has begun for it.
+/// Changes the plan of a disk for `--delete-volumes`. Only the volumes that are below the disk now
+/// are deleted, and those that an unfinished job has begun for it.
 fn delete_volumes(disk: &mut Removal, begun: &[&DiskJob], survey: &Survey) {
     for step in disk.steps.iter_mut().flat_map(|(_, steps)| steps) {
         if let DiskStep::LeaveBehind(volume) = step {

@@ -1,4 +1,6 @@
-//! The list of snapshots, whose JSON is documented.
+//! Describes the snapshots that a survey shows: the state of each, its disks, and the copies of
+//! each disk on the hosts. These types are also the output of `snapshot --json`, which is
+//! documented, so their keys must stay.
 
 use crate::admin::engine::decide::snapshots::FoundSnapshot;
 use crate::admin::engine::decide::survey::Survey;
@@ -32,9 +34,13 @@ pub(crate) struct ListedSnapshot<'a> {
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum SnapshotState {
     Ok,
+    /// It was interrupted while it was taken.
     Incomplete,
+    /// It is left only on hosts that have missed its deletion.
     Deleted,
+    /// One of its disks has no readable copy on the hosts that answer.
     Lost,
+    /// A rollback to it has begun and not ended.
     RollingBack,
 }
 
@@ -50,7 +56,7 @@ pub(crate) struct DiskWithCopies<'a> {
 pub(crate) struct ListedCopy<'a> {
     pub host: &'a HostName,
     device: String,
-    /// Of its room, or of its thin pool. `None`: it cannot overflow.
+    /// How full its own volume or its thin pool is. `None` if it cannot overflow.
     pub used_percent: Option<u8>,
 }
 

@@ -1,8 +1,12 @@
 //! The decisions of `xen-migrate snapshot` and `rollback`.
 //!
-//! A snapshot of a domU is an LVM snapshot of each of its volumes on each host, made while DRBD holds
-//! the writes ([`take`]). It is never merged, because DRBD would not notice that. A [`rollback`]
-//! writes it back through DRBD, as a guest would.
+//! A snapshot of a domU is an LVM snapshot of each of its volumes on each host, made while DRBD
+//! holds the writes ([`take`]). It is never merged, because DRBD would not notice that. A
+//! [`rollback`] writes it back through DRBD, as a guest would. [`listing`] describes the snapshots
+//! that exist.
+//!
+//! This file has what they share: which snapshot a label means, and which config and disks the domU
+//! has.
 
 pub(crate) mod listing;
 pub(crate) mod rollback;
@@ -20,7 +24,8 @@ use crate::core::report::names::{DomuName, ResourceName, unique};
 use crate::core::stored::guest_snapshot::Label;
 use crate::msg;
 
-/// Those with this label, or all. A label can be there twice after a host has missed a deletion.
+/// The domU's snapshots with this label, or all of them. Two can have the same label after a host
+/// has missed a deletion.
 pub(crate) fn labeled<'a>(
     survey: &'a Survey,
     domu: &DomuName,
@@ -31,8 +36,8 @@ pub(crate) fn labeled<'a>(
     found
 }
 
-/// The same for a deletion. One that is repeated for a host that was away does not mean the snapshot
-/// that has got the label since.
+/// The snapshots that `--delete` means. The operator may be repeating a deletion for a host that
+/// was away. So if a deleted snapshot has the label, a newer one with the same label is left alone.
 pub(crate) fn to_delete<'a>(
     survey: &'a Survey,
     domu: &DomuName,
@@ -48,7 +53,8 @@ pub(crate) fn to_delete<'a>(
     if found.is_empty() && label.is_some() {
         return Err(no_such_snapshot(domu, label));
     }
-    // Even a lost one stays, because `status` looks for the mark only on disks with a snapshot.
+    // The snapshot of an unfinished rollback stays even if it is lost, because `status` looks for
+    // the half-written mark only on disks with a snapshot.
     check_no_rollback_is_unfinished(&found, survey)?;
     Ok(found)
 }
@@ -61,7 +67,11 @@ fn check_no_rollback_is_unfinished(
     begun.map_or(Ok(()), |it| Err(it.unfinished_rollback()))
 }
 
-/// The one with this label. Without a label it is that of an unfinished rollback, or the newest.
+/// The snapshot to roll back to or to clone, or the reason why it cannot be used.
+///
+/// Without a label it is that of an unfinished rollback, or else the newest complete one. The
+/// temporary snapshots of clones and backups are then passed over, because the operator has not
+/// taken them.
 pub(crate) fn usable<'a>(
     survey: &'a Survey,
     domu: &DomuName,
@@ -105,7 +115,8 @@ fn no_such_snapshot(domu: &DomuName, label: Option<&Label>) -> Note {
     }
 }
 
-/// The config that counts, and the host that has it, of a domU that is at rest.
+/// The domU's keeper, and the config there. It refuses a domU that is being migrated or started,
+/// and a name that two domUs have.
 pub(crate) fn present_config<'a>(
     survey: &'a Survey,
     domu: &'a DomuName,

@@ -1,4 +1,10 @@
-//! Plans a rollback: which host writes each disk back, and what becomes of the config.
+//! Plans a rollback, in this order:
+//!
+//! 1. For each DRBD resource, the *writer* is chosen: the host that copies its own snapshot to the
+//!    DRBD device. Each other host of the resource has to be connected to it, or count as dead.
+//! 2. The config is to be written back if it has changed. If that is not possible now, the present
+//!    one must have all disks of the snapshot.
+//! 3. The disks that the domU has got since the snapshot keep their data, and are only named.
 
 use super::{check_have_no_job, present_config, runs, written_resources};
 use crate::admin::engine::decide::file_change::FileChange;
@@ -15,7 +21,9 @@ use crate::core::stored::guest_snapshot::{GuestSnapshot, half_written};
 use crate::msg;
 use std::collections::BTreeMap;
 
-/// A rollback writes DRBD's metadata too. A snapshot that overflows then leaves no whole disk.
+/// A fuller snapshot is not rolled back to. The rollback writes DRBD's metadata too, which takes
+/// room in the snapshot. If that overflowed halfway, neither the old nor the new data would be
+/// complete.
 const TOO_FULL_PERCENT: u8 = 98;
 
 pub(crate) struct RollbackPlan {
@@ -101,7 +109,8 @@ fn check_has_no_other_user(
     }
 }
 
-/// For a config that cannot be written back. The earlier system must not boot without one of its disks.
+/// Checks a present config that cannot be replaced. It must have all disks of the snapshot, or the
+/// restored system would boot without one of them.
 fn check_config_has_the_disks(
     snapshot: &GuestSnapshot,
     keeper: &HostDisks,
@@ -147,7 +156,9 @@ fn spoilt_later_disks(
     Ok(unique(spoilt))
 }
 
-/// A host that has the snapshot of each volume of the resource, and a replica to write to.
+/// Chooses a host that has the snapshot of each volume of the resource, and whose replica is the
+/// one that the snapshot was made of. It prefers one that is UpToDate, then one whose snapshot has
+/// room left, and then the Primary.
 fn choose_writer<'a>(
     found: &FoundSnapshot<'a>,
     name: &ResourceName,
@@ -180,7 +191,8 @@ fn nearly_full_space(copy: &SnapshotCopy<'_>) -> Option<SnapshotSpace> {
     space.filter(|it| it.percent >= TOO_FULL_PERCENT)
 }
 
-/// A host that DRBD does not reach may run the domU, unless it counts as dead.
+/// The hosts of the resource that the writer is not connected to. Each has to count as dead,
+/// because it could otherwise be running the domU.
 pub(crate) fn dead_hosts(
     survey: &Survey,
     writer: &HostDisks,

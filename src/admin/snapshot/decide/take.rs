@@ -1,4 +1,9 @@
-//! Plans a new snapshot: which replicas get it, and which hosts hold the writes meanwhile.
+//! Plans a new snapshot, in this order:
+//!
+//! 1. The domU's writable DRBD resources are found, and the label is chosen.
+//! 2. For each resource, the replicas with current data get a volume. The others are left out.
+//! 3. The writes are to be held on the Primary, or on every current replica if there is no Primary.
+//! 4. All new volumes together have to fit into their volume groups.
 
 use super::{check_have_no_job, present_config, runs, written_resources};
 use crate::admin::disk::decide::space::check_space;
@@ -25,7 +30,7 @@ use std::collections::BTreeMap;
 pub(crate) struct SnapshotWish<'a> {
     pub domu: &'a DomuName,
     pub label: Option<&'a Label>,
-    /// For the changes to each disk on plain LVM.
+    /// The room for later changes to each disk on plain LVM, if the operator has named it.
     pub room: Option<Size>,
     pub id: u32,
     pub time: Moment,
@@ -34,6 +39,7 @@ pub(crate) struct SnapshotWish<'a> {
 pub(crate) struct SnapshotPlan {
     pub snapshot: GuestSnapshot,
     pub volumes: BTreeMap<HostName, Vec<NewVolume>>,
+    /// The replicas whose writes each host holds while the volumes are made.
     pub holds: BTreeMap<HostName, Vec<HeldReplica>>,
     /// The replicas that are not current, and so get no snapshot.
     pub left_out: Vec<(HostName, ResourceName)>,
@@ -42,7 +48,8 @@ pub(crate) struct SnapshotPlan {
 }
 
 impl SnapshotPlan {
-    /// When the writes go on by themselves. LVM makes the volumes of one host one after the other.
+    /// After this time, the held writes go on by themselves. It grows with the number of disks,
+    /// because LVM makes the volumes of one host one after the other.
     pub(crate) fn hold_seconds(&self) -> u64 {
         12 + 3 * self.snapshot.disks.len() as u64
     }
@@ -121,7 +128,8 @@ fn checked_resources<'a>(
     Ok(resources)
 }
 
-/// A snapshot that is not valid is deleted first, so its label is free.
+/// The label that the operator wants, or the next of `snap1`, `snap2` and so on. An incomplete or
+/// deleted snapshot is cleared away first, so its label counts as free.
 fn free_label(wish: &SnapshotWish<'_>, survey: &Survey) -> Result<Label, Note> {
     let found = of_domu(survey, wish.domu);
     let mut taken = found.iter().filter(|it| it.is_valid());
@@ -145,8 +153,8 @@ fn peers_with_disks(configured: &ResourceConfig) -> impl Iterator<Item = HostNam
     peers.filter_map(|peer| peer.hosts.first()?.parse().ok())
 }
 
-/// The hosts of a resource that answer. One that does not may have newer data, unless it counts as
-/// dead, or a Primary goes on without it.
+/// The hosts of a resource that answer. A silent host is a reason to refuse, because it may have
+/// newer data, unless it counts as dead or a Primary is going on without it.
 fn hosts_with_disks<'a>(
     survey: &'a Survey,
     keeper: &HostDisks,
@@ -206,6 +214,7 @@ fn current_replicas<'a>(
     }
 }
 
+/// Adds the volumes and the holds of one resource to the plan.
 fn add_resource(
     plan: &mut SnapshotPlan,
     wish: &SnapshotWish<'_>,
@@ -277,7 +286,8 @@ fn add_volumes(
     Ok(())
 }
 
-/// More than all blocks and their index, which takes 16 bytes for each 4 KiB, is of no use.
+/// The size of a snapshot on plain LVM. By default it is a fifth of the volume, and at least 1 GiB.
+/// It is never more than all blocks and their index need, which takes 16 bytes for each 4 KiB.
 fn room_for(origin: &LvmVolume, wanted: Option<Size>) -> Size {
     let size = origin.size.0;
     let wanted = wanted.map_or((size / 5).max(1024 * MIB), |it| it.0);
