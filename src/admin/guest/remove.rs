@@ -1,6 +1,15 @@
-//! `xen-migrate remove`.
+//! `xen-migrate remove`: takes a guest off all hosts. [`removal`] makes the plan.
+//!
+//! 1. The plan is printed, and the operator is asked.
+//! 2. The guest is stopped, and marked so that no boot starts it.
+//! 3. The plan is made again, and must still name the same disks.
+//! 4. A job is saved for each disk, so that a second run knows which hosts have had it.
+//! 5. The snapshots are deleted, and the disks are taken out of DRBD.
+//! 6. The configs and the entries go. They come after the disks, because the config tells which
+//!    disks are the guest's.
+//! 7. All hosts forget the guest, and the jobs end, unless a dead host still has its disks.
 
-use super::{do_tasks, print_tasks};
+use super::tasks::{do_tasks, print_tasks};
 use crate::admin::disk::{dry_run, take_out};
 use crate::admin::engine::command::{HostSearch, is_agreed};
 use crate::admin::engine::decide::guest::SurveyedGuest;
@@ -49,12 +58,14 @@ pub(crate) fn run(context: Context<'_>, args: &RemoveArgs) -> CommandResult {
     })
 }
 
+/// Makes the plan, and has the hosts judge the removal of each disk without carrying it out.
 fn checked_plan(hosts: &AdminHosts<'_>, args: &RemoveArgs) -> CommandResult<GuestRemoval> {
-    let (domu, survey) = (&args.domu, &hosts.survey);
+    let domu = &args.domu;
+    let survey = &hosts.survey;
     let mut guest = SurveyedGuest::of(domu, survey);
     // An unfinished `create` has no records yet, and an unfinished `remove` may have none left.
     let has_traces = !jobs_for(domu, survey).is_empty()
-        || !removal::saved_jobs(domu, survey).is_empty()
+        || !removal::removal_jobs(domu, survey).is_empty()
         || !snapshots_of(domu, &[], survey).is_empty();
     if !guest.hosts.is_empty() || !has_traces {
         guest = SurveyedGuest::to_change(domu, survey)?;
@@ -68,7 +79,8 @@ fn checked_plan(hosts: &AdminHosts<'_>, args: &RemoveArgs) -> CommandResult<Gues
 }
 
 fn print_plan(hosts: &AdminHosts<'_>, args: &RemoveArgs, plan: &GuestRemoval) {
-    let (context, domu) = (hosts.context, &args.domu);
+    let context = hosts.context;
+    let domu = &args.domu;
     context.out(msg!("Remove {}:", domu));
     if let Some(runner) = SurveyedGuest::of(domu, &hosts.survey).runner() {
         context.out(msg!("  {}: stop {}", runner, domu));
@@ -121,7 +133,7 @@ fn carry_out(
         hosts.order_all(&Vec::from_iter(orders)).map_err(failed)?;
     }
     let found = snapshots_of(domu, &plan.jobs, &hosts.survey);
-    snapshot::delete_found(hosts, &found).map_err(failed)?;
+    snapshot::delete::delete_found(hosts, &found).map_err(failed)?;
     take_out::take_out(hosts, &plan.disks)?;
     do_tasks(hosts, domu, &plan.tasks)?;
 
@@ -131,10 +143,18 @@ fn carry_out(
     Ok(Exit::Done)
 }
 
-/// This goes to all hosts, because those without its disks remember where it has run.
+/// Has the hosts erase their records of the guest, send their lists of domUs, and end the jobs, in
+/// that order. This goes to all hosts, because even those without its disks remember where it has
+/// run.
 fn forget(hosts: &AdminHosts<'_>, domu: &DomuName, plan: &GuestRemoval) -> Result<(), Message> {
-    let jobs = [plan.jobs.clone(), removal::saved_jobs(domu, &hosts.survey)].concat();
-    let (mut records, mut lists, mut ends) = (Vec::new(), Vec::new(), Vec::new());
+    let jobs = [
+        plan.jobs.clone(),
+        removal::removal_jobs(domu, &hosts.survey),
+    ]
+    .concat();
+    let mut records = Vec::new();
+    let mut lists = Vec::new();
+    let mut ends = Vec::new();
     for host in &hosts.survey.hosts {
         let Some(domus) = &host.domus else {
             continue;
@@ -147,7 +167,8 @@ fn forget(hosts: &AdminHosts<'_>, domu: &DomuName, plan: &GuestRemoval) -> Resul
         if domus.get(domu).is_some_and(|it| it.is_in_own_list) {
             lists.push((host.host.clone(), AdminOrder::SendLists));
         }
-        // The jobs stay until a dead host has given up its disks too. Only they name those.
+        // The jobs stay until a dead host has given up its disks too, because nothing else names
+        // those disks any more.
         if plan.dead_hosts.is_empty() {
             ends.push((host.host.clone(), AdminOrder::Forget(jobs.clone())));
         }

@@ -1,4 +1,11 @@
-//! What a host does for a snapshot or a rollback.
+//! What a host does for a snapshot or a rollback. The host on which the verb was typed gives the
+//! orders one by one.
+//!
+//! * For a snapshot, it saves the record, holds the writes, creates the volumes, releases the
+//!   writes, and saves the record again as complete.
+//! * For a rollback, it promotes the disks and marks them as half-written ([`begin_rollback`]),
+//!   copies the blocks that differ ([`write_back`]), and then replaces the marks and demotes the
+//!   disks ([`end_rollback`]).
 
 use crate::admin::engine::decide::snapshots::DiskToWrite;
 use crate::admin::engine::decide::snapshots::NewVolume;
@@ -30,7 +37,7 @@ use std::time::Duration;
 const PURPOSE: &str = "xen-migrate snapshot";
 const LVM_TIME_LIMIT: Duration = Duration::from_mins(2);
 
-/// A step of a rollback copies such parts until this time is over.
+/// One order of a rollback copies parts of this size until [`STEP_TIME`] is over.
 const PART_BYTES: u64 = 64 << 20;
 const STEP_TIME: Duration = Duration::from_secs(20);
 
@@ -80,12 +87,13 @@ fn lvm_call(system: &dyn System, program: &str, words: &[&str]) -> Call {
     call.with_time_limit(LVM_TIME_LIMIT).marked_as_change()
 }
 
-/// All at once, because the guest waits.
+/// Creates the read-only LVM snapshots. The calls run side by side, because the guest is waiting.
 fn create(system: &dyn System, id: u32, volumes: &[NewVolume]) -> Result<(), Message> {
     let filter = lvm_reports::filter_option(system);
     let mut calls = Vec::new();
     for volume in volumes {
-        let (tag, origin) = (tag_of_job(id), volume.origin.to_string());
+        let tag = tag_of_job(id);
+        let origin = volume.origin.to_string();
         let mut words = vec!["--snapshot", "--permission", "r", "--addtag", &tag];
         let room = volume.room.map(|it| format!("{}b", it.0));
         match &room {
@@ -104,9 +112,11 @@ fn create(system: &dyn System, id: u32, volumes: &[NewVolume]) -> Result<(), Mes
     Ok(())
 }
 
-/// The record goes last, so that a second try finds what is left.
+/// Deletes the volumes and the saved config of each snapshot. Its record goes last, so that a
+/// second try finds what is left.
 fn delete(system: &dyn System, ids: &[u32]) -> Result<(), Message> {
-    let (record, volumes) = (record::known(system), lvm_reports::volumes(system)?);
+    let record = record::known(system);
+    let volumes = lvm_reports::volumes(system)?;
     for snapshot in record.snapshots.iter().filter(|it| ids.contains(&it.id)) {
         let disks = snapshot.disks.iter();
         for volume in disks.filter_map(|it| snapshot.volume_among(&volumes, it)) {
@@ -136,7 +146,7 @@ fn device_of(disk: &DiskToWrite) -> String {
     format!("/dev/drbd{}", disk.minor)
 }
 
-/// DRBD refuses this while anything has a disk open.
+/// Makes the resources Secondary. DRBD refuses that while anything has a disk open.
 fn demote(system: &dyn System, resources: &[ResourceName]) -> Result<(), Message> {
     let mut all = resources.iter();
     all.try_for_each(|name| actions::demote(system, name))
@@ -149,20 +159,23 @@ fn begin_rollback(
 ) -> Result<(), Message> {
     let _lock = lock_domu(system, &snapshot.domu)?;
     for disk in disks {
+        // A snapshot that cannot be read has to be found before any disk is marked.
         first_block(system, disk)?;
     }
     let resources = resources_of(disks);
+    // A disk may be Primary already. Its demotion fails if a guest is still using it.
     demote(system, &resources)?;
     let (drbd, _) = read_drbd(system, &hostname::host(system)?)?;
     for name in &resources {
-        let claimed = claim(system, &drbd, name, disks);
+        let promoted = promote_safely(system, &drbd, name, disks);
         let restored = actions::restore_configured_options(system, name);
-        if let Err(why) = claimed.and(restored) {
+        if let Err(why) = promoted.and(restored) {
             system.log_error(demote(system, &resources));
             return Err(why);
         }
     }
-    let (domu, label) = (&snapshot.domu, &snapshot.label);
+    let domu = &snapshot.domu;
+    let label = &snapshot.label;
     system.log(&format!("{domu}: rolling back to the snapshot {label}"));
     for disk in disks {
         write_first_block(system, disk, &half_written_mark(snapshot.id))?;
@@ -171,7 +184,7 @@ fn begin_rollback(
 }
 
 /// Promotes a resource as a start does, so that no other host can use it at the same time.
-fn claim(
+fn promote_safely(
     system: &dyn System,
     drbd: &DrbdState,
     name: &ResourceName,
@@ -197,8 +210,14 @@ fn claim(
     check_promoted(system, drbd, replica, proof, &declared)
 }
 
-/// A write would promote DRBD 9 by itself, and a disk without the mark may be a guest's again.
-fn check_is_ours(system: &dyn System, id: u32, disk: &DiskToWrite) -> Result<(), Message> {
+/// Checks before a write that the disk is still Primary, takes writes, and has this rollback's
+/// mark. A write would promote DRBD 9 by itself, and a disk without the mark may be in use by a
+/// guest again.
+fn check_rollback_holds_disk(
+    system: &dyn System,
+    id: u32,
+    disk: &DiskToWrite,
+) -> Result<(), Message> {
     let name = &disk.disk.resource;
     let replica = crate::drbd::replica_of(system, name.as_str());
     let replica = replica.ok_or_else(|| msg!("{} is gone", name))?;
@@ -211,16 +230,21 @@ fn check_is_ours(system: &dyn System, id: u32, disk: &DiskToWrite) -> Result<(),
     Ok(())
 }
 
+/// Copies the blocks that differ, from `offset` on, and answers how far it has come. The first
+/// block is left out, because it holds the mark until the end.
 fn write_back(
     system: &dyn System,
     id: u32,
     disk: &DiskToWrite,
     offset: u64,
 ) -> Result<AdminAnswer, Message> {
-    check_is_ours(system, id, disk)?;
-    let (source, target, size) = (disk.source.path(), device_of(disk), disk.disk.size.0);
+    check_rollback_holds_disk(system, id, disk)?;
+    let source = disk.source.path();
+    let target = device_of(disk);
+    let size = disk.disk.size.0;
     let until = system.clock() + STEP_TIME;
-    let (mut reached, mut written) = (offset.max(FIRST_BLOCK as u64), 0);
+    let mut reached = offset.max(FIRST_BLOCK as u64);
+    let mut written = 0;
     while reached < size && system.clock() < until && !system.is_stop_requested() {
         let end = size.min((reached + 1).next_multiple_of(PART_BYTES));
         written += system
@@ -238,12 +262,13 @@ fn end_rollback(
 ) -> Result<(), Message> {
     let _lock = lock_domu(system, &snapshot.domu)?;
     for disk in disks {
-        check_is_ours(system, snapshot.id, disk)?;
+        check_rollback_holds_disk(system, snapshot.id, disk)?;
         write_first_block(system, disk, &first_block(system, disk)?)?;
     }
     demote(system, &resources_of(disks))
 }
 
+/// The first block of a disk as the snapshot has it.
 fn first_block(system: &dyn System, disk: &DiskToWrite) -> Result<Vec<u8>, Message> {
     let source = disk.source.path();
     let block = system.read_part(Path::new(&source), 0, FIRST_BLOCK);

@@ -1,11 +1,16 @@
-//! The config and the entry of a new guest, and the disks that a guest is given.
+//! The rules for a new guest, and for the disks that a guest is given.
+//!
+//! `create` uses them in this order: it looks for the jobs of an earlier run ([`jobs_for`]), checks
+//! the name ([`check_name_is_free`]), and builds the config with its disks and network cards. When
+//! the disks are ready, [`home_tasks`] gives the home its files.
 
 use super::hardening::boot_lines;
-use super::removal::saved_jobs;
+use super::removal::removal_jobs;
 use crate::admin::disk::decide::checks::unfinished;
 use crate::admin::disk::decide::choose::Choices;
 use crate::admin::disk::decide::domus::task_for;
 use crate::admin::disk::decide::request::{DiskRequest, DiskWish};
+use crate::admin::engine::decide::config_text::{name_of_option, options_of};
 use crate::admin::engine::decide::guest::SurveyedGuest;
 use crate::admin::engine::decide::job::{AddedDisk, DiskJob, DiskTask, GuestDisk};
 use crate::admin::engine::decide::survey::Survey;
@@ -38,7 +43,8 @@ pub(crate) struct WantedDisk {
 }
 
 impl WantedDisk {
-    /// One of `sources`, which have its image, becomes the first host of the job.
+    /// The request that adds this disk. `sources` are the hosts that have its data. One of them is
+    /// put first, because a job reads its image on its first host.
     pub(crate) fn request(
         &self,
         guest: &GuestDisk,
@@ -71,7 +77,7 @@ pub(crate) fn jobs_for<'a>(domu: &DomuName, survey: &'a Survey) -> Vec<&'a DiskJ
     jobs
 }
 
-/// The request that goes on with one of those.
+/// The request that goes on with an unfinished job of [`jobs_for`].
 pub(crate) fn request_to_resume(job: &DiskJob) -> Option<DiskRequest> {
     Some(DiskRequest {
         resource: Some(job.resource.clone()),
@@ -85,14 +91,16 @@ pub(crate) fn request_to_resume(job: &DiskJob) -> Option<DiskRequest> {
     })
 }
 
+/// Refuses the name of a host, of an existing domU, or of a removed one that is not yet gone
+/// everywhere.
 pub(crate) fn check_name_is_free(name: &DomuName, survey: &Survey) -> Result<(), Note> {
     let is_host =
         |host: HostName| survey.find(&host).is_some() || survey.missing.contains_key(&host);
     if name.as_str().parse().is_ok_and(is_host) {
         return Err(msg!("{} is a host, not a domU.", name).into());
     }
-    // The advice to finish that `remove` would mean the new domU.
-    if let Some(job) = saved_jobs(name, survey).first() {
+    // An unfinished `remove` is finished by typing it again, and that would remove the new domU.
+    if let Some(job) = removal_jobs(name, survey).first() {
         return Err(unfinished(job, survey));
     }
     let guest = SurveyedGuest::of(name, survey);
@@ -116,7 +124,8 @@ pub(crate) fn check_name_is_free(name: &DomuName, survey: &Survey) -> Result<(),
     Ok(())
 }
 
-/// Xen reads such a config without a word. Its number was probably meant as GiB.
+/// Refuses a memory size that was probably meant as GiB. Xen would read such a config without a
+/// word.
 pub(crate) fn check_memory(settings: &Settings) -> Result<(), Note> {
     match settings.memory() {
         Some(mib @ ..LEAST_MEMORY_MIB) => {
@@ -164,7 +173,8 @@ pub(crate) fn free_macs(survey: &Survey, random: u32) -> impl Iterator<Item = St
     all.filter(move |mac| !taken.contains(mac))
 }
 
-/// It has no disks yet. `on` are the hosts of the guest, or none if it may get any.
+/// The config of a guest that is made from an image, still without disks. It names a GRUB loader
+/// only if all hosts in `on` have it. If `on` is empty, any host may be chosen, so all need it.
 pub(crate) fn fresh_config(
     name: &DomuName,
     guest_type: &str,
@@ -178,12 +188,13 @@ pub(crate) fn fresh_config(
         }
     }
     let boot = boot_lines(guest_type, &loaders);
-    FileText(format!(
+    FileText::from(format!(
         "name = \"{name}\"\ntype = \"{guest_type}\"\n{boot}\nmemory = 1024\nvcpus = 1\nvif = [ \"\" ]\n"
     ))
 }
 
-/// Gives each network card an identity of its own, and the first one this bridge.
+/// Gives each network card a new MAC address, and takes away any fixed name of its interface, so
+/// that a clone shares neither with its original. `bridge` is for the first card.
 pub(crate) fn with_own_cards(
     config: &FileText,
     bridge: Option<&str>,
@@ -192,24 +203,24 @@ pub(crate) fn with_own_cards(
     let mut cards = Vec::new();
     for (card, mac) in config.items("vif").into_iter().zip(macs) {
         let bridge = bridge.filter(|_| cards.is_empty());
-        let mut options = vec![format!("mac={mac}")];
-        options.extend(bridge.map(|it| format!("bridge={it}")));
-        for option in card.split(',').map(str::trim) {
-            match option.split('=').next().unwrap_or_default().trim() {
-                "" | "mac" | "vifname" => {}
+        let mut options = vec![format!("mac={mac}").into_bytes()];
+        options.extend(bridge.map(|it| format!("bridge={it}").into_bytes()));
+        for option in options_of(card) {
+            match name_of_option(option) {
+                b"" | b"mac" | b"vifname" => {}
                 // With these, Dom0 would route the original's address to the clone.
-                "bridge" | "ip" | "gatewaydev" if bridge.is_some() => {}
-                "script" if bridge.is_some() && is_routing(option) => {}
-                _ => options.push(option.to_string()),
+                b"bridge" | b"ip" | b"gatewaydev" if bridge.is_some() => {}
+                b"script" if bridge.is_some() && is_routing(option) => {}
+                _ => options.push(option.to_vec()),
             }
         }
-        cards.push(options.join(","));
+        cards.push(options.join(&b','));
     }
     config.with_items("vif", &cards)
 }
 
-fn is_routing(script: &str) -> bool {
-    script.ends_with("vif-route") || script.ends_with("vif-nat")
+fn is_routing(script: &[u8]) -> bool {
+    script.ends_with(b"vif-route") || script.ends_with(b"vif-nat")
 }
 
 /// Whether a clone may meet its original on a network. It has the same fixed addresses, cron jobs
@@ -258,8 +269,9 @@ pub(crate) fn with_further_disk(
     if !letter.is_ascii_lowercase() {
         return Err(msg!("No device name is free for {}.", resource).into());
     }
-    let mut disks = Vec::from_iter(config.items("disk").into_iter().map(String::from));
-    disks.push(format!("drbd:{resource},xvd{},w", char::from(letter)));
+    let new = format!("drbd:{resource},xvd{},w", char::from(letter));
+    let mut disks = config.items("disk");
+    disks.push(new.as_bytes());
     Ok(config.with_items("disk", &disks))
 }
 
@@ -271,7 +283,8 @@ pub(crate) fn name_in_clone(disk: &ResourceName, original: &DomuName, clone: &Do
     }
 }
 
-/// The label of the snapshot that is made for this clone, and deleted again.
+/// The label of the temporary snapshot from which this clone is made. It depends only on the
+/// clone's name, so a second run and `remove` can find it.
 pub(crate) fn label_for(clone: &DomuName) -> Label {
     Label(format!(
         "{CLONE_LABEL}{:08x}",
@@ -283,8 +296,9 @@ pub(crate) fn config_path(domu: &DomuName) -> String {
     format!("{BOOT_FOLDER}/{domu}.cfg")
 }
 
-/// The steps that the home of a new guest still needs. `hosts` has the home first. `stop` is the
-/// mark for a guest that is to stay off.
+/// The steps that give the home of a new guest its config and its entry, as far as an earlier run
+/// has not done that. `hosts` has the home first. `stop` is the mark for a guest that is to stay
+/// off.
 pub(crate) fn home_tasks(
     domu: &DomuName,
     config: &FileText,
@@ -292,8 +306,9 @@ pub(crate) fn home_tasks(
     hosts: &[HostName],
     survey: &Survey,
 ) -> Result<Vec<DiskTask>, Note> {
-    let (home, standbys) = (&hosts[0], &hosts[1..]);
-    // It may have got another home since an earlier run.
+    let home = &hosts[0];
+    let standbys = &hosts[1..];
+    // The guest may have got another home since an earlier run.
     let guest = SurveyedGuest::of(domu, survey);
     if guest.hosts.iter().any(|it| it.name != home && it.is_home()) {
         return Ok(Vec::new());
@@ -301,7 +316,7 @@ pub(crate) fn home_tasks(
     let present = survey.host(home)?.domu(domu).map(|it| it.records);
     let mut writes = Vec::new();
     if present.is_none_or(|it| it.config.is_none()) {
-        // With the config alone, the next boot would start it.
+        // The mark comes first. With the config alone, the next boot would start the guest.
         writes.extend(stop.map(|mark| MoveWrite::Placement(PlacementWrite::Mark(mark))));
         writes.push(MoveWrite::Config {
             path: config_path(domu),
@@ -330,10 +345,10 @@ mod tests {
         let original =
             "vif = ['bridge=br0, mac=00:16:3e:00:00:01,vifname=web0,rate=1Mb/s', 'bridge=dmz']";
         let macs = ["A", "B"].map(String::from).into_iter();
-        let clone = with_own_cards(&FileText(original.into()), Some("test"), macs);
+        let clone = with_own_cards(&FileText::from(original), Some("test"), macs);
         assert_eq!(
-            clone.0,
-            "vif = ['mac=A,bridge=test,rate=1Mb/s', 'mac=B,bridge=dmz']"
+            clone,
+            FileText::from("vif = ['mac=A,bridge=test,rate=1Mb/s', 'mac=B,bridge=dmz']")
         );
     }
 
@@ -347,15 +362,19 @@ mod tests {
                 ",script=vif-openvswitch",
             ),
         ] {
-            let original = FileText(format!("vif = ['{card}']"));
+            let original = FileText::from(format!("vif = ['{card}']"));
             let clone = with_own_cards(&original, Some("test"), ["A".to_string()].into_iter());
-            assert_eq!(clone.0, format!("vif = ['mac=A,bridge=test{expected}']"));
+            assert_eq!(
+                clone,
+                FileText::from(format!("vif = ['mac=A,bridge=test{expected}']"))
+            );
         }
     }
 
     #[test]
     fn the_disks_of_a_clone_are_named_after_it() {
-        let (web, shop) = ("web".parse().unwrap(), "shop".parse().unwrap());
+        let web = "web".parse().unwrap();
+        let shop = "shop".parse().unwrap();
         for (disk, name) in [
             ("web", "shop"),
             ("web-data", "shop-data"),
