@@ -33,6 +33,8 @@ use crate::host::placement::replica_move;
 use crate::host::programs::query;
 use crate::host::snapshots::half_written_disks;
 use crate::host::start_facts::domu_lock_holder;
+use crate::host::store::json_file::refusal;
+use crate::host::store::record::WholeRecord;
 use crate::host::store::{boot_record, record};
 use crate::host::store::{
     dead_hosts, disk_jobs, domu_lists, growing_disks, remembered_fleet, state_file,
@@ -45,8 +47,10 @@ use crate::system::{Call, Output, System};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
+/// A plan takes what the record lacks for permission, so this needs the whole one.
 pub(super) fn inspect(
     context: Context<'_>,
+    record: &WholeRecord,
     with_domus: bool,
     with_records: bool,
 ) -> Result<HostDisks, Message> {
@@ -60,7 +64,7 @@ pub(super) fn inspect(
     if jobs.iter().any(|job| matches!(job.work, DiskWork::Grow(_))) {
         roles::record_without_domains(system, &drbd);
     }
-    let mut host = basic_facts(system, us, in_kernel, drbd, conf, jobs)?;
+    let mut host = basic_facts(system, record, us, in_kernel, drbd, conf, jobs)?;
     add_details(system, &mut host)?;
     if with_domus && host.configured.iter().any(|it| !it.has_no_disk_at_all()) {
         add_domus(context, &mut host, with_records)?;
@@ -82,6 +86,7 @@ pub(super) fn inspect(
 /// [`add_details`] and [`add_domus`].
 fn basic_facts(
     system: &dyn System,
+    record: &WholeRecord,
     us: HostName,
     in_kernel: UsedByDrbd,
     drbd: DrbdState,
@@ -98,7 +103,7 @@ fn basic_facts(
         |job: &DiskJob| Some((job.id, unused_space(system, job, &us, &in_kernel)?.data));
     let unused_spaces = jobs.iter().filter_map(with_space).collect();
     Ok(HostDisks {
-        snapshots: record::known(system).snapshots.clone(),
+        snapshots: record.snapshots.clone(),
         half_written: half_written_disks(system, &drbd),
         groups: lvm::groups(system, &below_drbd)?,
         sector_sizes: below_drbd.iter().filter_map(with_sectors).collect(),
@@ -118,7 +123,7 @@ fn basic_facts(
             .into_iter()
             .map(|it| it.host)
             .collect(),
-        former_replicas: record::known(system).former_replicas.clone(),
+        former_replicas: record.former_replicas.clone(),
         has_migration_key: ssh::has_key(system, &us),
         is_in_cluster,
         handler_program: wants_handlers
@@ -145,7 +150,7 @@ fn basic_facts(
         inconsistent_volumes: Vec::new(),
         busy_domus: Vec::new(),
         jobs,
-        cancelled_jobs: record::known(system).cancelled_disk_jobs.clone(),
+        cancelled_jobs: record.cancelled_disk_jobs.clone(),
         running_command: system
             .lock_holder(COMMAND_LOCK)
             .map(|holder| holder.purpose),
@@ -371,7 +376,7 @@ fn add_domus(
         }
         host.domus = Some(domus);
         host.takes_lists = state.toolstack == Toolstack::Xl;
-        host.data_of_disks = Some(data_of_disks(system, &state.drbd, host));
+        host.data_of_disks = Some(data_of_disks(system, &state.drbd, host)?);
     }
     host.configs = state.all_configs(system).to_vec();
     let kept = &mut host.kept_domus;
@@ -392,9 +397,15 @@ fn add_domus(
     Ok(())
 }
 
-fn data_of_disks(system: &dyn System, drbd: &DrbdState, host: &HostDisks) -> DataOfDisks {
+fn data_of_disks(
+    system: &dyn System,
+    drbd: &DrbdState,
+    host: &HostDisks,
+) -> Result<DataOfDisks, Message> {
+    // The record is read again, because looking at the domUs has added the present roles.
+    let record = record::read(system).map_err(|why| refusal(system, why))?;
     let mut data = DataOfDisks {
-        last_primaries: record::known(system).last_primaries.clone(),
+        last_primaries: record.last_primaries.clone(),
         hosts_with_lists: domu_lists::all_received(system).into_keys().collect(),
         watched_peers: boot_record::read(system).watched_peers.clone(),
         abandoned: old_copies::abandoned_by_failovers(system, drbd),
@@ -415,7 +426,7 @@ fn data_of_disks(system: &dyn System, drbd: &DrbdState, host: &HostDisks) -> Dat
             }
         }
     }
-    data
+    Ok(data)
 }
 
 /// One that cannot be read counts as whole.

@@ -63,9 +63,8 @@ pub(super) fn perform(context: Context<'_>, order: &AdminOrder) -> Result<AdminA
             with_domus,
             with_records,
         } => {
-            // What the record lacks is taken as permission.
-            record::read(system).map_err(|why| refusal(system, why))?;
-            let host = inspect::inspect(context, *with_domus, *with_records)?;
+            let record = record::read(system).map_err(|why| refusal(system, why))?;
+            let host = inspect::inspect(context, &record, *with_domus, *with_records)?;
             return Ok(AdminAnswer::Host(Box::new(host)));
         }
         AdminOrder::ReadHardware(domus) => {
