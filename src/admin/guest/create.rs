@@ -53,7 +53,6 @@ use crate::host::store::history::{self, HistoryRecorder};
 use crate::msg;
 use crate::peer::printable;
 use crate::system::{To, quoted};
-use encoding_rs::mem::decode_latin1;
 
 pub(crate) fn run(context: Context<'_>, args: &CreateArgs) -> CommandResult {
     let search = HostSearch {
@@ -235,7 +234,7 @@ fn print_plan(
     // The other lines of a clone's config may have passwords.
     for key in ["type", "memory", "vcpus", "vif", "disk"] {
         if let Some(value) = config.setting(key) {
-            let value = printable(&decode_latin1(value));
+            let value = printable(&String::from_utf8_lossy(value));
             context
                 .console
                 .say(To::Out, &format!("    {key} = {value}"));
@@ -391,7 +390,7 @@ fn check_has_its_disks(
     }
     let jobs = jobs_for(domu, survey);
     for item in config.items("disk") {
-        let item = decode_latin1(item);
+        let item = String::from_utf8_lossy(item);
         let Some(disk) = item.strip_prefix("drbd:") else {
             continue;
         };

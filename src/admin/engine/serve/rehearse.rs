@@ -15,7 +15,6 @@ use crate::host::observe::hostname;
 use crate::host::programs::output_of;
 use crate::system::{Call, Input, System};
 use crate::{drbd, msg};
-use encoding_rs::mem::decode_latin1;
 use glob::Pattern;
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
@@ -100,7 +99,7 @@ impl ChangedConf<'_> {
                 }
                 "include" => {
                     let mut texts = Vec::new();
-                    for file in self.files_matching(&folder.join(&*decode_latin1(name))) {
+                    for file in self.files_matching(&folder.join(OsStr::from_bytes(name))) {
                         texts.extend(self.text_of(&file)?);
                         texts.push(b'\n');
                     }
@@ -159,18 +158,18 @@ mod tests {
     #[test]
     fn each_file_is_included_once_and_a_new_one_too() {
         let root = tempfile::tempdir().unwrap();
-        fs::create_dir_all(root.path().join("etc/drbd.d/more")).unwrap();
+        fs::create_dir_all(root.path().join("etc/drbd.d/mère")).unwrap();
         for (path, text) in [
             (
                 "drbd.conf",
-                "include \"drbd.d/*.res\"; include \"/etc/drbd.d/[l-n]*/?\";",
+                "include \"drbd.d/*.res\"; include \"/etc/drbd.d/[l-n]è*/?\";",
             ),
             (
                 "drbd.d/a.res",
                 "a; include \"/etc/drbd.conf\"; template-file t;",
             ),
             ("drbd.d/a.res.old", "old;"),
-            ("drbd.d/more/c", "c;"),
+            ("drbd.d/mère/c", "c;"),
         ] {
             fs::write(root.path().join("etc").join(path), text).unwrap();
         }
