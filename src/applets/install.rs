@@ -19,32 +19,17 @@ pub(super) fn unit_text(name: Option<&str>) -> Option<String> {
         "xen-drbd-metrics.timer" => include_str!("../../debian/xen-drbd-metrics.timer"),
         "xen-drbd-sync.service" => include_str!("../../debian/xen-drbd-sync.service"),
         "xen-drbd-sync.timer" => include_str!("../../debian/xen-drbd-sync.timer"),
-        "xen-drbd-evacuate" => return evacuation_script(),
+        "xen-drbd-evacuate" => return Some(evacuation_script()),
         _ => return None,
     };
     Some(text.to_string())
 }
 
-/// The init script of the evacuation. It is stored with its bits inverted, to hide its LSB header
-/// from insserv. The executable is itself the init script of xen-drbd-auto, and insserv takes the
-/// first header that it finds in the file.
-fn evacuation_script() -> Option<String> {
-    let stored = const {
-        inverted(*include_bytes!(
-            "../../debian/xen-drbd.xen-drbd-evacuate.init"
-        ))
-    };
-    // Without `black_box`, the optimiser could store the plain text after all.
-    String::from_utf8(inverted(std::hint::black_box(stored)).to_vec()).ok()
-}
-
-const fn inverted<const N: usize>(mut bytes: [u8; N]) -> [u8; N] {
-    let mut index = 0;
-    while index < N {
-        bytes[index] = !bytes[index];
-        index += 1;
-    }
-    bytes
+/// The init script of the evacuation. The executable is itself the init script of xen-drbd-auto, and
+/// insserv takes the first LSB header that it finds in that file. So the marks around this script's
+/// header are completed only now. debian/rules does the same for the package.
+fn evacuation_script() -> String {
+    include_str!("../../debian/xen-drbd-evacuate.init.in").replace("@INIT@", "INIT")
 }
 
 /// The commands that `symlinks.sh` carries out.

@@ -945,6 +945,8 @@ fn wrong_words_are_told_from_failures() {
 fn the_executable_has_the_header_of_an_init_script() {
     let bytes = std::fs::read(env!("CARGO_BIN_EXE_xen-drbd")).unwrap();
     let lines: Vec<&[u8]> = bytes.split(|b| *b == b'\n').collect();
+    let marks = bytes.windows(15).filter(|it| *it == b"BEGIN INIT INFO");
+    assert_eq!(marks.count(), 1, "insserv takes the first header");
     let begin = lines
         .iter()
         .position(|line| *line == b"### BEGIN INIT INFO")

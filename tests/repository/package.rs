@@ -53,7 +53,7 @@ const UNITS: [&str; 2] = [
     "debian/xen-drbd-evacuate.service",
     "debian/xen-drbd-return.service",
 ];
-const INIT: &str = "debian/xen-drbd.xen-drbd-evacuate.init";
+const INIT: &str = "debian/xen-drbd-evacuate.init.in";
 
 /// The values of a setting in a unit, separated by spaces.
 fn context(unit: &str, name: &str) -> Vec<String> {
