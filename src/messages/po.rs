@@ -1,27 +1,25 @@
-//! Parses a simple gettext catalog: comments, and pairs of a `msgid` and a `msgstr` of one line each.
+//! Reads a gettext catalog.
 
+use ferrocat_po::parse_po;
 use std::collections::HashMap;
 
-/// The translations by their English text, with the spaces that French needs. Leaves out entries
-/// without a translation. An error begins with the number of the entry's first line.
+/// The translations by their English text, with the spaces that French needs. Like `msgfmt`, it
+/// leaves out the entries that are empty, obsolete, or a guess of `msgmerge`.
 pub(super) fn parse(text: &str) -> Result<HashMap<String, String>, String> {
     let mut catalog = HashMap::new();
-    let numbered = (1..).zip(text.lines().map(str::trim));
-    let mut lines = numbered.filter(|(_, line)| !line.is_empty() && !line.starts_with('#'));
-    while let Some((number, first)) = lines.next() {
-        let (_, second) = lines.next().unwrap_or_default();
-        let (Some(english), Some(french)) = (string("msgid", first), string("msgstr", second))
-        else {
-            return Err(format!(
-                "{number}: a line msgid and a line msgstr are expected"
-            ));
-        };
-        if catalog.insert(english, typeset(&french)).is_some() {
-            return Err(format!("{number}: {first} is there twice"));
+    for item in parse_po(text).map_err(|why| why.to_string())?.items {
+        let french = item.msgstr.first().unwrap_or_default();
+        let is_guess = item.flags.iter().any(|flag| flag == "fuzzy");
+        if french.is_empty() || item.obsolete || is_guess {
+            continue;
+        }
+        if catalog
+            .insert(item.msgid.clone(), typeset(french))
+            .is_some()
+        {
+            return Err(format!("{:?} is there twice", item.msgid));
         }
     }
-    // The entry with the empty msgid describes the file.
-    catalog.retain(|english, french| !english.is_empty() && !french.is_empty());
     Ok(catalog)
 }
 
@@ -32,11 +30,6 @@ fn typeset(text: &str) -> String {
         .fold(text.replace("« ", "«\u{a0}"), |text, sign| {
             text.replace(&format!(" {sign}"), &format!("\u{a0}{sign}"))
         })
-}
-
-/// The string after the keyword. It has the quotes and escapes of JSON.
-fn string(keyword: &str, line: &str) -> Option<String> {
-    serde_json::from_str(line.strip_prefix(keyword)?).ok()
 }
 
 #[cfg(test)]
@@ -52,18 +45,33 @@ mod tests {
     }
 
     #[test]
-    fn a_damaged_catalog_is_told_with_its_line() {
-        for (text, line) in [
-            ("msgstr \"x\"\n", 1),
-            ("msgid \"a\"\nmsgstr x\n", 1),
-            ("\nmsgid \"a\"\nmsgid \"b\"\n", 2),
-            ("\"x\"\n", 1),
-            ("msgid \"a\"\n", 1),
-            ("msgid \"a\"\nmsgstr \"b\"\nmsgid \"a\"\nmsgstr \"c\"\n", 3),
-        ] {
-            let why = parse(text).expect_err(text);
-            assert!(why.starts_with(&format!("{line}: ")), "{why}");
-        }
+    fn what_the_tools_of_gettext_write_is_read() {
+        let text = r#"
+#: src/a.rs:1
+#, c-format
+msgid ""
+"a long "
+"line"
+msgstr ""
+"une longue "
+"ligne"
+
+#, fuzzy
+#| msgid "guessed"
+msgid "guess"
+msgstr "x"
+
+#~ msgid "gone"
+#~ msgstr "y"
+"#;
+        let expected = [("a long line".to_string(), "une longue ligne".to_string())];
+        assert_eq!(parse(text), Ok(HashMap::from(expected)));
+    }
+
+    #[test]
+    fn an_entry_that_is_there_twice_is_named() {
+        let text = "msgid \"a\"\nmsgstr \"b\"\n\nmsgid \"a\"\nmsgstr \"c\"\n";
+        assert_eq!(parse(text), Err("\"a\" is there twice".to_string()));
     }
 
     #[test]
