@@ -1,5 +1,7 @@
 //! Decisions and plain data. No I/O, no clock, no randomness, no log; imports nothing but itself.
 //!
+//! Decisions that have only one user lie beside it, in a folder `decide`.
+//!
 //! The terms of the source follow. Those that operators see too are in `docs/glossary.md`.
 //!
 //! # Hosts

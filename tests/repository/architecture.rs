@@ -1,9 +1,11 @@
 //! Checks imports, file lengths, type names and the names of the executable.
 
+use clap::CommandFactory;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 use xen_drbd::applets::NAMES;
+use xen_drbd::cli::xen_migrate::XenMigrateCli;
 
 /// The longest file in `src`. `LONGER` lists exceptions with a reason.
 const MOST_LINES: usize = 800;
@@ -11,17 +13,12 @@ const LONGER: [(&str, &str); 0] = [];
 
 /// The folders of `src`, from the command line down to the decisions. Each may import only folders
 /// below it. Those on one line may import each other in one direction.
-const LAYERS: [&[&str]; 13] = [
+const LAYERS: [&[&str]; 15] = [
     &["applets"],
+    &["check", "history", "maintenance", "migrate2", "setup"],
     &["pacemaker", "helper"],
-    &[
-        "batch",
-        "disk",
-        "failover",
-        "hotplug",
-        "lifecycle",
-        "status",
-    ],
+    &["admin", "failover", "hotplug", "lifecycle", "status"],
+    &["forward"],
     &["migration", "autostart", "power"],
     &["standby", "start"],
     &["fleet"],
@@ -34,7 +31,7 @@ const LAYERS: [&[&str]; 13] = [
     &["lz4"],
 ];
 
-/// `core` gets everything as values, so it must not use these.
+/// A decision gets everything as values, so it must not use these.
 const NOT_IN_CORE: [&str; 13] = [
     "std::fs",
     "std::env",
@@ -150,10 +147,18 @@ fn order_of_core() -> Vec<String> {
 
 /// The modules of `core` that a file names. `path` is that of the file below `src/core`.
 fn core_modules_imported(path: &str, text: &str) -> BTreeSet<String> {
+    modules_imported("core", path, text)
+}
+
+/// The modules of a folder of `src` that a file names. `path` is that of the file below the folder.
+fn modules_imported(folder: &str, path: &str, text: &str) -> BTreeSet<String> {
     let code: String = code_lines(text).flat_map(|line| [line, "\n"]).collect();
     let depth = path.trim_end_matches("/mod.rs").split('/').count();
     let mut modules = BTreeSet::new();
-    for mark in ["core::".to_string(), "super::".repeat(depth)] {
+    for mark in [
+        format!("{}::", folder.replace('/', "::")),
+        "super::".repeat(depth),
+    ] {
         for (at, _) in code.match_indices(&mark) {
             let rest = &code[at + mark.len()..];
             if !code[..at].ends_with("super::") && !rest.starts_with("super::") {
@@ -164,38 +169,100 @@ fn core_modules_imported(path: &str, text: &str) -> BTreeSet<String> {
     modules
 }
 
+/// For each module of a folder, the other modules of that folder which it names. A subfolder counts as
+/// one module, with the imports of all its files.
+fn imports_within(folder: &str) -> BTreeMap<String, BTreeSet<String>> {
+    let mut imports: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
+    for (file, text) in sources() {
+        if let Some(path) = file.strip_prefix(&format!("src/{folder}/"))
+            && path != "mod.rs"
+            && !is_of_tests(path)
+        {
+            let module = path.split(['/', '.']).next().unwrap_or_default();
+            let mut named = modules_imported(folder, path, tests_cut(&text));
+            named.remove(module);
+            imports.entry(module.to_string()).or_default().extend(named);
+        }
+    }
+    let modules = BTreeSet::from_iter(imports.keys().cloned());
+    for named in imports.values_mut() {
+        named.retain(|name| modules.contains(name));
+    }
+    imports
+}
+
+fn is_of_tests(file: &str) -> bool {
+    file.ends_with("tests.rs") || file.ends_with("testing.rs")
+}
+
 #[test]
 fn these_folders_have_no_circle_of_imports() {
     let folders = [
-        "batch",
+        "admin/engine",
+        "applets",
         "autostart",
+        "cli",
         "core/report",
         "core/host_facts",
         "core/config",
         "core/stored",
+        "migration/batch",
     ];
     for folder in folders {
-        let mut imports: BTreeMap<String, String> = BTreeMap::new();
-        for (file, text) in sources() {
-            let module = file.strip_prefix(&format!("src/{folder}/"));
-            if let Some(module) = module.and_then(|path| path.split(['/', '.']).next()) {
-                let own = format!("use crate::{}::", folder.replace('/', "::"));
-                let lines = tests_cut(&text).split(&own).skip(1);
-                let paths: Vec<&str> = lines.filter_map(|rest| rest.split(';').next()).collect();
-                // A folder counts as one module, with the imports of all its files.
-                *imports.entry(module.to_string()).or_default() += &format!(" {}", paths.join(" "));
-            }
-        }
+        let mut imports = imports_within(folder);
         assert!(imports.len() > 5);
-        // What is left when all files without such imports are taken away, again and again.
-        while let Some(leaf) = imports.iter().find_map(|(module, paths)| {
-            let mut words = paths.split(|c: char| !c.is_alphanumeric() && c != '_');
-            (!words.any(|word| word != module && imports.contains_key(word)))
-                .then(|| module.clone())
+        // What is left when all modules without such imports are taken away, again and again.
+        while let Some(leaf) = imports.iter().find_map(|(module, named)| {
+            (!named.iter().any(|it| imports.contains_key(it))).then(|| module.clone())
         }) {
             imports.remove(&leaf);
         }
         assert!(imports.is_empty(), "{folder}: {imports:#?}");
+    }
+}
+
+#[test]
+fn each_part_imports_only_those_before_it() {
+    let orders: [(&str, &[&str]); 2] = [
+        ("admin", &["engine", "disk", "snapshot", "guest"]),
+        ("core/fleet", &["model", "failover", "diagnosis"]),
+    ];
+    for (folder, order) in orders {
+        let imports = imports_within(folder);
+        assert_eq!(imports.len(), order.len(), "{imports:?}");
+        for (position, part) in order.iter().enumerate() {
+            let named = &imports[*part];
+            assert_eq!(named.is_empty(), position == 0, "{folder}/{part}");
+            for later in &order[position..] {
+                assert!(!named.contains(*later), "{folder}/{part} imports {later}");
+            }
+        }
+    }
+}
+
+#[test]
+fn each_verb_leads_to_a_file_or_a_folder_of_its_name() {
+    let page = read("docs/architecture.md");
+    let sources = sources();
+    for verb in XenMigrateCli::command().get_subcommands() {
+        let name = verb.get_name();
+        let mut rows = page.lines().filter_map(|line| line.strip_prefix("| `"));
+        let row = rows.find(|row| {
+            let (_, verbs) = row.split_once('|').unwrap_or_default();
+            verbs.contains(&format!("**{name}**"))
+        });
+        let (folder, _) = row.expect(name).split_once('`').unwrap();
+        // `where` is a keyword.
+        let module = name.replace("where", "where_is");
+        let has_its_name = |file: &str| {
+            file.ends_with(&format!("/{module}.rs")) || file.ends_with(&format!("/{module}/mod.rs"))
+        };
+        let mut files = sources.iter().map(|(file, _)| file);
+        let in_folder = format!("src/{folder}/");
+        assert!(
+            files.any(|file| file.starts_with(&in_folder) && has_its_name(file)),
+            "{name}"
+        );
     }
 }
 
@@ -240,116 +307,60 @@ fn no_type_name_stands_for_two_things() {
 }
 
 #[test]
-fn core_touches_nothing() {
+fn decisions_touch_nothing() {
     let mut wrong = Vec::new();
-    for (file, text) in sources()
-        .into_iter()
-        .filter(|(file, _)| file.starts_with("src/core/"))
-    {
-        for line in code_lines(tests_cut(&text)) {
-            for word in NOT_IN_CORE.iter().filter(|word| line.contains(**word)) {
-                wrong.push(format!("{file}: {word}: {}", line.trim()));
+    for (file, text) in sources() {
+        if file.starts_with("src/core/") || file.contains("/decide/") {
+            for line in code_lines(tests_cut(&text)) {
+                for word in NOT_IN_CORE.iter().filter(|word| line.contains(**word)) {
+                    wrong.push(format!("{file}: {word}: {}", line.trim()));
+                }
             }
         }
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
-/// The calls that change a file, take a lock, or start a daemon.
-const CHANGING_CALLS: [&str; 13] = [
-    "system.replace(",
-    "system.overwrite(",
-    "system.remove(",
-    "system.lock(",
-    "spawn_daemon",
-    "write(system",
-    "delete(system",
-    "delete_or_log(system",
-    ".save(system",
-    ".save_if_changed(system",
-    ".save_or_log(system",
-    ".update(system",
-    ".remove(system",
-];
-
-/// The functions of `host` that change something, themselves or through others, as `module::name`.
-fn changing_functions() -> BTreeSet<(String, String)> {
-    let mut functions = Vec::new();
-    for (file, text) in sources() {
-        // The probe of a file system leaves nothing behind, and no result depends on the cache.
-        let is_harmless = file.ends_with("write_probe.rs") || file.ends_with("parsed_configs.rs");
-        if !file.starts_with("src/host/") || file.ends_with("tests.rs") || is_harmless {
-            continue;
-        }
-        for item in tests_cut(&text).split("\n}\n") {
-            let is_head = |line: &&str| !line.starts_with(' ') && line.contains("fn ");
-            if let Some(head) = code_lines(item).find(is_head) {
-                let name = head.split_once("fn ").unwrap().1.split(['(', '<']).next();
-                let body = item.split_once(head).unwrap().1.to_string();
-                functions.push((module_of(&file), name.unwrap().to_string(), body));
-            }
-        }
-    }
-    let mut changing = BTreeSet::new();
-    loop {
-        let count = changing.len();
-        for (module, name, body) in &functions {
-            if code_lines(body).any(|line| changes_something(line, module, &changing)) {
-                changing.insert((module.clone(), name.clone()));
-            }
-        }
-        if changing.len() == count {
-            return changing;
-        }
-    }
-}
-
-fn module_of(file: &str) -> String {
-    let path = file.trim_end_matches(".rs").trim_end_matches("/mod");
-    path.rsplit('/').next().unwrap().to_string()
-}
-
-/// Whether a line of `module` has one of the `CHANGING_CALLS`, or calls or imports a `changing` function.
-fn changes_something(line: &str, module: &str, changing: &BTreeSet<(String, String)>) -> bool {
-    let words = Vec::from_iter(line.split(|c: char| !c.is_alphanumeric() && !"_:.".contains(c)));
-    let is_used = |(owner, name): &(String, String)| {
-        if !line.contains(name.as_str()) {
-            return false;
-        }
-        let path = format!("{owner}::{name}");
-        let is_bare = words.contains(&name.as_str());
-        let is_own = owner == module
-            && [' ', '(']
-                .iter()
-                .any(|it| line.contains(&format!("{it}{name}(")));
-        let is_imported = line.starts_with("use ") && line.contains(&format!("{owner}::{{"));
-        words.iter().any(|word| word.ends_with(&path)) || (is_bare && (is_own || is_imported))
-    };
-    CHANGING_CALLS.iter().any(|call| line.contains(call)) || changing.iter().any(is_used)
-}
-
-/// Only the cache of parsed configs is filled on the way, and no result depends on that.
 #[test]
-fn observing_changes_nothing_and_the_store_asks_no_peer() {
-    let changing = changing_functions();
-    for call in [
-        "owed_resyncs::forget_spent(system, replicas);",
-        "let before = remember::inspect_host(context)?;",
-        "use crate::host::store::record::{known, note};",
-    ] {
-        assert!(changes_something(call, "other", &changing), "{call}");
+fn decisions_beside_their_user_import_only_other_decisions() {
+    let mut files = sources();
+    files.retain(|(file, _)| file.contains("/decide/") && !is_of_tests(file));
+    assert!(files.len() > 50);
+    let mut wrong = Vec::new();
+    for (file, text) in files {
+        let (_, path) = file.split_once("/decide/").unwrap();
+        // So many lead out of the folder.
+        let depth = path
+            .trim_end_matches("mod.rs")
+            .split('/')
+            .filter(|it| !it.is_empty());
+        let way_out = "super::".repeat(depth.count() + 1);
+        for line in code_lines(tests_cut(&text)) {
+            let is_pure = |path: &str| {
+                ["core::", "msg"].iter().any(|it| path.starts_with(it)) || path.contains("::decide")
+            };
+            if line.contains(&way_out) || !line.split("crate::").skip(1).all(is_pure) {
+                wrong.push(format!("{file}: {}", line.trim()));
+            }
+        }
     }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
+
+/// The compiler sees to the rest: with a `Look`, nothing can be changed.
+#[test]
+fn observing_code_has_no_system_and_the_store_asks_no_peer() {
     let mut wrong = Vec::new();
     for (file, text) in sources() {
+        let forbidden: &[&str] = if file.starts_with("src/host/observe/") {
+            &["dyn System", "RealSystem", "Context"]
+        } else if file.starts_with("src/host/store/") {
+            &["crate::peer", "host::peers"]
+        } else {
+            continue;
+        };
         for line in code_lines(tests_cut(&text)) {
-            let names = |folders: &[&str]| folders.iter().any(|it| line.contains(it));
-            let is_wrong = if file.starts_with("src/host/observe/") {
-                names(&["host::act", "host::peers", "host::placement"])
-                    || changes_something(line, &module_of(&file), &changing)
-            } else {
-                file.starts_with("src/host/store/") && names(&["crate::peer", "host::peers"])
-            };
-            if is_wrong {
+            if forbidden.iter().any(|word| line.contains(word)) {
                 wrong.push(format!("{file}: {}", line.trim()));
             }
         }
@@ -418,14 +429,6 @@ fn the_changelog_begins_with_this_version() {
         .find_map(|line| line.strip_prefix("## "))
         .expect("a heading ## VERSION");
     assert_eq!(first.split(' ').next(), Some(env!("CARGO_PKG_VERSION")));
-}
-
-#[test]
-fn only_the_verb_disk_uses_its_decisions() {
-    for (name, text) in sources() {
-        let is_own = name.starts_with("src/disk/") || name.starts_with("src/core/disk/");
-        assert!(is_own || !text.contains("core::disk::"), "{name}");
-    }
 }
 
 /// Every Rust file below `src` with its text.
