@@ -81,6 +81,7 @@ pub(in crate::setup) fn read_all(
             is_from_disk_add: devices.any(|it| text.contains(&head_of_our_resource(name, it))),
             is_foreign: uses.shared.contains(name) || drbd.conf.managed_by_linstor.contains(name),
             may_be_promoted_by_others: has_other_manager
+                || drbd.conf.promoted_at_boot.contains(name)
                 || guests.iter().any(|it| managed.refusal(it).is_some()),
             is_busy: is_busy(system, &guests) || jobs.iter().any(|job| job.resource == *name),
             why_uneditable: why_uneditable(system, &path, &text),
