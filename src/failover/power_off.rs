@@ -115,17 +115,20 @@ fn switch_all_off<'a>(
     guard: &mut Guard<'a>,
 ) -> CommandResult<()> {
     for (position, victim) in victims.iter().enumerate() {
-        let outcome = power::switch_off(context, &victim.ways, victim.is_vouched_for, guard);
-        let outcome = outcome.map_err(|failure| match position {
+        // The hosts before this one have lost their power, whatever becomes of it.
+        let after_others = |failure| match position {
             0 => failure,
             _ => power::after_switching(failure, job.host()),
-        })?;
-        if outcome != SwitchResult::Off {
+        };
+        let outcome = power::switch_off(context, &victim.ways, victim.is_vouched_for, guard);
+        if outcome.map_err(after_others)? != SwitchResult::Off {
             let text = msg!(
                 "No switch confirms that {} is off. No domU was started.",
                 victim.host
             );
-            return Err(failed(text).with_advice(advice_with_reason(job)));
+            return Err(after_others(
+                failed(text).with_advice(advice_with_reason(job)),
+            ));
         }
     }
     Ok(())
