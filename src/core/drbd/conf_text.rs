@@ -3,9 +3,7 @@
 //!
 //! All signs of that syntax are ASCII, so a file is read as bytes, and may have any encoding.
 
-use crate::core::config::plain_text::{
-    TextReplacement, contains, trim, trim_end, with_replacements,
-};
+use crate::core::config::plain_text::{TextReplacement, contains, trim_end, with_replacements};
 use crate::core::report::names::{HostName, ResourceName, unique};
 use std::ops::Range;
 
@@ -132,7 +130,11 @@ fn words(text: &[u8]) -> Option<Vec<ConfWord<'_>>> {
             _ => rest.iter().position(ends_word).unwrap_or(rest.len()),
         };
         if *first != b'#' && !first.is_ascii_whitespace() {
-            let bytes = trim(&rest[..length], b"\"");
+            // Only the outer quotes go, since the value may end in an escaped one.
+            let bytes = match &rest[..length] {
+                [b'"', value @ .., b'"'] => value,
+                word => word,
+            };
             words.push(ConfWord {
                 text: str::from_utf8(bytes).unwrap_or("\u{fffd}"),
                 bytes,
@@ -303,6 +305,12 @@ pub(crate) fn without_secrets(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_value_keeps_its_escapes() {
+        let found = statements(br#"shared-secret "a\\b\"";"#).unwrap();
+        assert_eq!(found[0].word_bytes(1), br#"a\\b\""#);
+    }
 
     #[test]
     fn comments_quotes_and_skipped_parts_hide_their_signs() {

@@ -160,13 +160,16 @@ fn authentication(job: &DiskJob, survey: &Survey) -> Vec<SectionLine> {
     for ours in own_options::authentication(new_secret.unwrap_or_default()) {
         let in_common = unique(hosts.iter().map(|it| it.conf.common.get(ours.name)));
         let value = match begun {
-            // An interrupted run has decided it.
-            Some(host) => host.option_of(&job.resource, ours.name),
+            // An interrupted run has decided it. Its file has the value with its escapes already.
+            Some(host) => host
+                .option_of(&job.resource, ours.name)
+                .map(|written| [b"\"", written, b"\""].concat()),
             None if matches!(in_common[..], [Some(_)]) => None,
-            None => Some(ours.value.as_bytes()).filter(|it| !it.is_empty()),
+            None if ours.value.is_empty() => None,
+            None => Some(quoted_value(ours.value.as_bytes())),
         };
         if let Some(value) = value {
-            let line = [ours.name.as_bytes(), b" ", &quoted_value(value)].concat();
+            let line = [ours.name.as_bytes(), b" ", &value].concat();
             options.push((ours.section, line));
         }
     }
