@@ -1,5 +1,6 @@
 use super::*;
 use crate::core::drbd::{ConfiguredPeer, ConfiguredVolume, Fencing, NO_DISK, Protocol};
+use crate::core::report::names::HostResolver;
 use crate::core::report::names::join;
 use crate::drbd::testing::recorded;
 
@@ -276,10 +277,19 @@ fn a_short_name_is_enough_unless_two_sections_have_it() {
         .replace("dom0-b", "dom0.two.org");
     let found = parse_dump(&text, "dom0").unwrap();
     assert!(found.resources.is_empty() && left_out(&found)[0].contains("several of its sections"));
+    let _names = HostResolver::new(&"dom0.two.org".parse().unwrap(), []).put_in_force();
     assert_eq!(
         parse_dump(&text, "dom0.two.org").unwrap().resources.len(),
         1
     );
+}
+
+#[test]
+fn a_resource_with_two_hosts_that_resolve_alike_is_not_used() {
+    let text = recorded(ONE_OF_84).replace("dom0-b", "dom0-a.two.org");
+    let found = parse_dump(&text, "dom0-a").unwrap();
+    assert!(found.resources.is_empty());
+    assert!(left_out(&found)[0].contains("cannot be told apart"));
 }
 
 #[test]

@@ -13,7 +13,7 @@
 //! argument. So each command puts one resolver in force before it reads any name, as it has one time
 //! zone, and keeps it to its end.
 
-use super::host::{HostName, label_and_domain};
+use super::host_name::{HostName, label_and_domain};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -6,10 +6,10 @@
 //!
 //! The helpers for lists of names, such as [`join`] and [`unique`], are here too.
 
-pub(crate) mod host;
+pub(crate) mod host_name;
 mod host_resolver;
 
-pub use host::HostName;
+pub use host_name::HostName;
 pub(crate) use host_resolver::HostResolver;
 
 use crate::core::report::message::Message;
