@@ -9,7 +9,6 @@
 use crate::applets::install;
 use crate::cli::block_drbd::BlockDrbdCli;
 use crate::cli::common::GlobalOptions;
-use crate::cli::common::applet_name;
 use crate::cli::drbd_handler::DrbdHandlerCli;
 use crate::cli::drbd_helper::{self, DrbdHelperCli};
 use crate::cli::resource_agent::{FenceAgentCli, HostsAgentCli, ResourceAgentCli};
@@ -26,6 +25,8 @@ use crate::status::nagios::{self, PluginOutput};
 use crate::system::{To, shortened};
 use clap::Parser;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
+use std::path::Path;
+use std::str::FromStr;
 
 /// The exit code for a wrong command line, the same as clap's.
 const USAGE_ERROR: i32 = 2;
@@ -107,7 +108,7 @@ pub(super) const APPLETS: [AppletEntry; 8] = [
     },
 ];
 
-pub(crate) fn find_applet(name: &str) -> Option<&'static AppletEntry> {
+pub(super) fn find_applet(name: &str) -> Option<&'static AppletEntry> {
     APPLETS.iter().find(|entry| entry.name == name)
 }
 
@@ -376,6 +377,19 @@ fn applet_overview(name: &str) -> String {
          To install these commands: {name} install; to remove them: {name} uninstall",
         env!("CARGO_PKG_VERSION")
     )
+}
+
+/// The file name, without the `S20` or `K80` of a link in /etc/rc?.d.
+pub(super) fn applet_name(argv0: &str) -> String {
+    let name = Path::new(argv0).file_name().unwrap_or_default();
+    let name = name.to_string_lossy();
+    if let Some(numbered) = name.strip_prefix(['S', 'K']) {
+        let applet = numbered.trim_start_matches(|c: char| c.is_ascii_digit());
+        if find_applet(applet).is_some() {
+            return applet.to_string();
+        }
+    }
+    name.into_owned()
 }
 
 #[cfg(test)]

@@ -14,10 +14,8 @@ pub(crate) mod xen_drbd_auto;
 pub(crate) mod xen_migrate;
 
 use crate::applets::arguments::{APPLETS, Applet, find_applet};
-use crate::cli::common::applet_name;
 use crate::core::cluster::config::FENCE_AGENT;
-use crate::forward::pass_on;
-use crate::forward::typed;
+use crate::forward::{pass_on, typed};
 use crate::helper;
 use crate::host::context::{Context, Environment};
 use crate::host::observe::hostname;
@@ -29,6 +27,7 @@ use crate::pacemaker;
 use crate::system::console::RedirectedConsole;
 use crate::system::real::{RealSystem, close_inherited_fds_on_exec};
 use crate::system::{Console, System, To};
+use arguments::applet_name;
 use std::ffi::{CString, OsStr, OsString};
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -183,9 +182,11 @@ fn run_in(
     let console = remote_console.as_ref().map_or(console, |remote| remote);
 
     // The command line is kept for advice that repeats it, such as to type it on another host.
+    let mut words = argv.to_vec();
+    words[0] = applet_name(&argv[0]);
     let typed = match &applet {
-        Applet::XenMigrate(cli) => typed::of_xen_migrate(&cli.verb, argv),
-        Applet::XenDrbdAuto(cli) => typed::of_xen_drbd_auto(&cli.verb, argv),
+        Applet::XenMigrate(cli) => typed::of_xen_migrate(&cli.verb, &words),
+        Applet::XenDrbdAuto(cli) => typed::of_xen_drbd_auto(&cli.verb, &words),
         _ => None,
     };
     let context = Context {

@@ -13,13 +13,10 @@ use crate::lifecycle;
 use crate::lifecycle::console;
 use crate::maintenance;
 use crate::migrate2;
-use crate::migration::command;
-use crate::migration::rebalance;
-use crate::migration::{recover, replicas};
+use crate::migration::{command, rebalance, recover, replicas};
 use crate::setup::{self, init, ping};
-use crate::status::hosts;
 use crate::status::nagios::{self, PluginOutput};
-use crate::status::where_is;
+use crate::status::{hosts, where_is};
 use crate::{failover, power, standby, status};
 
 /// Runs a verb, and returns the exit code of the process. If the verb may have changed this host's

@@ -1,17 +1,14 @@
 //! Options and value parsers that several applets use.
 
-use crate::applets::arguments::find_applet;
 use crate::core::config::settings::LONGEST_TIME;
 use crate::core::memory_stream::options::{Compression, Rate, WireOptions};
 use crate::core::report::exit::{Exit, Failure};
 use crate::core::report::message::Message;
-use crate::core::report::names::is_made_of;
-use crate::core::report::names::{BadName, DomuName, HostName};
+use crate::core::report::names::{BadName, DomuName, HostName, is_made_of};
 use crate::core::report::xen::Toolstack;
 use crate::msg;
 use clap::Args;
 use std::num::NonZeroU8;
-use std::path::Path;
 use std::str::FromStr;
 use std::time::Duration;
 use thiserror::Error;
@@ -151,19 +148,6 @@ pub(crate) fn jobs<const MOST: u8>(word: &str) -> Result<NonZeroU8, BadValue> {
         Ok(count) if count.get() <= MOST => Ok(count),
         _ => Err(BadValue(msg!("a number from 1 to {} is expected", MOST))),
     }
-}
-
-/// The file name, without the `S20` or `K80` of a link in /etc/rc?.d.
-pub(crate) fn applet_name(argv0: &str) -> String {
-    let name = Path::new(argv0).file_name().unwrap_or_default();
-    let name = name.to_string_lossy();
-    if let Some(numbered) = name.strip_prefix(['S', 'K']) {
-        let applet = numbered.trim_start_matches(|c: char| c.is_ascii_digit());
-        if find_applet(applet).is_some() {
-            return applet.to_string();
-        }
-    }
-    name.into_owned()
 }
 
 /// Parses the value of `--program`. The path is written into `command="…"` in authorized_keys

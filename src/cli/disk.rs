@@ -1,7 +1,6 @@
 //! The command line of `xen-migrate disk`.
 
-use crate::cli::common::program;
-use crate::cli::common::{BadValue, domu, expected, host};
+use crate::cli::common::{BadValue, domu, expected, host, program};
 use crate::core::report::names::{BadName, DomuName, HostName, ResourceName, is_made_of};
 use crate::core::report::size::Size;
 use crate::core::storage::image_format::ImageFormat;

@@ -1,7 +1,6 @@
 //! The arguments of `create`, `edit` and `remove`.
 
-use crate::cli::common::program;
-use crate::cli::common::{BadValue, domu, expected, host};
+use crate::cli::common::{BadValue, domu, expected, host, program};
 use crate::cli::disk::{DiskConsent, ImageContent, ReplicaPlace, absolute_path};
 use crate::core::report::names::{DomuName, HostName, is_made_of};
 use crate::core::report::size::Size;

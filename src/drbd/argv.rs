@@ -8,8 +8,7 @@ use crate::core::drbd::{DrbdVersion, Options};
 use crate::core::report::names::ResourceName;
 use crate::drbd::command_error::{DrbdCommandError, DrbdFailureKind};
 use crate::drbd::show::strength;
-use crate::system::Call;
-use crate::system::Query;
+use crate::system::{Call, Query};
 use std::time::Duration;
 
 /// The time limit of queries; drbdadm itself ends the short ones after 5 s.

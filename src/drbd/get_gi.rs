@@ -13,9 +13,7 @@ use crate::core::drbd::generation::{DataGeneration, VolumeUuids};
 use crate::core::drbd::{Peer, Replica, ResourceConfig};
 use crate::core::report::names::ResourceName;
 use crate::core::stored::dead_host::BitmapUuids;
-use crate::system::Look;
-use crate::system::Query;
-use crate::system::System;
+use crate::system::{Look, Query, System};
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
 

@@ -11,8 +11,7 @@
 
 use super::argv::QUERY_TIMEOUT;
 use crate::core::report::names::ResourceName;
-use crate::system::Look;
-use crate::system::Query;
+use crate::system::{Look, Query};
 use std::collections::BTreeMap;
 
 /// For each resource whose last disconnect is still in the log: whether it lacked its address then.

@@ -15,10 +15,9 @@ use crate::core::stored::state_file::{MigrationState, StateEntry};
 use crate::fleet::namesakes;
 use crate::host::observe::inspect::HostState;
 use crate::host::observe::inventory;
-use crate::host::old_copies;
 use crate::host::peers::{Peers, roles};
-use crate::host::placement;
 use crate::host::store::{dead_hosts, maintenance, remembered_fleet};
+use crate::host::{old_copies, placement};
 use crate::system::System;
 
 /// Takes the records that a peer has `told`, and then corrects that of this host.

@@ -3,8 +3,7 @@
 
 use super::memory;
 use crate::core::fleet::diagnosis::Verdict;
-use crate::core::fleet::model::Fleet;
-use crate::core::fleet::model::WitnessedGuests;
+use crate::core::fleet::model::{Fleet, WitnessedGuests};
 use crate::core::inventory::{ANSWERS_PING, InventoryScope, Reachability};
 use crate::core::report::message::Message;
 use crate::core::report::names::HostName;

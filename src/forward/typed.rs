@@ -2,7 +2,6 @@
 //! it wants to do with them. If the operator has typed it on the wrong host, the advice can then
 //! repeat it for the right one.
 
-use crate::cli::common::applet_name;
 use crate::cli::lifecycle::RestartArgs;
 use crate::cli::xen_drbd_auto::XenDrbdAutoVerb;
 use crate::cli::xen_migrate::XenMigrateVerb;
@@ -10,7 +9,9 @@ use crate::core::command_forwarding::{CommandIntent, TypedCommand};
 use crate::core::report::names::{DomuName, join};
 use crate::system::quoted;
 
-/// A command of `xen-migrate` as it was typed. `None` for a verb that takes no domU, and for the
+/// A command of `xen-migrate` as it was typed, with the program's plain name first.
+///
+/// `None` for a verb that takes no domU, and for the
 /// forms that programs use, such as `--json`: finding the right host would make them wait for other
 /// hosts.
 pub(crate) fn of_xen_migrate(verb: &XenMigrateVerb, argv: &[String]) -> Option<TypedCommand> {
@@ -28,7 +29,7 @@ fn command(intent: CommandIntent, domus: Vec<DomuName>, argv: &[String]) -> Opti
     let (program, args) = argv.split_first()?;
     let quoted_args = join(args.iter().map(|word| quoted(word)), " ");
     Some(TypedCommand {
-        line: format!("{} {quoted_args}", applet_name(program)),
+        line: format!("{program} {quoted_args}"),
         intent,
         domus,
     })

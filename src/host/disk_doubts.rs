@@ -15,15 +15,13 @@ use crate::core::stored::stale_generations::{OldGeneration, StaleGenerations};
 use crate::core::view::DomuView;
 use crate::host::observe::inspect::{DrbdState, HostState};
 use crate::host::observe::lvm::MappingCheck;
-use crate::host::old_copies;
-use crate::host::snapshots;
 use crate::host::stale_generations::Disks;
 use crate::host::stale_generations::own_entries::left_with;
 use crate::host::store::autostart_files::PlannedStart;
 use crate::host::store::{dead_hosts, record};
+use crate::host::{old_copies, snapshots};
 use crate::msg;
-use crate::system::Look;
-use crate::system::System;
+use crate::system::{Look, System};
 
 /// Compares the logical volumes of the shared disks with LVM's metadata.
 pub(super) fn stale_mappings(

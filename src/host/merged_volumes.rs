@@ -14,8 +14,7 @@ use crate::host::act::services::delete_or_log;
 use crate::host::observe::inspect::DrbdState;
 use crate::host::store::{growing_disks, record};
 use crate::msg;
-use crate::system::Look;
-use crate::system::System;
+use crate::system::{Look, System};
 use std::collections::BTreeSet;
 use std::path::Path;
 

@@ -16,8 +16,7 @@ use crate::host::observe::inspect::{DrbdState, read_drbd_conf};
 use crate::host::stale_generations;
 use crate::host::store::{disk_jobs, record};
 use crate::msg;
-use crate::system::Look;
-use crate::system::System;
+use crate::system::{Look, System};
 
 /// The doubt that this replica is an old copy.
 pub(crate) fn doubt(

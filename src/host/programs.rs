@@ -2,9 +2,7 @@
 
 use crate::core::report::message::Message;
 use crate::peer::printable;
-use crate::system::Look;
-use crate::system::Query;
-use crate::system::{Call, Output, System, shortened};
+use crate::system::{Call, Look, Output, Query, System, shortened};
 use crate::{drbd, msg};
 
 pub(crate) fn query(system: &dyn System, program: &str, words: &[&str]) -> Result<String, Message> {

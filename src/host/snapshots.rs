@@ -14,8 +14,7 @@ use crate::host::observe::inspect::DrbdState;
 use crate::host::observe::lvm_reports;
 use crate::host::store::record;
 use crate::msg;
-use crate::system::Look;
-use crate::system::System;
+use crate::system::{Look, System};
 use std::io;
 use std::path::Path;
 

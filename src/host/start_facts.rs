@@ -15,8 +15,7 @@ use crate::core::report::xen::Domain;
 use crate::core::start::forecast;
 use crate::core::start::{self, Decision, DiskDoubt, PeerAnswers, Permit, StartCause, StartFacts};
 use crate::core::storage::{all_resources_of, own_resources_of, shared_resources_of, volumes};
-use crate::core::stored::dead_host::DeadHost;
-use crate::core::stored::dead_host::DiskDeclaration;
+use crate::core::stored::dead_host::{DeadHost, DiskDeclaration};
 use crate::core::stored::domu_list::volume_missing_from_config;
 use crate::core::stored::stale_generations::StaleGenerations;
 use crate::core::view::{DomuView, domain_name_kind};
@@ -25,11 +24,9 @@ use crate::host::observe::inspect::HostState;
 use crate::host::peers::{before_joining, signs_of_life};
 use crate::host::stale_generations::own_entries;
 use crate::host::store::autostart_files::{self, PlannedStart};
-use crate::host::store::record;
-use crate::host::store::{disk_jobs, domu_lock, maintenance};
+use crate::host::store::{disk_jobs, domu_lock, maintenance, record};
 use crate::msg;
-use crate::system::Look;
-use crate::system::{LockHolder, System};
+use crate::system::{LockHolder, Look, System};
 
 /// Why the gate is asked.
 enum Occasion<'a> {

@@ -3,7 +3,7 @@
 //! The words are parsed like a command line, and only what [`is_passable`] accepts is run. The
 //! command makes all its usual checks.
 
-use crate::forward::RunVerb;
+use crate::forward::{RunVerb, typed};
 use clap::Parser;
 
 use crate::cli::common::GlobalOptions;
@@ -14,7 +14,6 @@ use crate::core::report::exit::Exit;
 use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, HostName, join};
 use crate::core::stored::state_file::Moment;
-use crate::forward::typed;
 use crate::host::context::Context;
 use crate::host::observe::hostname;
 use crate::messages::Language;

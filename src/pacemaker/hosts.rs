@@ -4,7 +4,7 @@
 //! date, and watches the [`fencer`] and the [`units`]. None of that can make an action fail:
 //! Pacemaker would answer a failure by a restart, and in the end by a fence.
 
-use super::{OcfExit, after_fence, fencer, maintenance, old_data, quorum, stalled_writes, units};
+use super::{OcfExit, after_fence, fencer, old_data, quorum, stalled_writes, units};
 use crate::core::cluster::attributes::{FAILED_OVER, UNPROTECTED, unprotected_value};
 use crate::core::cluster::maintenance::END_IF_DUE;
 use crate::core::cluster::qdevice::HEURISTIC;
@@ -19,6 +19,7 @@ use crate::host::observe::{cluster_drbd, cluster_status, hostname};
 use crate::host::peers::{before_joining, roles};
 use crate::host::store::fences;
 use crate::msg;
+use crate::pacemaker::maintenance;
 use crate::power;
 use crate::system::{System, To};
 

@@ -13,9 +13,8 @@ use crate::core::report::names::HostName;
 use crate::core::stored::former_replica::FormerReplica;
 use crate::host::act::cluster_attributes;
 use crate::host::act::cluster_attributes::run_tool;
-use crate::host::observe::cluster_status;
-use crate::host::observe::hostname;
 use crate::host::observe::inspect::{DrbdState, drbd_state};
+use crate::host::observe::{cluster_status, hostname};
 use crate::host::store::record;
 use crate::system::System;
 

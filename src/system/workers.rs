@@ -6,8 +6,7 @@
 
 use crate::system::real::RealSystem;
 use crate::system::running::{self, ChildProgram};
-use crate::system::service;
-use crate::system::{System, To, WorkerEvent};
+use crate::system::{System, To, WorkerEvent, service};
 use rustix::process::Signal;
 use std::io;
 use std::time::Duration;

@@ -3,8 +3,7 @@
 
 use crate::core::report::names::{DomuName, HostName};
 use crate::core::report::xen::Toolstack;
-use crate::system::Query;
-use crate::system::{Call, quoted};
+use crate::system::{Call, Query, quoted};
 
 /// The call that prints the hypervisor's version and the host's memory.
 pub(crate) fn info(toolstack: Toolstack) -> Query {

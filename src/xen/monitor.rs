@@ -14,8 +14,7 @@
 
 use crate::core::report::xen::Domain;
 use crate::core::view::Crash;
-use crate::system::Look;
-use crate::system::System;
+use crate::system::{Look, System};
 
 /// Whether the monitor of a domU has ended. False if there is no log, and so no pid.
 pub(crate) fn has_lost_monitor(system: &dyn Look, domain: &Domain) -> bool {

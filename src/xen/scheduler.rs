@@ -4,9 +4,7 @@ use super::query_checked;
 use super::{XenError, run_checked};
 use crate::core::pause::cap::Scheduler;
 use crate::core::report::xen::Toolstack;
-use crate::system::Look;
-use crate::system::Query;
-use crate::system::{Call, System};
+use crate::system::{Call, Look, Query, System};
 
 /// The message of `xl` for a pool with another scheduler (`xl_sched.c`, `sched_domain_get`).
 const OTHER_SCHEDULER: &str = "libxl_domain_sched_params_get returned";

@@ -3,9 +3,7 @@
 
 use crate::core::report::message::Message;
 use crate::core::start::hotplug::{DRBD_MAJOR, DiskAccessMode};
-use crate::system::Look;
-use crate::system::Query;
-use crate::system::{Call, Output, System};
+use crate::system::{Call, Look, Output, Query, System};
 use std::collections::BTreeMap;
 
 /// How often a listing is attempted. `xenstore-ls` of older Xen fails if any domain goes away

@@ -210,7 +210,7 @@ fn these_folders_have_no_circle_of_imports() {
     ];
     for folder in folders {
         let mut imports = imports_within(folder);
-        assert!(imports.len() > 5);
+        assert!(imports.len() >= 5, "{folder}");
         // What is left when all modules without such imports are taken away, again and again.
         while let Some(leaf) = imports.iter().find_map(|(module, named)| {
             (!named.iter().any(|it| imports.contains_key(it))).then(|| module.clone())

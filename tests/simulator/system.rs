@@ -6,6 +6,7 @@ use sim::{Action, Phase, Quirk, SimSystem, Stage, When};
 use std::path::Path;
 use std::time::Duration;
 use xen_drbd::host::context::Environment;
+use xen_drbd::system::Look;
 use xen_drbd::system::{
     Call, CallError, Console, ExitStatus, Flow, Input, LockError, ProgramEvent, System, To,
 };

@@ -17,13 +17,12 @@ use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, HostName, add_missing};
 use crate::host::context::Context;
 use crate::host::store::history::{self, NO_REQUESTER};
-use crate::peer::printable;
-use crate::peer::retry;
 use crate::peer::root_login::RootLogin;
 use crate::peer::root_program::{
     FirstContact, first_steps, is_silence, own_call, read_report, step_call, step_call_here,
 };
 use crate::peer::ssh::SshFailure;
+use crate::peer::{printable, retry};
 use crate::system::{Call, CallError, Output, To};
 use crate::{migration, msg};
 use std::collections::BTreeMap;

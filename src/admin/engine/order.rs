@@ -7,15 +7,13 @@
 use super::decide::file_change::FileChange;
 use super::decide::job::{DiskJob, DiskStep, ImageFormat};
 use super::decide::survey::HostDisks;
-use crate::admin::engine::decide::snapshots::DiskToWrite;
-use crate::admin::engine::decide::snapshots::NewVolume;
+use crate::admin::engine::decide::snapshots::{DiskToWrite, NewVolume};
 use crate::core::config::plain_text::FileText;
 use crate::core::domu_config::DomuConfig;
 use crate::core::host_facts::cpu::Cpuid;
 use crate::core::host_facts::network::Bridges;
 use crate::core::report::message::Message;
-use crate::core::report::names::DomuName;
-use crate::core::report::names::ResourceName;
+use crate::core::report::names::{DomuName, ResourceName};
 use crate::core::report::size::Size;
 use crate::core::report::stored_note::StoredMessage;
 use crate::core::stored::guest_snapshot::{GuestSnapshot, HeldReplica};

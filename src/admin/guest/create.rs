@@ -30,8 +30,7 @@ use crate::admin::engine::decide::refusal::refusal;
 use crate::admin::engine::failure::{refused, unchanged};
 use crate::admin::engine::guest_orders::unfinished;
 use crate::admin::engine::hosts::{AdminHosts, Shown};
-use crate::admin::engine::order::AdminOrder;
-use crate::admin::engine::order::GuestOrder;
+use crate::admin::engine::order::{AdminOrder, GuestOrder};
 use crate::admin::engine::serve::guest::seed_path;
 use crate::admin::guest::decide::new_guest::{
     check_name_is_free, home_tasks, jobs_for, label_for, may_meet_original,

@@ -1,7 +1,6 @@
 use super::*;
 use crate::core::drbd::{ConfiguredPeer, ConfiguredVolume, Fencing, NO_DISK, Protocol};
-use crate::core::report::names::HostResolver;
-use crate::core::report::names::join;
+use crate::core::report::names::{HostResolver, join};
 use crate::drbd::testing::recorded;
 
 const DRY_RUN_83: &str = "drbdadm-8.3-dump-xml-dry-run.txt";

@@ -31,9 +31,8 @@ use crate::fleet::{memory, own_inventory};
 use crate::host::context::Context;
 use crate::host::observe::inspect::{HostState, InspectError};
 use crate::host::observe::{cluster_status, inventory};
-use crate::host::old_copies;
-use crate::host::peers;
 use crate::host::peers::Peers;
+use crate::host::{old_copies, peers};
 use crate::system::System;
 use std::slice;
 

@@ -9,14 +9,9 @@ use crate::core::report::names::{DomuName, HostName, join};
 use crate::core::stored::state_file::MigrationState;
 use crate::fleet::boot_domus;
 use crate::fleet::table_faults::table_faults;
-use crate::host::merged_volumes;
 use crate::host::observe::{conflicts, health, login_sessions, renames};
-use crate::host::old_copies;
-use crate::host::snapshots;
-use crate::host::store::audit;
-use crate::host::store::record;
-use crate::host::store::refused_resyncs;
-use crate::host::store::{domu_lists, growing_disks, settings};
+use crate::host::store::{audit, domu_lists, growing_disks, record, refused_resyncs, settings};
+use crate::host::{merged_volumes, old_copies, snapshots};
 use crate::msg;
 use crate::system::System;
 

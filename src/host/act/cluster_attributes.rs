@@ -8,12 +8,10 @@ use crate::core::cluster::attributes::{EXCEPTED, FAILED_OVER, old_data_name};
 use crate::core::report::message::Message;
 use crate::core::report::names::{DomuName, HostName, ResourceName, join};
 use crate::core::stored::state_file::Moment;
-use crate::host::observe::cluster_status::TOOL_LIMIT;
-use crate::host::observe::cluster_status::our_config;
+use crate::host::observe::cluster_status::{TOOL_LIMIT, our_config};
 use crate::host::programs;
 use crate::msg;
-use crate::system::Call;
-use crate::system::System;
+use crate::system::{Call, System};
 
 pub(crate) fn set_attribute(
     system: &dyn System,

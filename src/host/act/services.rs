@@ -3,8 +3,7 @@
 use crate::core::paths::folder_of;
 use crate::core::report::message::Message;
 use crate::msg;
-use crate::system::Look;
-use crate::system::{Call, System};
+use crate::system::{Call, Look, System};
 use std::io::{self, ErrorKind};
 use std::path::Path;
 use std::time::Duration;

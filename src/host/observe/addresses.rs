@@ -1,7 +1,6 @@
 //! Reads the addresses of this host.
 
-use crate::system::Look;
-use crate::system::Query;
+use crate::system::{Look, Query};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::time::Duration;

@@ -4,9 +4,7 @@
 use crate::core::paths::file_name;
 use crate::core::report::message::Message;
 use crate::msg;
-use crate::system::CallError;
-use crate::system::Look;
-use crate::system::Query;
+use crate::system::{CallError, Look, Query};
 use roxmltree::{Document, Node};
 use std::io::ErrorKind;
 use std::time::Duration;

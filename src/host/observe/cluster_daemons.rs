@@ -1,14 +1,11 @@
 //! Asks the daemons of our cluster on this host: Corosync, corosync-qdevice and sbd.
 
 use super::cluster_installation::{SBD_PID, watchdog_device};
-use super::cluster_status::TOOL_LIMIT;
-use super::cluster_status::query_tool;
+use super::cluster_status::{TOOL_LIMIT, query_tool};
 use crate::core::cluster::config::ClusterConfig;
 use crate::core::cluster::daemons::{CorosyncView, Daemons, STATE_FOLDER, voting_ids};
 use crate::core::report::names::HostName;
-use crate::system::CallError;
-use crate::system::Look;
-use crate::system::Query;
+use crate::system::{CallError, Look, Query};
 use std::path::Path;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -16,9 +16,7 @@ use crate::host::observe::{cluster_daemons, cluster_installation};
 use crate::host::programs;
 use crate::host::store::{cluster_maintenance, fences, power_tab};
 use crate::msg;
-use crate::system::Look;
-use crate::system::Query;
-use crate::system::{CallError, Output};
+use crate::system::{CallError, Look, Output, Query};
 use std::io::ErrorKind;
 use std::time::Duration;
 

@@ -7,12 +7,10 @@ use crate::core::report::names::{HostName, ResourceName, unique};
 use crate::drbd;
 use crate::host::observe::block_layers::sector_size;
 use crate::host::observe::inspect::{DrbdState, HostState, InspectError, ViewPurpose};
-use crate::host::observe::nested_groups;
 use crate::host::observe::xendomains::Xendomains;
-use crate::host::observe::{carrier, conflicts, hotplug_script, login_sessions};
+use crate::host::observe::{carrier, conflicts, hotplug_script, login_sessions, nested_groups};
 use crate::host::store::{audit, autostart_files};
-use crate::system::Look;
-use crate::system::Query;
+use crate::system::{Look, Query};
 use std::path::Path;
 use std::time::Duration;
 

@@ -4,8 +4,7 @@ use crate::core::report::message::Message;
 use crate::core::report::names::HostName;
 use crate::host::observe::inspect::InspectError;
 use crate::msg;
-use crate::system::Look;
-use crate::system::Query;
+use crate::system::{Look, Query};
 
 /// `uname -n`: the name by which DRBD finds the `on` section of this host in drbd.conf.
 pub(crate) fn host(system: &dyn Look) -> Result<HostName, InspectError> {

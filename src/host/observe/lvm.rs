@@ -8,8 +8,7 @@
 
 use crate::core::storage::{Layer, LayerKind, LogicalVolume, MappingFault, VolumeArea};
 use crate::host::programs;
-use crate::system::Look;
-use crate::system::Query;
+use crate::system::{Look, Query};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The options of `pvs`. With `--readonly` it reads the disks themselves, and waits for no lock

@@ -5,9 +5,7 @@ use crate::core::report::size::Size;
 use crate::core::storage::lvm::{LvmVolume, VolumeName};
 use crate::host::programs::output_of;
 use crate::msg;
-use crate::system::Look;
-use crate::system::Query;
-use crate::system::{Call, CallError};
+use crate::system::{Call, CallError, Look, Query};
 use std::path::Path;
 
 const BLOCK_DEVICES: &str = "/sys/class/block";

@@ -4,8 +4,7 @@
 use crate::core::inventory::{ConfigSummary, NestedGroup};
 use crate::host::observe::inspect::DrbdState;
 use crate::host::observe::xendomains::resolved;
-use crate::system::Look;
-use crate::system::Query;
+use crate::system::{Look, Query};
 use std::path::Path;
 use std::time::Duration;
 

@@ -14,8 +14,7 @@ use crate::core::inventory::xendomains::{
 use crate::core::paths::file_name;
 use crate::host::observe::config_search::is_named_after;
 use crate::host::observe::guest_shutdown;
-use crate::system::Look;
-use crate::system::quoted;
+use crate::system::{Look, quoted};
 use std::path::Path;
 
 /// Where Xen and Debian have xendomains keep the memory images.

@@ -15,8 +15,7 @@ use crate::core::stored::state_file::Moment;
 use crate::drbd::DrbdError;
 use crate::drbd::get_gi::ReadAhead;
 use crate::host::store::record;
-use crate::system::Look;
-use crate::system::System;
+use crate::system::{Look, System};
 
 /// What can be read of them. A start takes them from a [`record::WholeRecord`].
 pub(crate) fn read(system: &dyn Look) -> StaleGenerations {

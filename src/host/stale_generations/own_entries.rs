@@ -11,8 +11,7 @@ use crate::core::stored::stale_generations::{Entry, EntryCause, OldGeneration};
 use crate::drbd::get_gi::ReadAhead;
 use crate::host::observe::inspect::HostState;
 use crate::host::store::record;
-use crate::system::Look;
-use crate::system::System;
+use crate::system::{Look, System};
 
 pub(crate) fn record_all(system: &dyn System, entries: Vec<Entry>) -> Result<(), Message> {
     if entries.is_empty() {

@@ -7,8 +7,7 @@ use crate::core::report::names::{HostName, add_missing};
 use crate::core::stored::dead_host::DeadHost;
 use crate::host::store::record;
 use crate::host::store::record::HostRecord;
-use crate::system::Look;
-use crate::system::System;
+use crate::system::{Look, System};
 use std::time::Duration;
 
 /// Reads the declarations. If the record cannot be read, no host counts as dead.

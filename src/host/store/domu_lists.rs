@@ -17,8 +17,7 @@ use crate::host::store::audit::FileAudit;
 use crate::host::store::brief_lock::brief_lock;
 use crate::host::store::json_file::{JsonFile, owners};
 use crate::msg;
-use crate::system::Look;
-use crate::system::{LockError, LockGuard, System};
+use crate::system::{LockError, LockGuard, Look, System};
 use std::time::Duration;
 
 const OWN_LIST: JsonFile<OwnList> = JsonFile::new("/var/lib/xen-migrate/own-list.json");

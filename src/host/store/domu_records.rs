@@ -8,8 +8,7 @@ use crate::core::report::message::Message;
 use crate::core::report::names::DomuName;
 use crate::core::stored::domu_record::{DomuRecord, StopMark, Takeover};
 use crate::host::store::record;
-use crate::system::Look;
-use crate::system::System;
+use crate::system::{Look, System};
 use std::collections::BTreeMap;
 
 pub(crate) fn read(system: &dyn Look, domu: &DomuName) -> DomuRecord {

@@ -11,8 +11,7 @@ use crate::core::report::names::HostName;
 use crate::core::stored::state_file::Moment;
 use crate::host::act::services::write;
 use crate::host::store::json_file::JsonFile;
-use crate::system::Look;
-use crate::system::System;
+use crate::system::{Look, System};
 use std::path::Path;
 
 const RECORD: JsonFile<Vec<FenceRecord>> = JsonFile::new(FENCES_FILE);

@@ -13,8 +13,7 @@ use crate::core::stored::former_replica::FormerReplica;
 use crate::core::view::verify_is_owed;
 use crate::host::store::disk_jobs;
 use crate::host::store::json_file::{JsonFile, owners};
-use crate::system::Look;
-use crate::system::System;
+use crate::system::{Look, System};
 use serde::{Deserialize, Serialize};
 
 pub(crate) const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";

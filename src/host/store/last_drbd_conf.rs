@@ -5,8 +5,7 @@ use crate::core::report::message::Message;
 use crate::core::report::names::ResourceName;
 use crate::drbd::ParsedDrbdConf;
 use crate::host::store::json_file::JsonFile;
-use crate::system::Look;
-use crate::system::System;
+use crate::system::{Look, System};
 use serde::{Deserialize, Serialize};
 
 const RECORD: JsonFile<StoredConf> = JsonFile::new("/run/xen-migrate/last-drbd-conf.json");

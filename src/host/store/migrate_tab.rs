@@ -6,8 +6,7 @@ use crate::core::report::advice::{Advice, Note};
 use crate::core::report::names::HostName;
 use crate::host::observe::inspect::InspectError;
 use crate::msg;
-use crate::system::Look;
-use crate::system::System;
+use crate::system::{Look, System};
 use std::io;
 use std::path::Path;
 

@@ -6,8 +6,7 @@ use crate::core::replication::forgotten_writes::owed_resync_paths;
 use crate::core::report::message::Message;
 use crate::core::report::names::ResourceName;
 use crate::host::act::services::{delete_or_log, write};
-use crate::system::Look;
-use crate::system::System;
+use crate::system::{Look, System};
 
 pub(crate) fn remember(system: &dyn System, name: &ResourceName) -> Result<(), Message> {
     let [lasting, spare] = owed_resync_paths(name);

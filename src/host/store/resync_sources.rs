@@ -10,8 +10,7 @@
 
 use crate::core::drbd::{Peer, Replica};
 use crate::drbd::{argv, parse_show_all};
-use crate::system::Look;
-use crate::system::System;
+use crate::system::{Look, System};
 use std::path::{Path, PathBuf};
 
 const FOLDER: &str = "/run/xen-migrate";

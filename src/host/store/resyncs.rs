@@ -7,8 +7,7 @@ use crate::core::inventory::StillResyncs;
 use crate::core::report::names::ResourceName;
 use crate::core::stored::state_file::Moment;
 use crate::host::store::boot_record;
-use crate::system::Look;
-use crate::system::System;
+use crate::system::{Look, System};
 use std::collections::BTreeMap;
 
 /// The resources whose resync has stalled, with the time, and the resyncs that may be stuck.

@@ -7,8 +7,7 @@
 use crate::core::report::names::{HostName, ResourceName};
 use crate::core::stored::absence::RewrittenUuids;
 use crate::host::store::record;
-use crate::system::Look;
-use crate::system::System;
+use crate::system::{Look, System};
 
 /// The alias for this resource and the absent peer `host`.
 pub(crate) fn find(

@@ -7,8 +7,7 @@ use crate::core::report::message::Message;
 use crate::host::context::Context;
 use crate::host::observe::hostname;
 use crate::msg;
-use crate::system::Look;
-use crate::system::System;
+use crate::system::{Look, System};
 use std::io;
 use std::path::Path;
 

@@ -6,8 +6,7 @@ use crate::core::power::{FencingLevel, PowerTable};
 use crate::core::protocol::hex;
 use crate::core::report::message::Message;
 use crate::host::store::json_file::JsonFile;
-use crate::system::Look;
-use crate::system::System;
+use crate::system::{Look, System};
 use sha2::{Digest, Sha256};
 use std::collections::BTreeMap;
 

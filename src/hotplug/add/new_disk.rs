@@ -11,14 +11,11 @@ use crate::core::start::hotplug::{
 };
 use crate::core::stored::dead_host::DiskDeclaration;
 use crate::host::context::Context;
-use crate::host::disk_doubts;
-use crate::host::local_disks;
 use crate::host::observe::hostname;
 use crate::host::peers::before_joining;
 use crate::host::stale_generations::Disks;
-use crate::host::start_facts;
-use crate::host::store::record;
-use crate::host::store::{autostart_files, domu_lock, state_file};
+use crate::host::store::{autostart_files, domu_lock, record, state_file};
+use crate::host::{disk_doubts, local_disks, start_facts};
 use crate::hotplug::remove::DOM0_ID;
 use crate::hotplug::resource::LockedResource;
 use crate::msg;

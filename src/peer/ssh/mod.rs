@@ -20,8 +20,7 @@ use crate::core::login::key_lines::{KeyRights, has_narrow_key, rights_of};
 use crate::core::login::{AUTHORIZED_KEYS, USUAL_PORT};
 use crate::core::report::names::HostName;
 use crate::core::stored::state_file::Moment;
-use crate::system::Look;
-use crate::system::{Call, System};
+use crate::system::{Call, Look, System};
 use std::path::Path;
 
 pub(crate) use crate::core::login::SSH_CONFIG;

@@ -6,8 +6,7 @@
 use super::holders::read_holder;
 use super::open_if_held;
 use crate::system::real::RealSystem;
-use crate::system::transport;
-use crate::system::{LockHolder, LockHolderState, LockSignal};
+use crate::system::{LockHolder, LockHolderState, LockSignal, transport};
 use rustix::process::{Pid, Signal};
 use std::fs;
 use std::io::{self, ErrorKind};

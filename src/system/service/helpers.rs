@@ -10,9 +10,8 @@
 //!
 //! `applets/lock_keeper.rs` has their entry points.
 
-use crate::system::process;
 use crate::system::real::RealSystem;
-use crate::system::{Call, CallError, CallResult};
+use crate::system::{Call, CallError, CallResult, process};
 use rustix::process::Signal;
 use std::io;
 use std::os::unix::process::CommandExt;

@@ -12,9 +12,8 @@ pub(crate) use helpers::{
 };
 pub(crate) use systemd::{notify, notify_watchdog};
 
-use crate::system::Call;
-use crate::system::process;
 use crate::system::real::RealSystem;
+use crate::system::{Call, process};
 use std::io;
 use std::os::unix::process::CommandExt;
 use std::process::{Command, Stdio};

@@ -1,8 +1,7 @@
 //! Files that exist, are special or endless, or cannot be written.
 
-use crate::system::Look;
-use crate::system::System;
 use crate::system::tests::{RealSystem, another, mode_of, run_sh, sh, system, until_true};
+use crate::system::{Look, System};
 use std::fs;
 use std::io::ErrorKind;
 use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};

@@ -4,13 +4,12 @@
     reason = "some processes must not be among our programs"
 )]
 
-use crate::system::Look;
 use crate::system::lock::DAEMON_LOCK;
 use crate::system::tests::{
     RealSystem, alive, another, kill, mode_of, run_sh, sh, system, until, until_true,
     with_short_timeouts,
 };
-use crate::system::{CallError, LockError, LockGuard, LockHolderState, LockSignal, System};
+use crate::system::{CallError, LockError, LockGuard, LockHolderState, LockSignal, Look, System};
 use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};

@@ -6,11 +6,12 @@ use crate::core::memory_stream::options::WireOptions;
 use crate::core::memory_stream::pace::MAX_IN_FLIGHT;
 use crate::core::memory_stream::stream::{example, example_of};
 use crate::core::pause::{MemoryCopyEvent, StreamControl};
-use crate::system::Look;
 use crate::system::memory_stream::sender::{XlPipes, send_between};
 use crate::system::relay::relay_framed_stream;
 use crate::system::tests::*;
-use crate::system::{ExitStatus, Output, StreamFollower, StreamStage, silence_limit_in_force};
+use crate::system::{
+    ExitStatus, Look, Output, StreamFollower, StreamStage, silence_limit_in_force,
+};
 use rand::rngs::SmallRng;
 use rand::{Rng, RngExt, SeedableRng};
 use rustix::fs::{CWD, Mode, mkfifoat};

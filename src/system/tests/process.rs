@@ -1,9 +1,8 @@
 //! Programs that end, hang, print too much, or are not installed.
 
-use crate::system::Look;
 use crate::system::fake::exited;
 use crate::system::tests::{alive, kill, run_sh, script, sh, system, until, until_true};
-use crate::system::{Call, CallError, ExitStatus, Input, System};
+use crate::system::{Call, CallError, ExitStatus, Input, Look, System};
 use std::fs;
 use std::time::Duration;
 

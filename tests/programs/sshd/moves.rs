@@ -11,7 +11,7 @@ use std::process::{Child, Stdio};
 use std::thread;
 use xen_drbd::core::drbd::{DrbdVersion, Role};
 use xen_drbd::core::report::xen::Toolstack;
-use xen_drbd::system::System;
+use xen_drbd::system::Look;
 use xen_drbd::system::real::RealSystem;
 
 /// The size of the guest's memory, in bytes.

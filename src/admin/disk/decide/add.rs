@@ -11,8 +11,7 @@ use crate::admin::engine::decide::job::{AddedDisk, DiskImage, DiskJob, DiskStep,
 use crate::admin::engine::decide::survey::{HostDisks, Survey, volume_below};
 use crate::core::drbd::conf_text::{head_of_our_resource, quoted_value};
 use crate::core::drbd::layout::Site;
-use crate::core::drbd::own_options;
-use crate::core::drbd::{ConfiguredVolume, DrbdVersion};
+use crate::core::drbd::{ConfiguredVolume, DrbdVersion, own_options};
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::names::{HostName, ResourceName, join, unique};
 use crate::core::storage::lvm::VolumeName;

@@ -2,8 +2,7 @@
 //! resources that exist, and asks for an option where those leave a doubt.
 
 use crate::admin::engine::decide::job::DiskJob;
-use crate::admin::engine::decide::survey::prefer;
-use crate::admin::engine::decide::survey::{HostDisks, Survey, UsedByDrbd, volume_names};
+use crate::admin::engine::decide::survey::{HostDisks, Survey, UsedByDrbd, prefer, volume_names};
 use crate::core::report::advice::Note;
 use crate::core::report::message::Message;
 use crate::core::report::names::{HostName, join, unique};

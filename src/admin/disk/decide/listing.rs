@@ -2,8 +2,7 @@
 
 use super::left_volumes::LeftVolumes;
 use super::new_replica::resync_of;
-use crate::admin::engine::decide::job::DiskJob;
-use crate::admin::engine::decide::job::NextStep;
+use crate::admin::engine::decide::job::{DiskJob, NextStep};
 use crate::admin::engine::decide::resync_pace::Pace;
 use crate::admin::engine::decide::survey::Survey;
 use crate::core::drbd::Disk;

@@ -1,7 +1,6 @@
 //! Which disks a name on the command line stands for. A domU and a disk often have the same.
 
-use crate::admin::engine::decide::survey::Survey;
-use crate::admin::engine::decide::survey::prefer;
+use crate::admin::engine::decide::survey::{Survey, prefer};
 use crate::core::report::names::{HostName, ResourceName, unique};
 
 impl Survey {

@@ -2,8 +2,7 @@
 
 use super::choose::{Choices, free_minor, free_port};
 use crate::admin::engine::decide::job::DiskJob;
-use crate::admin::engine::decide::survey::prefer;
-use crate::admin::engine::decide::survey::{HostDisks, Survey, volume_below};
+use crate::admin::engine::decide::survey::{HostDisks, Survey, prefer, volume_below};
 use crate::core::drbd::layout::{ResourceLayout, Site};
 use crate::core::report::advice::{Advice, Note};
 use crate::core::report::message::Message;

@@ -5,8 +5,7 @@
 //! A *seed* is the small disk image from which cloud-init reads the file of `create --user-data`.
 
 use crate::admin::engine::decide::file_change::FileChange;
-use crate::admin::engine::order::AdminAnswer;
-use crate::admin::engine::order::{GuestOrder, TriedConfig};
+use crate::admin::engine::order::{AdminAnswer, GuestOrder, TriedConfig};
 use crate::admin::engine::serve::steps::COPIES_FOLDER;
 use crate::admin::engine::serve::trial::{CONFIG_PATH, lacks, needs_of};
 use crate::core::config::plain_text::FileText;

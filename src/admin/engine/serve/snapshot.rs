@@ -7,10 +7,8 @@
 //!   copies the blocks that differ ([`write_back`]), and then replaces the marks and demotes the
 //!   disks ([`end_rollback`]).
 
-use crate::admin::engine::decide::snapshots::DiskToWrite;
-use crate::admin::engine::decide::snapshots::NewVolume;
-use crate::admin::engine::order::AdminAnswer;
-use crate::admin::engine::order::SnapshotOrder;
+use crate::admin::engine::decide::snapshots::{DiskToWrite, NewVolume};
+use crate::admin::engine::order::{AdminAnswer, SnapshotOrder};
 use crate::admin::engine::serve::inspect::read_drbd;
 use crate::admin::engine::serve::step_lock;
 use crate::core::drbd::Role;

@@ -1,13 +1,10 @@
 //! Tells of the replicas that a blank host lacks, and of how its domUs come up again.
 
 use super::Verdict;
-use crate::core::fleet::model::Domu;
-use crate::core::fleet::model::Fleet;
-use crate::core::fleet::model::Location;
+use crate::core::fleet::model::{Domu, Fleet, Location};
 use crate::core::inventory::Inventory;
 use crate::core::placement::Keeper;
-use crate::core::report::advice::Advice;
-use crate::core::report::advice::Note;
+use crate::core::report::advice::{Advice, Note};
 use crate::core::report::command::OwnCommand;
 use crate::core::report::names::join;
 use crate::msg;

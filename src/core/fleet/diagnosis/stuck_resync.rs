@@ -19,8 +19,7 @@
 use super::{DomuProblem, Problem};
 use crate::core::drbd::links::DrbdLink;
 use crate::core::drbd::{Disk, Peer, PeerVolume, Replica, Replication, Role};
-use crate::core::fleet::model::resync::LONGEST_DISPUTE;
-use crate::core::fleet::model::resync::{Position, is_in_resync};
+use crate::core::fleet::model::resync::{LONGEST_DISPUTE, Position, is_in_resync};
 use crate::core::fleet::model::{DiskOnHost, Domu, DomuOnHost};
 use crate::core::replication::forgotten_writes::{Behind, behind_after_reconnect};
 use crate::core::replication::mismatch::HostReplica;

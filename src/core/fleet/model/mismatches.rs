@@ -3,11 +3,9 @@
 use super::DiskOnHost;
 use super::Domu;
 use crate::core::replication::mismatch;
-use crate::core::replication::mismatch::HostReplica;
-use crate::core::replication::mismatch::ReplicaMismatch;
+use crate::core::replication::mismatch::{HostReplica, ReplicaMismatch};
 use crate::core::report::advice::Note;
-use crate::core::report::names::HostName;
-use crate::core::report::names::unique;
+use crate::core::report::names::{HostName, unique};
 
 impl<'a> Domu<'a> {
     /// The disagreements between the replicas of the hosts that have answered.

@@ -25,7 +25,7 @@
 mod blank;
 mod domu;
 mod gaps;
-pub(crate) mod hosts;
+mod hosts;
 mod last_use;
 mod listing;
 mod location;

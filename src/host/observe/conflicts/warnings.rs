@@ -13,8 +13,7 @@ use crate::host::observe::config_search::stem;
 use crate::host::observe::xendomains::Xendomains;
 use crate::host::store::autostart_files;
 use crate::msg;
-use crate::system::Look;
-use crate::system::quoted;
+use crate::system::{Look, quoted};
 use std::path::Path;
 
 /// What these services do on this host.

@@ -29,8 +29,7 @@ use crate::host::observe::inspect::{HostState, InspectError};
 use crate::host::observe::{details, hostname};
 use crate::host::start_facts::foreseen_refusal;
 use crate::host::store::autostart_files;
-use crate::system::Look;
-use crate::system::Query;
+use crate::system::{Look, Query};
 use crate::xen;
 
 /// What a view is for. Programs that the purpose does not need are not run.

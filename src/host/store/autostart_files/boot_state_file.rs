@@ -6,8 +6,7 @@ use crate::core::report::command::OwnCommand;
 use crate::core::report::message::Message;
 use crate::core::report::names::DomuName;
 use crate::host::act::services::{read, write};
-use crate::system::Look;
-use crate::system::{Console, System, To};
+use crate::system::{Console, Look, System, To};
 use std::path::Path;
 
 /// Reads the boot state. If the file is damaged, this reports it and returns an empty state,

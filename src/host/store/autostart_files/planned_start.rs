@@ -15,8 +15,7 @@ use crate::host::observe::domu_configs::ConfigText;
 use crate::host::observe::domu_disks::disk_fault;
 use crate::host::observe::inspect::HostState;
 use crate::msg;
-use crate::system::Look;
-use crate::system::System;
+use crate::system::{Look, System};
 use crate::xen::{self, ConfigError, XenError};
 
 /// The folder for the copies of configs from which domUs are created.

@@ -8,9 +8,8 @@
 
 use crate::system::memory_stream::events::Listener;
 use crate::system::memory_stream::return_path::ReturnPath;
-use crate::system::process;
 use crate::system::real::{RealSystem, steady_now};
-use crate::system::{Call, CallError, Flow, System};
+use crate::system::{Call, CallError, Flow, System, process};
 use rustix::process::{Pid, Signal};
 use std::os::fd::{AsFd, OwnedFd};
 use std::process::{Child, ExitStatus};
