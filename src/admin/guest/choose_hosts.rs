@@ -1,10 +1,12 @@
 //! Finds the home and the standbys of a new guest.
 //!
 //! 1. The name and the config are checked, since no choice of hosts would mend those.
-//! 2. If `--on` names the hosts, only they are tried. A *risk*, such as too little memory after the
-//!    death of a host, is then only a warning.
-//! 3. Otherwise the pairs of hosts are tried, the one with the most spare memory first. The first
-//!    pair that passes every check and has no risk is taken.
+//! 2. If `--on` names the hosts, only they are tried. An *obstacle*, such as a missing bridge, is a
+//!    reason to refuse. A *risk*, such as too little memory after the death of a host, is only a
+//!    warning.
+//! 3. Otherwise the pairs of a home and a standby are tried, beginning with the pair that would
+//!    have the most memory to spare after the death of any one host. The first pair with neither an
+//!    obstacle nor a risk is taken.
 
 use super::config::try_config;
 use super::create::command_line;
@@ -38,8 +40,8 @@ struct Chooser<'a> {
     args: &'a CreateArgs,
     template: &'a Template,
     fleet: Fleet,
-    /// Why a host cannot take the guest, or `None` if it can. A host is in many pairs, and this
-    /// keeps it from being asked for each.
+    /// For each host that has been checked, why it cannot take the guest, or `None` if it can. A
+    /// host is in many pairs, and is asked only once.
     obstacles: BTreeMap<HostName, Option<Failure>>,
 }
 
@@ -57,7 +59,8 @@ pub(super) fn place(
         named.push(named_host(host, survey)?.host.clone());
     }
     let fleet = fleet::ask_all(hosts.context, &[])?;
-    // The survey shows only the hosts that answer, and a silent one may have a guest of this name.
+    // The name is free on the hosts of the survey, but those are only the ones that answer. This
+    // host may remember a guest of this name on another.
     if let Some(host) = fleet
         .here
         .remembered
@@ -95,8 +98,9 @@ pub(super) fn place(
     Ok((chooser.plan_on(&named, &fit)?, fit.risks))
 }
 
-/// Checks that Xen reads the new name, disks, MAC addresses and type from the config. It was edited
-/// as a text, and if that has missed a line, a clone would use the original's disk.
+/// Checks that Xen reads the new name, disks, MAC addresses and type from the config. The template
+/// was made by editing the config's text. If that has missed a line, a clone could write to its
+/// original's disk.
 fn check_is_as_meant(
     hosts: &AdminHosts<'_>,
     config: &DomuConfig,
@@ -132,6 +136,8 @@ impl Chooser<'_> {
     fn first_that_works(&mut self, pairs: Vec<(Vec<HostName>, Fit)>) -> CommandResult<DiskPlan> {
         let mut failures = Vec::new();
         for (pair, fit) in pairs {
+            // A host of the pair may be the standby of a host that does not answer. The memory of
+            // that host's domUs is missing from `fit`, so that is a risk too.
             let silent = pair
                 .iter()
                 .find_map(|host| silent_partner(host, &self.hosts.survey));
@@ -206,7 +212,7 @@ impl Chooser<'_> {
     fn check_host(&self, host: &HostName) -> CommandResult<()> {
         let domu = &self.args.domu;
         let cannot_take = |why: Message| msg!("{} could not take {}: {}", host, domu, why);
-        // Without the keys, a standby would never get the config.
+        // A standby gets the config with the home's list, which is sent with the migration keys.
         let has_key = self
             .hosts
             .survey

@@ -10,8 +10,12 @@
 //!    stopped.
 //! 6. The jobs end.
 //!
-//! The saved jobs hold all that the command has decided, including the hosts and the config. So a
-//! second run can finish the work from another host, and whatever memory is free by then.
+//! The saved jobs hold all that the command has decided, including the hosts and the config. So
+//! after an interruption, the same command finishes the work from any host. It does not choose the
+//! hosts again, so it does not matter how much memory they have free by then.
+//!
+//! Two lists of hosts appear here. `GuestDisk::hosts` begins with the home. A job's `sites` begin
+//! with the host that reads the data and writes it to the new disk, which may be a standby.
 
 use super::config::try_config;
 use super::tasks::{do_tasks, print_tasks};
@@ -94,6 +98,7 @@ fn create(hosts: &mut AdminHosts<'_>, args: &CreateArgs) -> CommandResult {
     let domu = &args.domu;
 
     let (mut plan, template) = checked_plan(hosts, args).map_err(unchanged)?;
+    // All jobs have the same hosts, config and command, so the first one stands for all.
     let first = plan.jobs.first().map(|it| it.job.clone());
     let guest = first.as_ref().and_then(DiskJob::guest_disk);
     let Some((job, guest)) = first.as_ref().zip(guest) else {
@@ -112,15 +117,16 @@ fn create(hosts: &mut AdminHosts<'_>, args: &CreateArgs) -> CommandResult {
         return Ok(Exit::Done);
     }
 
-    // A small guest takes dozens of orders, and a login costs more than most of them.
+    // Even a small guest takes dozens of orders, and an ssh login takes longer than most of them.
     hosts.share_connections(&guest.hosts);
     let begun = template
         .map_or(Ok(()), |it| add_images(hosts, args, &it, &mut plan))
         .and_then(|()| work::begin(hosts, &plan));
     if let Err(failure) = begun {
         if jobs_for(domu, &hosts.survey).is_empty() {
-            // No job needs the sources. If they cannot be deleted, `snapshot --list` shows the
-            // snapshot that stays, and the next try deletes it.
+            // No job was saved, so nothing needs the seed or the temporary snapshot. If deleting
+            // them fails, `snapshot --list` shows the snapshot, and the next `create` of this guest
+            // deletes it.
             let _ = delete_sources(hosts, args, &job.sites[0].host);
         }
         return Err(failure);
@@ -153,6 +159,8 @@ fn checked_plan(
     let survey = &hosts.survey;
     let begun = jobs_for(&args.domu, survey);
     if let Some(job) = begun.first() {
+        // The saved command has the chosen hosts in `--on`, even if the operator has named none. So
+        // they are filled in before the two commands are compared.
         let chosen = job.guest_disk().map_or(&args.on, |it| &it.hosts);
         if !chosen.starts_with(&args.on) || command_line(args, chosen) != job.command {
             return Err(refusal(checks::unfinished(job, survey)));
@@ -182,7 +190,8 @@ fn checked_plan(
     Ok((plan, Some(template)))
 }
 
-/// Whether the new guest is a clone that may meet its original on a network.
+/// Whether the new guest is a clone that may share a network with its original. Such a clone is not
+/// started, because both have the same fixed IP addresses and cron jobs.
 fn meets_original(
     hosts: &AdminHosts<'_>,
     args: &CreateArgs,
@@ -230,7 +239,7 @@ fn print_plan(
     let is_config = |(_, step): &DiskTask| matches!(step, DiskStep::WriteRecord(..));
     let (configs, tables) = tasks.split_at(tasks.partition_point(is_config));
     print_tasks(hosts, configs);
-    // The other lines of a clone's config may have passwords.
+    // Only these settings are printed, because the rest of a clone's config may have passwords.
     for key in ["type", "memory", "vcpus", "vif", "disk"] {
         if let Some(value) = config.setting(key) {
             let value = printable(&String::from_utf8_lossy(value));
@@ -243,7 +252,8 @@ fn print_plan(
     Ok(())
 }
 
-/// Takes the snapshot and makes the seed, and gives each job its image.
+/// Makes the temporary sources of data, and gives each job the image that its disk is filled from.
+/// The original of a clone gets a temporary snapshot, unless `--snapshot` names an existing one.
 fn add_images(
     hosts: &mut AdminHosts<'_>,
     args: &CreateArgs,
@@ -268,7 +278,8 @@ fn add_images(
     Ok(())
 }
 
-/// The volume that has a disk of the original's snapshot on this host, as an image to copy from.
+/// The LVM volume on `host` that holds `resource` in the original's snapshot, described as an image
+/// to copy from.
 fn snapshot_image(
     hosts: &AdminHosts<'_>,
     args: &CreateArgs,
@@ -351,8 +362,8 @@ fn write_and_start(
     if !stays_off {
         return hosts.run_verb(home, "start", domu, Shown::All);
     }
-    // `stop` sends the stop mark to the standbys. Its output is hidden, because it would say that
-    // the domU was stopped already.
+    // The guest does not run, but `stop` also sends the stop mark to the standbys. Only its
+    // warnings are shown, because it would say that the domU was stopped already.
     let exit = hosts.run_verb(home, "stop", domu, Shown::Warnings)?;
     if exit == Exit::Done {
         let start = OwnCommand::Start(domu);
@@ -362,7 +373,8 @@ fn write_and_start(
     Ok(exit)
 }
 
-/// A mark that keeps the guest off, and that is newer than any which the hosts have for this name.
+/// The *stop mark*: the record that the guest is off on purpose, so that no boot starts it. The
+/// newest mark counts, so this one has to supersede any that the hosts have for this name.
 fn stop_mark(hosts: &AdminHosts<'_>, domu: &DomuName) -> StopMark {
     let marks = hosts
         .survey
@@ -374,8 +386,9 @@ fn stop_mark(hosts: &AdminHosts<'_>, domu: &DomuName) -> StopMark {
     StopMark::superseding(domu_record::newest(marks), is_off, now, &by, None)
 }
 
-/// Refuses to write a config that names a disk without a job. `disk cancel` may have taken that
-/// disk away between two runs, and another disk may have got its name since.
+/// Refuses to write a config that names a disk whose job is gone. `disk cancel` may have taken that
+/// disk away between two runs, and another disk may have got its name since. If the home has the
+/// config already, it is not written again, so there is nothing to check.
 fn check_has_its_disks(
     hosts: &AdminHosts<'_>,
     domu: &DomuName,

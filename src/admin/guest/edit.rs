@@ -1,10 +1,12 @@
 //! `xen-migrate edit`: changes the config of a guest.
 //!
-//! 1. The config that counts is read from its host, the keeper.
-//! 2. The options change it, or else the operator does, in an editor.
+//! 1. The config is read from the guest's *keeper*: the host whose config counts, usually the home.
+//! 2. `--memory`, `--vcpus` and `--harden` change it. Without them, the operator does, in an
+//!    editor.
 //! 3. [`review`] checks the result on each host of the guest. After a refusal, an operator at a
 //!    terminal can go back to the editor.
-//! 4. The differences are printed, the operator is asked, and the files are replaced.
+//! 4. The differences are printed, and the operator is asked. The keeper's file is replaced, and so
+//!    is each file with the same text that the operator has put on another host.
 //!
 //! A running guest is left as it is, so the change takes effect with its next start.
 
@@ -29,7 +31,8 @@ use crate::host::store::history::HistoryRecorder;
 use crate::system::{Call, Input};
 use crate::{fleet, msg};
 
-/// Root's own variables may have options after the program, so a shell has to read them.
+/// The shell command that opens the file `$1` in the operator's editor. It needs a shell because
+/// `VISUAL` and `EDITOR` may have options after the program's name.
 const EDITOR: &str = "exec ${VISUAL:-${EDITOR:-$(command -v editor || echo vi)}} \"$1\"";
 
 /// What an edit would do.
@@ -45,7 +48,8 @@ pub(crate) fn run(context: Context<'_>, args: &EditArgs) -> CommandResult {
     let present_text = |hosts: &mut AdminHosts<'_>| {
         let guest = SurveyedGuest::to_change(domu, &hosts.survey).map_err(unchanged)?;
         let text = text_of(guest.editable_config().map_err(unchanged)?.1);
-        // This refuses a config that a tool writes, before the operator has spent time on it.
+        // Only the refusal matters here. If a comment in the config says that a tool writes it,
+        // that tool would undo the edit. The operator should learn that before spending time on it.
         guest.config_changes(&text).map_err(unchanged)?;
         Ok(text)
     };
@@ -68,6 +72,8 @@ pub(crate) fn run(context: Context<'_>, args: &EditArgs) -> CommandResult {
     let mut after = before.clone();
     loop {
         after = let_person_edit(context, domu, &after).map_err(|why| unchanged(failed(why)))?;
+        // Only a failure before the review has passed leads back to the editor. Up to then nothing
+        // has been written.
         let mut is_reviewed = false;
         let result = search.run(context, &command, |hosts| {
             let review = review(hosts, domu, &before, &after)?;
@@ -113,8 +119,8 @@ fn let_person_edit(
     Ok(FileText::of_bytes(&edited?.unwrap_or_default()))
 }
 
-/// Checks the edited config. It is refused if the guest could not start with it on its present
-/// host. What only a standby lacks is a warning.
+/// Checks the edited config. It is refused if the guest could not start with it on the host where
+/// it runs, or on the keeper if it does not run. What only another host lacks is a warning.
 fn review(
     hosts: &AdminHosts<'_>,
     domu: &DomuName,
@@ -135,6 +141,7 @@ fn review(
     let place = guest.runner().unwrap_or(keeper);
     let mut on = guest.replica_hosts();
     on.retain(|host| hosts.survey.find(host).is_some());
+    // `place` comes first, because `fit` takes the first host for the one that runs the guest.
     on.sort_by_key(|host| host != place);
     for host in &on {
         for obstacle in try_config(hosts, host, domu, after)?.obstacles {
@@ -181,7 +188,8 @@ fn ask_and_save(
     let domu = &args.domu;
     let mut changes = SurveyedGuest::of(domu, &hosts.survey).config_changes(after)?;
     changes.retain(|(_, change)| change.before != change.after);
-    // The keeper's file is written last, but named first.
+    // The keeper's file is the last of the changes, so that after an interruption a second run
+    // still finds the other files by its text. The message names the keeper first.
     if let Some((_, kept)) = changes.last() {
         let changed = join(changes.iter().rev().map(|(host, _)| host), ", ");
         context.out(msg!("Change {} on {}:", kept.path, changed));

@@ -1,13 +1,16 @@
 //! `xen-migrate remove`: takes a guest off all hosts. [`removal`] makes the plan.
 //!
 //! 1. The plan is printed, and the operator is asked.
-//! 2. The guest is stopped, and marked so that no boot starts it.
+//! 2. The guest is stopped as by `xen-migrate stop`, so that no boot starts it.
 //! 3. The plan is made again, and must still name the same disks.
 //! 4. A job is saved for each disk, so that a second run knows which hosts have had it.
-//! 5. The snapshots are deleted, and the disks are taken out of DRBD.
+//! 5. The snapshots are deleted, and the disks are taken out of DRBD. Their LVM volumes stay under
+//!    other names, unless `--delete-volumes` is given.
 //! 6. The configs and the entries go. They come after the disks, because the config tells which
 //!    disks are the guest's.
-//! 7. All hosts forget the guest, and the jobs end, unless a dead host still has its disks.
+//! 7. All hosts that answer forget the guest.
+//! 8. The jobs end. If a host of the guest is dead, they stay instead, and the operator is told to
+//!    repeat the command when that host is back.
 
 use super::tasks::{do_tasks, print_tasks};
 use crate::admin::disk::{dry_run, take_out};
@@ -57,12 +60,14 @@ pub(crate) fn run(context: Context<'_>, args: &RemoveArgs) -> CommandResult {
     })
 }
 
-/// Makes the plan, and has the hosts judge the removal of each disk without carrying it out.
+/// Makes the plan, and has each host check its steps in a dry run, which changes nothing.
 fn checked_plan(hosts: &AdminHosts<'_>, args: &RemoveArgs) -> CommandResult<GuestRemoval> {
     let domu = &args.domu;
     let survey = &hosts.survey;
     let mut guest = SurveyedGuest::of(domu, survey);
-    // An unfinished `create` has no records yet, and an unfinished `remove` may have none left.
+    // `to_change` refuses a guest of which no host has a config or any other record. But an
+    // unfinished `create` has no records yet, and an unfinished `remove` may have none left. So
+    // that check is skipped if only jobs or snapshots of the guest exist.
     let has_traces = !jobs_for(domu, survey).is_empty()
         || !removal::removal_jobs(domu, survey).is_empty()
         || !snapshots_of(domu, &[], survey).is_empty();
@@ -114,7 +119,7 @@ fn carry_out(
 ) -> CommandResult {
     let domu = &args.domu;
     crate::admin::engine::guest_orders::keep_off(hosts, domu)?;
-    // The question may have been open for long, so the disks may have other users by now.
+    // The operator may have taken long to agree, so another domU may use the disks by now.
     let all_hosts = Vec::from_iter(hosts.survey.hosts.iter().map(|it| it.host.clone()));
     hosts.refresh(&all_hosts, true)?;
     let plan = checked_plan(hosts, args)?;
@@ -142,9 +147,9 @@ fn carry_out(
     Ok(Exit::Done)
 }
 
-/// Has the hosts erase their records of the guest, send their lists of domUs, and end the jobs, in
-/// that order. This goes to all hosts, because even those without its disks remember where it has
-/// run.
+/// Has the hosts erase their records of the guest, tell their standbys that it is removed, and end
+/// the jobs, in that order. All hosts erase their records, because even those without the guest's
+/// disks remember where it has run.
 fn forget(hosts: &AdminHosts<'_>, domu: &DomuName, plan: &GuestRemoval) -> Result<(), Message> {
     let jobs = [
         plan.jobs.clone(),

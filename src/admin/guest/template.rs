@@ -36,27 +36,31 @@ use crate::{drbd, msg};
 use std::path::Path;
 
 const LARGEST_USER_DATA: Size = Size(MIB);
+/// The size of the seed's disk. It has to hold the user data and the file system around it.
 const SEED_DISK: Size = Size(3 * MIB);
 
 /// The config of a new guest, and its disks with the source of the data for each.
 pub(super) struct Template {
-    /// It has the names of the new disks already.
+    /// The config of the new guest, which names the new disks already.
     pub config: FileText,
     pub disks: Vec<(WantedDisk, DiskSource)>,
-    /// The hosts that can read the data. One of them has to get a replica.
+    /// The hosts that can read the image or the snapshot. One of them has to get a replica, because
+    /// the host that reads the data writes it to its own DRBD device.
     pub sources: Vec<HostName>,
 }
 
 pub(super) enum DiskSource {
     Image(DiskImage),
-    /// This disk in the snapshot, with the size of its sectors if the host shows that.
+    /// This disk of the original, as its snapshot has it, and the size of its sectors in bytes if
+    /// that is known.
     Snapshot(ResourceName, Option<u32>),
     /// A seed that is yet to be made from this user data.
     Seed(FileText),
 }
 
 impl DiskSource {
-    /// Checks that the data can be read from the disk that this job makes.
+    /// Checks that the data suits the sector size of the disk that this job makes, so that the
+    /// guest can read it there.
     pub(super) fn check_fits(&self, job: &DiskJob, survey: &Survey) -> Result<(), Note> {
         match self {
             DiskSource::Image(image) => check_image_fits(job, image, survey),
@@ -64,7 +68,8 @@ impl DiskSource {
                 check_data_fits(job, resource.as_str(), *sector_size, survey)
             }
             DiskSource::Snapshot(_, None) => Ok(()),
-            // Linux does not mount a CD's file system from sectors of 4096 bytes.
+            // The seed has the file system of a CD, which Linux does not mount from a disk with
+            // sectors of 4096 bytes.
             DiskSource::Seed(_) => check_data_fits(job, "--user-data", USUAL_SECTOR_SIZE, survey),
         }
     }
@@ -84,6 +89,7 @@ pub(super) fn read(hosts: &AdminHosts<'_>, args: &CreateArgs) -> CommandResult<T
     if let Some(path) = &args.user_data {
         add_seed(hosts, &mut template, &args.domu, path)?;
     }
+    // With `--bridge`, the clone of a guest without a network card gets one.
     if bridge.is_some() && template.config.items("vif").is_empty() {
         template.config = template.config.with_items("vif", &[""]);
     }
@@ -122,7 +128,8 @@ fn of_image(hosts: &AdminHosts<'_>, path: &str, args: &CreateArgs) -> CommandRes
     })
 }
 
-/// The snapshot that is named or would be taken, and the hosts that have all of it.
+/// The snapshot to clone, and the hosts that have all its disks. Without `--snapshot` it is only
+/// planned here, because nothing may change before the operator has agreed.
 fn snapshot_of(
     hosts: &AdminHosts<'_>,
     original: &DomuName,
@@ -158,7 +165,8 @@ fn of_guest(
         .config
         .disks;
     let mut items = Vec::from_iter(snapshot.config.items("disk").into_iter().map(Vec::from));
-    // The strings of the config are paired with Xen's disks by their position.
+    // `items` are the strings of the config's `disk` list, and `present` are the disks that Xen
+    // reads from the config. They are paired by their position, so their numbers must agree.
     if items.len() != present.len() {
         return Err(cannot_clone(msg!("its disks are not in one plain list")));
     }
@@ -172,6 +180,7 @@ fn of_guest(
         let mut saved = Vec::from_iter(&snapshot.disks);
         saved.retain(|it| Some(&it.resource) == resource.as_ref());
         match saved[..] {
+            // A read-only disk outside DRBD, such as a CD image, stays in the config as it is.
             [] if resource.is_none() && !disk.writable => {}
             [saved] => {
                 // `--size` is for the first disk only.
@@ -194,6 +203,8 @@ fn of_guest(
             }
         }
     }
+    // The clone does not inherit an open VNC console, a pygrub with root's rights, or the UUID that
+    // identifies the original's domain.
     let config = harden(hosts, &source.host, original, &snapshot.config)?
         .with_items("disk", &items)
         .without_setting("uuid");
@@ -204,8 +215,9 @@ fn of_guest(
     })
 }
 
-/// Adds the seed as the last disk. A clone may have inherited a disk of that name from its
-/// original. The new seed then takes that disk's place, and the config stays as it is.
+/// Adds the seed as the last disk, named `DOMU-seed`. A clone has a disk of that name already if
+/// its original has a seed. That disk is then filled with the new seed, and the config stays as it
+/// is.
 fn add_seed(
     hosts: &AdminHosts<'_>,
     template: &mut Template,

@@ -1,16 +1,20 @@
 //! `xen-migrate rollback`: gives a guest's disks and config the content of a snapshot.
 //!
 //! 1. The plan is printed, and the operator is asked.
-//! 2. The guest is stopped. For each disk, one host with the snapshot, its *writer*, becomes
+//! 2. The guest is stopped. For each disk, one host with the snapshot, the disk's *writer*, becomes
 //!    Primary.
 //! 3. The first block of every disk is replaced by a mark that says "half-written". No host starts
-//!    a guest from such a disk, so all are marked before any other block changes.
+//!    a guest from a disk with that mark. All disks are marked before any other block changes, so
+//!    an interruption cannot leave a guest that starts with a mix of old and new data.
 //! 4. The blocks that differ are written back through DRBD, which takes them to the other replicas.
 //! 5. The config is written back.
 //! 6. The marks are replaced by the real first blocks, now that all disks are complete.
 //!
 //! A second run compares all blocks again, so an interrupted rollback needs no record but the
 //! marks.
+//!
+//! LVM's own `lvconvert --merge` is not used. It works below DRBD, and would make the replicas
+//! differ without DRBD's knowledge.
 
 use crate::admin::engine::command::{HostSearch, is_agreed};
 use crate::admin::engine::decide::refusal::refusal;
@@ -116,7 +120,9 @@ fn carry_out(hosts: &AdminHosts<'_>, plan: &RollbackPlan) -> Result<(), Message>
         order(host, SnapshotOrder::Demote(vec![resource.clone()]))?;
     }
     if plan.runs_on.is_none() {
-        // A domU of Pacemaker gets no stop mark. The marks on its disks prevent a start all the same.
+        // A guest that does not run gets `stop` too, so that it stays off. A failure is ignored,
+        // because `stop` refuses a domU that Pacemaker manages. The "half-written" marks keep the
+        // guest from starting during the rollback all the same.
         let _ = guest_orders::keep_off(hosts, &snapshot.domu);
     }
     for (host, disks) in &plan.writers {
@@ -143,8 +149,9 @@ fn carry_out(hosts: &AdminHosts<'_>, plan: &RollbackPlan) -> Result<(), Message>
     Ok(())
 }
 
-/// Has the writer copy a disk, one order after the other, so that progress can be shown and the
-/// operator can cancel. Returns how many bytes have differed.
+/// Has the writer copy a disk from the snapshot `id`. That takes many short orders instead of a
+/// long one, so that progress can be shown and the operator can cancel. Returns how many bytes had
+/// to be written.
 fn write_back(
     hosts: &AdminHosts<'_>,
     host: &HostName,
@@ -154,6 +161,7 @@ fn write_back(
     let context = hosts.context;
     let size = disk.disk.size.0;
     let mut progress = DiskProgress::new(context, &disk.disk.resource, msg!("rollback"));
+    // The first block keeps the mark until all disks are complete.
     let mut offset = FIRST_BLOCK as u64;
     let mut all_written = 0;
     while offset < size {

@@ -1,13 +1,15 @@
 //! Takes a snapshot of a guest, once its plan is printed and agreed to.
 //!
 //! 1. The guest's incomplete or deleted snapshots are cleared away.
-//! 2. The hosts save the snapshot as incomplete, so that no volume is ever unaccounted for.
-//! 3. DRBD holds the guest's writes, so that all disks on all hosts show the same instant.
-//! 4. LVM makes the volumes on all hosts at once.
+//! 2. The hosts save a record of the snapshot, marked as incomplete. It comes before the LVM
+//!    volumes, so that those of an interrupted run can be found and deleted.
+//! 3. DRBD holds the guest's writes back (`suspend-io`), so that all disks on all hosts show the
+//!    same instant. If the command dies, each host lets them go on after a time limit.
+//! 4. Each host with a current replica makes LVM snapshots of the volumes below DRBD.
 //! 5. The writes go on, also if step 3 or 4 has failed.
-//! 6. The hosts save the snapshot as complete. Only now can it be used.
+//! 6. The hosts mark the record as complete. Only now can the snapshot be used.
 //!
-//! After a failure, what was made of it is deleted again.
+//! After a failure, the volumes and the records of the new snapshot are deleted again.
 
 use super::decide::take::{self, SnapshotPlan, SnapshotWish};
 use super::delete::delete_found;
@@ -56,7 +58,8 @@ pub(crate) fn without_asking(
     hosts.refresh(&Vec::from_iter(plan.volumes.into_keys()), false)
 }
 
-/// Plans a snapshot with a new id. `room` is the value of `--size`.
+/// Plans a snapshot with a new id. `room` is the value of `--size`: the space for changes that each
+/// snapshot volume gets on plain LVM.
 pub(crate) fn plan(
     hosts: &AdminHosts<'_>,
     domu: &DomuName,
@@ -110,8 +113,8 @@ fn print_plan(hosts: &AdminHosts<'_>, plan: &SnapshotPlan) {
 }
 
 fn carry_out(hosts: &mut AdminHosts<'_>, plan: &SnapshotPlan) -> CommandResult {
-    // The first order logs in and the others reuse its connection, so no login is made while the
-    // writes are held.
+    // Only the first order to each host logs in, and the others reuse its connection. That shortens
+    // the time for which the guest's writes are held.
     hosts.share_connections(plan.volumes.keys().chain(plan.holds.keys()));
     let domu = &plan.snapshot.domu;
     let id = plan.snapshot.id;
@@ -129,6 +132,7 @@ fn carry_out(hosts: &mut AdminHosts<'_>, plan: &SnapshotPlan) -> CommandResult {
 /// Gives the orders that the top of this file lists.
 fn make(hosts: &AdminHosts<'_>, plan: &SnapshotPlan) -> Result<(), Message> {
     let mut earlier = of_domu(&hosts.survey, &plan.snapshot.domu);
+    // A deleted snapshot still exists on a host that was down when it was deleted.
     earlier.retain(|it| !it.is_valid());
     delete_found(hosts, &earlier)?;
 
@@ -156,6 +160,8 @@ fn make(hosts: &AdminHosts<'_>, plan: &SnapshotPlan) -> Result<(), Message> {
         })
     });
     let released = order_each(hosts, plan.holds.keys(), |_| SnapshotOrder::Release(id));
+    // `Release` fails if the writes were not held all the time. The volumes may then show different
+    // instants, so the snapshot must not become complete.
     created.and(released)?;
     save(true)
 }

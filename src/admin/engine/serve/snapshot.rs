@@ -35,13 +35,15 @@ use std::time::Duration;
 const PURPOSE: &str = "xen-migrate snapshot";
 const LVM_TIME_LIMIT: Duration = Duration::from_mins(2);
 
-/// One order of a rollback copies parts of this size until [`STEP_TIME`] is over.
+/// One order of a rollback copies parts of this size until [`STEP_TIME`] is over. Then it answers,
+/// so that the command can show the progress and be cancelled.
 const PART_BYTES: u64 = 64 << 20;
 const STEP_TIME: Duration = Duration::from_secs(20);
 
 pub(crate) fn perform(context: Context<'_>, order: &SnapshotOrder) -> Result<AdminAnswer, Message> {
     let system = context.system;
-    // The end of a hold must not wait for an `lvcreate` that hangs.
+    // The step lock lets this host carry out one order at a time. `Hold` and `Release` do without
+    // it, because the guest's writes must go on even while an `lvcreate` hangs with that lock.
     let _lock = match order {
         SnapshotOrder::Hold { .. } | SnapshotOrder::Release(_) => None,
         _ => Some(step_lock(system, PURPOSE)?),
@@ -56,6 +58,8 @@ pub(crate) fn perform(context: Context<'_>, order: &SnapshotOrder) -> Result<Adm
         SnapshotOrder::Create(id, volumes) => create(system, *id, volumes)?,
         SnapshotOrder::Release(id) => write_hold::end(system, *id)?,
         SnapshotOrder::RecordDeleted(ids) => {
+            // Deleted snapshots are noted in the same list as cancelled jobs. The note tells later
+            // that a copy on a host that was down is deleted too.
             for id in ids {
                 disk_jobs::record_cancelled(system, *id)?;
             }
@@ -85,7 +89,8 @@ fn lvm_call(system: &dyn System, program: &str, words: &[&str]) -> Call {
     call.with_time_limit(LVM_TIME_LIMIT).marked_as_change()
 }
 
-/// Creates the read-only LVM snapshots. The calls run side by side, because the guest is waiting.
+/// Creates the read-only LVM snapshots. The calls run side by side, because the guest's writes are
+/// held meanwhile.
 fn create(system: &dyn System, id: u32, volumes: &[NewVolume]) -> Result<(), Message> {
     let filter = lvm_reports::filter_option(system);
     let mut calls = Vec::new();
@@ -96,7 +101,8 @@ fn create(system: &dyn System, id: u32, volumes: &[NewVolume]) -> Result<(), Mes
         let room = volume.room.map(|it| format!("{}b", it.0));
         match &room {
             Some(room) => words.extend(["-L", room]),
-            // LVM would leave a thin snapshot inactive.
+            // A thin snapshot has no size of its own. By default LVM would leave it inactive,
+            // without a device to read it from.
             None => words.extend(["--setactivationskip", "n"]),
         }
         words.extend(["-n", &volume.name.name, &origin]);
@@ -150,6 +156,8 @@ fn demote(system: &dyn System, resources: &[ResourceName]) -> Result<(), Message
     all.try_for_each(|name| actions::demote(system, name))
 }
 
+/// Makes this host Primary for the disks, and replaces the first block of each by the mark that
+/// says "half-written". No host starts a guest from a disk with that mark.
 fn begin_rollback(
     system: &dyn System,
     snapshot: &GuestSnapshot,
@@ -161,11 +169,13 @@ fn begin_rollback(
         first_block(system, disk)?;
     }
     let resources = resources_of(disks);
-    // A disk may be Primary already. Its demotion fails if a guest is still using it.
+    // A disk may be Primary here already, as after an interrupted rollback. It is demoted all the
+    // same, because DRBD refuses that if a guest is still using it.
     demote(system, &resources)?;
     let (drbd, _) = read_drbd(system, &hostname::host(system)?)?;
     for name in &resources {
         let promoted = promote_safely(system, &drbd, name, disks);
+        // `promote_safely` may have changed the fencing, which was only for the promotion.
         let restored = actions::restore_configured_options(system, name);
         if let Err(why) = promoted.and(restored) {
             system.log_error(demote(system, &resources));
@@ -188,6 +198,10 @@ fn promote_safely(
     name: &ResourceName,
     disks: &[DiskToWrite],
 ) -> Result<(), Message> {
+    // `dead` are the absent peers, which the plan has found to count as dead. `declared` are those
+    // of them that this host has recorded as dead, and that DRBD has not been connected to since.
+    // The proof says why no other host can be running the guest. It decides which fencing the
+    // promotion gets, and whether it may be forced.
     let of_resource = disks.iter().filter(|it| it.disk.resource == *name);
     let dead = unique(of_resource.flat_map(|it| it.dead_hosts.clone()));
     let declarations = drbd.valid_dead_declarations(system, |it| it == name);
@@ -209,8 +223,8 @@ fn promote_safely(
 }
 
 /// Checks before a write that the disk is still Primary, takes writes, and has this rollback's
-/// mark. A write would promote DRBD 9 by itself, and a disk without the mark may be in use by a
-/// guest again.
+/// mark. DRBD 9 would promote a Secondary by itself when it is opened for writing, and a disk
+/// without the mark may be in use by a guest again.
 fn check_rollback_holds_disk(
     system: &dyn System,
     id: u32,
@@ -228,8 +242,9 @@ fn check_rollback_holds_disk(
     Ok(())
 }
 
-/// Copies the blocks that differ, from `offset` on, and answers how far it has come. The first
-/// block is left out, because it holds the mark until the end.
+/// Copies the blocks that differ from the snapshot to the DRBD device, from `offset` on, and
+/// answers how far it has come. The first block is left out, because it holds the mark until the
+/// end.
 fn write_back(
     system: &dyn System,
     id: u32,
@@ -253,6 +268,8 @@ fn write_back(
     Ok(AdminAnswer::WrittenBack { reached, written })
 }
 
+/// Replaces the mark on each disk by the snapshot's first block, so that the guest can start again,
+/// and demotes the disks.
 fn end_rollback(
     system: &dyn System,
     snapshot: &GuestSnapshot,

@@ -5,8 +5,8 @@
 //! 3. which hosts of the guest are dead, so that the command has to be repeated for them;
 //! 4. which configs and entries go.
 //!
-//! The config tells which disks are the guest's. So it goes last, and a second run finds what the
-//! first has left.
+//! The config tells which disks are the guest's. So it is removed last, and after an interruption a
+//! second run still finds the remaining disks by it.
 
 use super::new_guest::{jobs_for, label_for};
 use crate::admin::disk::decide::cancel;
@@ -63,8 +63,9 @@ fn job_to_save(domu: &DomuName, disk: &ResourceLayout, removal: &Removal) -> Dis
 }
 
 /// The id for the saved job, which must differ from the id of the steps that take the disk away.
-/// Those steps put their id into the names of the volumes that they leave behind. A volume with the
-/// id of a saved job counts as part of that job, so the operator would not be told of it.
+/// Those steps do not delete the disk's LVM volumes, but rename them to names with the steps' id.
+/// The operator is told of such volumes, except of those with the id of a saved job, which count as
+/// that job's work in progress.
 ///
 /// Any other number would do. With all bits inverted, it is sure to differ.
 fn id_unlike(id_of_steps: u32) -> u32 {
@@ -73,9 +74,9 @@ fn id_unlike(id_of_steps: u32) -> u32 {
 
 /// Refuses if an unfinished job belongs to an earlier domU of the same name.
 ///
-/// A host that was away may still have such a job. An operator who types `remove` to finish it
-/// would remove the present domU instead. The job is recognised by the fact that the keeper of the
-/// present domU does not have it.
+/// A host that was down may still have such a job. An operator who types `remove` to finish it
+/// would remove the present domU instead. The job is recognised by the fact that the present domU's
+/// *keeper*, the host whose config counts, does not have it.
 fn check_no_job_is_of_earlier_domu(guest: &SurveyedGuest<'_>) -> Result<(), Note> {
     let domu = guest.name;
     let survey = guest.survey;
@@ -83,6 +84,8 @@ fn check_no_job_is_of_earlier_domu(guest: &SurveyedGuest<'_>) -> Result<(), Note
         return Ok(());
     };
     let own = &survey.host(keeper.name)?.jobs;
+    // Two kinds of jobs can be of an earlier domU: the removal of a disk that the present domU does
+    // not have, and a job for a new disk that has been cancelled on other hosts.
     let mut jobs = removal_jobs(domu, survey);
     jobs.retain(|job| !guest.disks().iter().any(|it| is_disk_of(job, it)));
     let begun = jobs_for(domu, survey).into_iter();
@@ -114,7 +117,7 @@ pub(crate) fn removal_jobs(domu: &DomuName, survey: &Survey) -> Vec<DiskJob> {
     own.cloned().collect()
 }
 
-/// The snapshots that are deleted with a domU:
+/// The snapshots that are deleted with a domU. `disks` are the jobs that remove its disks.
 ///
 /// * those that belong to it;
 /// * those that have only disks which go with it, even if they were taken under another name of the
@@ -128,7 +131,8 @@ pub(crate) fn snapshots_of<'a>(
     let mut own = Vec::new();
     for found in snapshots::all(survey) {
         let snapshot = found.saved;
-        // Other hosts may have a resource of the same name.
+        // The name is not enough, because other hosts may have another resource of that name. So
+        // one of the disk's own hosts must have this snapshot.
         let is_its_disk = |name: &ResourceName| {
             let sites = disks
                 .iter()
@@ -145,8 +149,8 @@ pub(crate) fn snapshots_of<'a>(
     own
 }
 
-/// The plan as it is to be once the guest has stopped. `run` is a random number, from which the
-/// steps of each disk get their id.
+/// Plans the removal as if the guest had stopped already, because the plan is shown while it may
+/// still run. `run` is a random number, from which the steps of each disk get their id.
 pub(crate) fn plan(
     guest: &SurveyedGuest<'_>,
     deletes_volumes: bool,
@@ -177,6 +181,7 @@ pub(crate) fn plan(
     }
     for disk in disks {
         hosts.extend(disk.hosts());
+        // An unfinished disk is in the plan already: cancelling its job takes it away.
         if begun.iter().any(|job| job.resource == disk.name) {
             continue;
         }
@@ -200,7 +205,8 @@ pub(crate) fn plan(
     }
     for host in &guest.hosts {
         for write in writes_to_stop_keeping(host.records) {
-            // The host's list goes on naming the domU as removed, for a standby that is away.
+            // `StopKeeping` would erase the domU from the host's list. It has to stay there, marked
+            // as removed, because only that makes a standby drop it, also one that is down now.
             if write == MoveWrite::StopKeeping {
                 continue;
             }
@@ -211,17 +217,18 @@ pub(crate) fn plan(
     let local_disk = guest
         .keeper()
         .and_then(|(_, config)| config.local_disk.as_ref());
-    // A DRBD resource that is gone already is recorded as a local disk too. It has no path of its
-    // own, and is not worth a line.
+    // `local_disk` is a writable disk whose data no other host has. After an interrupted `remove`,
+    // that may be a DRBD resource which is gone already. So the operator is told only of a path
+    // that is no DRBD device.
     let local_disk = local_disk.filter(|it| it.starts_with('/') && !is_drbd_device(it));
     plan.kept
         .extend(local_disk.map(|disk| msg!("{} stays: it is not on DRBD.", disk)));
     Ok(plan)
 }
 
-/// Names the unused disks on the guest's hosts. An edit or a rollback may have taken such a disk
-/// out of the guest's config. But nothing records whose it was, so it stays, and the operator is
-/// told.
+/// A line for each unused disk that is on the same hosts as a disk of the guest. An edit or a
+/// rollback may have taken such a disk out of the guest's config. But nothing records whose it was,
+/// so it stays, and the operator is told.
 fn unused_disks_beside(guest: &SurveyedGuest<'_>) -> Vec<Message> {
     let own = guest.disks();
     let survey = guest.survey;
@@ -259,10 +266,13 @@ fn why_it_stays(disk: &ResourceLayout, domu: &DomuName, survey: &Survey) -> Opti
     is_only_read.then(|| msg!("{} stays: {} only reads it.", disk.name, domu))
 }
 
-/// The hosts as if the guest had stopped and were gone, so that its disks count as unused.
+/// The survey as if the guest had stopped and were gone. The plans of `disk remove` and `disk
+/// cancel` are made from it, because they refuse a disk that is in use.
 fn without_guest(guest: &SurveyedGuest<'_>) -> Survey {
     let mut survey = guest.survey.clone();
     for host in &mut survey.hosts {
+        // A Primary disk counts as in use unless it is in `left_promoted`. So that list gets the
+        // disks of the running guest, and those that an interrupted rollback has left half-written.
         if guest.runner() == Some(&host.host) {
             host.left_promoted
                 .extend(guest.disks().iter().map(|it| it.name.clone()));
@@ -279,8 +289,9 @@ fn without_guest(guest: &SurveyedGuest<'_>) -> Survey {
     survey
 }
 
-/// Changes the plan of a disk for `--delete-volumes`. Only the volumes that are below the disk now
-/// are deleted, and those that an unfinished job has begun for it.
+/// Changes the plan of a disk for `--delete-volumes`: the volumes below the disk are deleted
+/// instead of renamed, and so are the incomplete volumes that its unfinished job has made. Volumes
+/// that earlier work has left behind stay.
 fn delete_volumes(disk: &mut Removal, begun: &[&DiskJob], survey: &Survey) {
     for step in disk.steps.iter_mut().flat_map(|(_, steps)| steps) {
         if let DiskStep::LeaveBehind(volume) = step {

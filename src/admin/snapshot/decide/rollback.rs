@@ -2,9 +2,10 @@
 //!
 //! 1. For each DRBD resource, the *writer* is chosen: the host that copies its own snapshot to the
 //!    DRBD device. Each other host of the resource has to be connected to it, or count as dead.
-//! 2. The config is to be written back if it has changed. If that is not possible now, the present
-//!    one must have all disks of the snapshot.
-//! 3. The disks that the domU has got since the snapshot keep their data, and are only named.
+//! 2. The config is to be written back if it has changed. That is not possible if a tool writes it,
+//!    or if a host that is needed for an edit does not answer. The present config then stays, and
+//!    must have all disks of the snapshot.
+//! 3. The disks that the domU has got since the snapshot keep their data. The plan only lists them.
 
 use super::{check_have_no_job, present_config, runs, written_resources};
 use crate::admin::engine::decide::file_change::FileChange;
@@ -20,9 +21,9 @@ use crate::core::stored::guest_snapshot::{GuestSnapshot, half_written};
 use crate::msg;
 use std::collections::BTreeMap;
 
-/// A fuller snapshot is not rolled back to. The rollback writes DRBD's metadata too, which takes
-/// room in the snapshot. If that overflowed halfway, neither the old nor the new data would be
-/// complete.
+/// A rollback is refused if the snapshot's space is at least this full. The rollback makes DRBD
+/// write its metadata, and LVM needs room in the snapshot for those changes. If the snapshot
+/// overflowed halfway, it would be lost, and neither the old nor the new data would be complete.
 const TOO_FULL_PERCENT: u8 = 98;
 
 pub(crate) struct RollbackPlan {
@@ -30,12 +31,14 @@ pub(crate) struct RollbackPlan {
     pub runs_on: Option<HostName>,
     /// The host whose config counts.
     pub keeper: HostName,
-    /// The replicas that must be Secondary before a writer can begin.
+    /// The replicas that are Primary on another host than the writer. They are demoted first, so
+    /// that the writer can become Primary.
     pub other_primaries: Vec<(HostName, ResourceName)>,
     pub writers: BTreeMap<HostName, Vec<DiskToWrite>>,
-    /// The operator's files that get the text of the snapshot.
+    /// The config files that get the text which the snapshot has saved.
     pub config_files: Vec<(HostName, FileChange)>,
-    /// The sound disks that the domU has got since the snapshot.
+    /// The disks that the domU has got since the snapshot, except for half-written ones, which are
+    /// in `warnings`.
     pub later_disks: Vec<ResourceName>,
     pub warnings: Vec<Message>,
 }
@@ -134,8 +137,9 @@ fn check_config_has_the_disks(
     Err(Note::new(what, [Advice::Do(by_hand)]))
 }
 
-/// The disks outside the snapshot that another rollback has left half-written. If that rollback can
-/// still be ended, it has to come first.
+/// The disks that this snapshot lacks, and that an interrupted rollback to another snapshot has
+/// left half-written. This rollback would not repair them. So it is refused if the other one can
+/// still be finished.
 fn spoilt_later_disks(
     snapshot: &GuestSnapshot,
     survey: &Survey,
@@ -155,9 +159,9 @@ fn spoilt_later_disks(
     Ok(unique(spoilt))
 }
 
-/// Chooses a host that has the snapshot of each volume of the resource, and whose replica is the
-/// one that the snapshot was made of. It prefers one that is UpToDate, then one whose snapshot has
-/// room left, and then the Primary.
+/// Chooses a host that has the snapshot of each volume of the resource. Its replica must be the one
+/// that the snapshot was made of, and not a later disk of the same name, and must be UpToDate.
+/// Among such hosts it prefers one whose snapshot has room left, and then the Primary.
 fn choose_writer<'a>(
     found: &FoundSnapshot<'a>,
     name: &ResourceName,
@@ -167,6 +171,7 @@ fn choose_writer<'a>(
         hosts.retain(|host| found.copies_of(disk).any(|it| it.host.host == host.host));
     }
     hosts.retain(|host| has_origin(host, found.saved, name));
+    // If no host is UpToDate, all remain, so that the refusal can tell the state of one.
     prefer(&mut hosts, |host| host.is_up_to_date(name));
     prefer(&mut hosts, |host| {
         let mut copies = found.copies_on(&host.host);
