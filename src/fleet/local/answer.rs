@@ -31,9 +31,14 @@ pub(crate) fn inventory_for_peer(
     // The health needs the domUs' block devices, and `full_inventory` leaves those out.
     let host_state = inspect_host(context)?;
     resyncs::record_progress(context.system, &host_state.drbd.replicas);
+    // This comes first, because the peer compares its clock with the time of the inventory.
+    let mut way_back_error = None;
+    if scope.includes_health {
+        way_back_error = why_asker_is_unreachable(context.system, &host_state, peer);
+    }
     let mut inventory = take_inventory(context.system, &host_state, scope, Some(peer), |_| true)?;
     if let Some(health) = &mut inventory.health
-        && let Some(error) = why_asker_is_unreachable(context.system, &host_state, peer)
+        && let Some(error) = way_back_error
     {
         health.reverse_ssh_error = Some(error.reason());
         health.reverse_ssh_got_no_answer = error.is_transient();
