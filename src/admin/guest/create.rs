@@ -105,8 +105,8 @@ fn create(hosts: &mut AdminHosts<'_>, args: &CreateArgs) -> CommandResult {
         return Err(refused(msg!("{} has no disk on DRBD.", domu)));
     };
     let config = guest.config.clone().unwrap_or_default();
-    let is_kept_off =
-        !args.no_start && meets_original(hosts, args, guest, &config).map_err(unchanged)?;
+    let is_kept_off = !args.no_start
+        && may_share_network_with_original(hosts, args, guest, &config).map_err(unchanged)?;
     print_plan(hosts, args, &plan, guest, template.as_ref()).map_err(unchanged)?;
     if is_kept_off {
         context.out(msg!(
@@ -192,7 +192,7 @@ fn checked_plan(
 
 /// Whether the new guest is a clone that may share a network with its original. Such a clone is not
 /// started, because both have the same fixed IP addresses and cron jobs.
-fn meets_original(
+fn may_share_network_with_original(
     hosts: &AdminHosts<'_>,
     args: &CreateArgs,
     guest: &GuestDisk,

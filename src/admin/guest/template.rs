@@ -61,7 +61,7 @@ pub(super) enum DiskSource {
 impl DiskSource {
     /// Checks that the data suits the sector size of the disk that this job makes, so that the
     /// guest can read it there.
-    pub(super) fn check_fits(&self, job: &DiskJob, survey: &Survey) -> Result<(), Note> {
+    pub(super) fn check_sector_size(&self, job: &DiskJob, survey: &Survey) -> Result<(), Note> {
         match self {
             DiskSource::Image(image) => check_image_fits(job, image, survey),
             DiskSource::Snapshot(resource, Some(sector_size)) => {

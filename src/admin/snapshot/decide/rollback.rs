@@ -89,7 +89,7 @@ pub(crate) fn plan(found: &FoundSnapshot<'_>, survey: &Survey) -> Result<Rollbac
             }
         }
     }
-    let spoilt = spoilt_later_disks(snapshot, survey)?;
+    let spoilt = half_written_later_disks(snapshot, survey)?;
     plan.warnings.extend(spoilt.iter().map(half_written));
     plan.later_disks = written_resources(keeper, domu);
     plan.later_disks
@@ -140,7 +140,7 @@ fn check_config_has_the_disks(
 /// The disks that this snapshot lacks, and that an interrupted rollback to another snapshot has
 /// left half-written. This rollback would not repair them. So it is refused if the other one can
 /// still be finished.
-fn spoilt_later_disks(
+fn half_written_later_disks(
     snapshot: &GuestSnapshot,
     survey: &Survey,
 ) -> Result<Vec<ResourceName>, Note> {
