@@ -26,7 +26,6 @@ use crate::system::{To, shortened};
 use clap::Parser;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use std::path::Path;
-use std::str::FromStr;
 
 /// The exit code for a wrong command line, the same as clap's.
 const USAGE_ERROR: i32 = 2;

@@ -194,7 +194,7 @@ impl Chooser<'_> {
         let plan = new_disks::plan(self.hosts, &Vec::from_iter(requests))?;
         for (planned, (_, source)) in plan.jobs.iter().zip(&self.template.disks) {
             source
-                .check_fits(&planned.job, &self.hosts.survey)
+                .check_sector_size(&planned.job, &self.hosts.survey)
                 .map_err(refusal)?;
         }
         for host in on {
