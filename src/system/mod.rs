@@ -162,7 +162,7 @@ pub trait System: Look {
         self.run(ssh)
     }
 
-    // Xenstore and the processor.
+    // Xenstore.
 
     /// Writes keys of xenstore without starting a program, all or none. False: that has failed.
     fn write_xenstore(&self, _pairs: &[[String; 2]]) -> bool {

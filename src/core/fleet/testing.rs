@@ -6,7 +6,7 @@ use crate::core::drbd::{Connection, Disk, Peer, Replica, Role, UNNAMED_PEER};
 use crate::core::inventory::{ConfigSummary, Inventory, InventoryTableEntry};
 use crate::core::migration::testing::copy;
 use crate::core::report::names::DomuName;
-pub(crate) use crate::core::report::names::host_name;
+pub(crate) use crate::core::report::names::host;
 use crate::core::stored::state_file::{MigrationState, Moment, StateEntry};
 use crate::core::view::DomainNameKind;
 use serde_json::{Value, json};

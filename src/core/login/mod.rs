@@ -234,7 +234,7 @@ fn migration_key(line: &str) -> Option<(HostName, &str)> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::core::report::names::host_name;
+    use crate::core::report::names::host;
 
     #[test]
     fn the_settings_of_the_peer_outrank_those_of_this_host() {

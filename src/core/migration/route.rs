@@ -159,7 +159,7 @@ impl Migration {
 mod tests {
     use super::*;
     use crate::core::migration::testing::entry_naming;
-    use crate::core::report::names::{host_name, join};
+    use crate::core::report::names::{host, join};
 
     fn entry(hosts: &[&str]) -> TableEntry {
         TableEntry {

@@ -378,7 +378,7 @@ impl RememberedFleet {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::core::report::names::host_name;
+    use crate::core::report::names::host;
     use crate::core::stored::state_file::Moment;
 
     fn names<T: std::str::FromStr<Err: std::fmt::Debug>>(words: &str) -> Vec<T> {

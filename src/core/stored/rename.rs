@@ -108,7 +108,7 @@ impl HostRename<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::core::report::names::host_name;
+    use crate::core::report::names::host;
     use crate::core::stored::state_file;
 
     #[test]

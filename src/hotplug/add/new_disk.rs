@@ -202,7 +202,7 @@ impl NewDisk<'_> {
         };
         // This script asks no other host, so only the record of this one counts.
         let is_writable = || record::is_writable(system);
-        let doubts = disk_doubts::by_record(system, |record| {
+        disk_doubts::by_record(system, |record| {
             let old_data =
                 disk_doubts::old_data_doubt(disks, record, &record.left_behind, name, &is_writable);
             let mut doubts = Vec::from_iter(old_data);
@@ -216,7 +216,6 @@ impl NewDisk<'_> {
                 &[],
             ));
             doubts
-        });
-        doubts
+        })
     }
 }

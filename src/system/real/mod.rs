@@ -91,6 +91,10 @@ impl Look for RealSystem {
         Traceless::of(self)
     }
 
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "this is the wall clock of System"
+    )]
     fn now(&self) -> SystemTime {
         SystemTime::now()
     }
@@ -233,11 +237,6 @@ impl System for RealSystem {
     fn write_xenstore(&self, pairs: &[[String; 2]]) -> bool {
         xenstore::write(&self.below_root(Path::new(xenstore::SOCKET)), pairs).is_some()
     }
-
-    #[expect(
-        clippy::disallowed_methods,
-        reason = "this is the wall clock of System"
-    )]
 
     fn sleep(&self, time: Duration) -> SleepEnd {
         // The time is limited to a year, because a very long one would overflow the clock.
