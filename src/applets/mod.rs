@@ -159,7 +159,7 @@ fn run_in(
     language: &Language,
     environment: &Environment,
 ) -> i32 {
-    let _names = resolver::read(system).put_in_force();
+    let _names = resolver::begin(system);
     let applet = match Applet::read(argv, language) {
         Ok(applet) => applet,
         Err((to, text, exit_code)) => {

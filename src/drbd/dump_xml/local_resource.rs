@@ -88,7 +88,7 @@ impl<'a, 'i> LocalResource<'a, 'i> {
     }
 
     /// Refuses two hosts that would be taken for one, so that the answer of either could stand for
-    /// the other. That takes a short host name beside full ones that differ only in their domains.
+    /// the other. That takes one host called `xen` beside another called `xen.two`.
     fn check_hosts_differ(&self) -> Result<(), String> {
         let sections = children_named(self.resource, "host");
         let names = sections.filter_map(|it| it.attribute("name"));

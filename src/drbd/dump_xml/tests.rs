@@ -1,6 +1,6 @@
 use super::*;
 use crate::core::drbd::{ConfiguredPeer, ConfiguredVolume, Fencing, NO_DISK, Protocol};
-use crate::core::report::names::{HostResolver, join};
+use crate::core::report::names::join;
 use crate::drbd::testing::recorded;
 
 const DRY_RUN_83: &str = "drbdadm-8.3-dump-xml-dry-run.txt";
@@ -276,7 +276,6 @@ fn a_short_name_is_enough_unless_two_sections_have_it() {
         .replace("dom0-b", "dom0.two.org");
     let found = parse_dump(&text, "dom0").unwrap();
     assert!(found.resources.is_empty() && left_out(&found)[0].contains("several of its sections"));
-    let _names = HostResolver::new(&"dom0.two.org".parse().unwrap(), []).put_in_force();
     assert_eq!(
         parse_dump(&text, "dom0.two.org").unwrap().resources.len(),
         1

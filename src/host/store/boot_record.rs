@@ -7,6 +7,7 @@
 use crate::core::failover::LastProbe;
 use crate::core::fleet::model::ResyncProgress;
 use crate::core::report::message::Message;
+use crate::core::report::names::HostResolver;
 use crate::core::report::names::ResourceName;
 use crate::core::stored::stale_generations::OldGeneration;
 use crate::core::stored::watched_peers::WatchedPeer;
@@ -61,15 +62,16 @@ pub(crate) enum GivenUp {
 
 thread_local! {
     /// A command asks for each resource, so the text is parsed only if it has changed.
-    static LAST_READ: RefCell<(Vec<u8>, Rc<BootRecord>)> = RefCell::default();
+    static LAST_READ: RefCell<(HostResolver, Vec<u8>, Rc<BootRecord>)> = RefCell::default();
 }
 
 pub(crate) fn read(system: &dyn Look) -> Rc<BootRecord> {
     let Ok(text) = system.read(Path::new(PATH)) else {
         return Rc::new(from_former_files(system));
     };
-    LAST_READ.with_borrow_mut(|(last_text, record)| {
-        if *last_text != text {
+    LAST_READ.with_borrow_mut(|(resolver, last_text, record)| {
+        if *last_text != text || !resolver.is_in_force() {
+            *resolver = HostResolver::in_force();
             *record = Rc::new(serde_json::from_slice(&text).unwrap_or_default());
             *last_text = text;
         }

@@ -1,5 +1,6 @@
 //! The name of a host.
 
+use super::host_resolver::ResolvedHost;
 use super::{BadName, HostResolver, is_made_of};
 use crate::core::report::message::Message;
 use crate::msg;
@@ -19,7 +20,7 @@ use std::sync::Arc;
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct HostName {
-    resolved: Arc<str>,
+    resolved: Arc<ResolvedHost>,
     spelling: Spelling,
 }
 

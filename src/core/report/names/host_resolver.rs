@@ -1,149 +1,183 @@
 //! Decides which host a name means.
 //!
-//! Case never counts, and an address means only itself. The question is whether `xen.one.org` is the
-//! host that `xen` means, which depends on how the fleet names its hosts:
+//! * Case never counts, and an address means only itself.
+//! * Two full names with different domains are always two hosts.
+//! * A short name means the one host whose full name begins with it. If several are known, it means
+//!   none of them. If none is known yet, it means the first that turns up.
 //!
-//! * If this host has a short name, as Debian gives it, so have the others. A domain then only tells
-//!   ssh the way, and is dropped.
-//! * If it has a full name, two hosts may differ only in their domains. A short name then means the
-//!   one host of that label that this host or its table names. If they name several, it means none
-//!   of them. If they name none, it means the host in this host's own domain.
+//! No file lists all hosts: the table, drbd.conf, the record and the answers of the peers each name
+//! some. So a resolver learns from each name that it is given, and never changes an answer.
 //!
-//! Most names are read by serde, from the files and the answers of other hosts, and serde takes no
-//! argument. So each command puts one resolver in force before it reads any name, as it has one time
-//! zone, and keeps it to its end.
+//! Most names are read by serde, which takes no argument. So each command puts one resolver in force
+//! before it reads any name, and keeps it to its end. Only names of one resolver may be compared.
 
-use super::host_name::{HostName, label_and_domain};
+use super::host_name::label_and_domain;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 
 thread_local! {
     /// It belongs to a thread, because the tests run many hosts in one process.
-    static IN_FORCE: RefCell<Arc<HostResolver>> = RefCell::default();
+    static IN_FORCE: RefCell<HostResolver> = RefCell::default();
 }
 
-/// The default is that of a host with a short name.
-#[derive(Debug, Default)]
+/// The same for all names of one host. The label comes first, so all hosts agree on the order.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(super) struct ResolvedHost {
+    label: String,
+    domain: Option<String>,
+}
+
+/// A clone shares what the original has learned, and will learn.
+#[derive(Clone, Default)]
 pub(crate) struct HostResolver {
-    /// `None` if this host has a short name.
-    own_domain: Option<String>,
-    /// For each label of a known host, the domains with which it is written.
-    domains: BTreeMap<String, BTreeSet<String>>,
+    labels: Arc<Mutex<BTreeMap<String, KnownLabel>>>,
+}
+
+/// The names with one first label that have been read so far.
+#[derive(Default)]
+struct KnownLabel {
+    domains: BTreeSet<String>,
+    short_name: Option<ShortName>,
+}
+
+/// What a short name was taken for when it was first read.
+enum ShortName {
+    /// The only full name that was known.
+    SameAs(String),
+    /// No full name was known. The first one after it, whose domain this is, resolves to it.
+    Leads(Option<String>),
+    Ambiguous,
 }
 
 /// Brings the resolver before back when it is dropped.
 #[must_use]
 pub(crate) struct ResolverInForce {
-    before: Arc<HostResolver>,
+    before: HostResolver,
 }
 
 impl HostResolver {
-    /// The resolver of the host `us`, whose table names the `others`.
-    pub(crate) fn new<'a>(
-        us: &'a HostName,
-        others: impl IntoIterator<Item = &'a HostName>,
-    ) -> Arc<HostResolver> {
-        let mut resolver = HostResolver {
-            own_domain: us.label_and_domain().1.map(str::to_ascii_lowercase),
-            domains: BTreeMap::new(),
-        };
-        for host in others.into_iter().chain([us]) {
-            let (label, domain) = host.label_and_domain();
-            let domains = resolver.domains.entry(label.to_ascii_lowercase());
-            domains
-                .or_default()
-                .extend(domain.map(str::to_ascii_lowercase));
-        }
-        Arc::new(resolver)
+    pub(crate) fn in_force() -> HostResolver {
+        IN_FORCE.with_borrow(HostResolver::clone)
     }
 
-    pub(crate) fn in_force() -> Arc<HostResolver> {
-        IN_FORCE.with_borrow(Arc::clone)
+    /// For a cache of anything with the names of hosts in it.
+    pub(crate) fn is_in_force(&self) -> bool {
+        IN_FORCE.with_borrow(|it| Arc::ptr_eq(&it.labels, &self.labels))
     }
 
     /// Resolves the names that this thread reads from now on.
-    pub(crate) fn put_in_force(self: &Arc<Self>) -> ResolverInForce {
+    pub(crate) fn put_in_force(&self) -> ResolverInForce {
         ResolverInForce {
-            before: IN_FORCE.replace(Arc::clone(self)),
+            before: IN_FORCE.replace(self.clone()),
         }
     }
 
-    /// The same text for all names of one host: its short name if that means it, or else its full one.
-    pub(super) fn resolve(&self, name: &str) -> String {
-        let mut name = name.to_ascii_lowercase();
-        if let (label, Some(domain)) = label_and_domain(&name)
-            && self.does_short_name_mean(label, domain)
+    pub(super) fn resolve(&self, name: &str) -> ResolvedHost {
+        let name = name.to_ascii_lowercase();
+        let (label, domain) = label_and_domain(&name);
+        let mut labels = self.labels.lock().unwrap_or_else(PoisonError::into_inner);
+        let known = labels.entry(label.to_string()).or_default();
+        ResolvedHost {
+            label: label.to_string(),
+            domain: match domain {
+                Some(domain) => known.resolve_full_name(domain),
+                None => known.resolve_short_name(),
+            },
+        }
+    }
+}
+
+impl KnownLabel {
+    fn resolve_full_name(&mut self, domain: &str) -> Option<String> {
+        self.domains.insert(domain.to_string());
+        if let Some(ShortName::Leads(first)) = &mut self.short_name
+            && first.get_or_insert_with(|| domain.to_string()) == domain
         {
-            name.truncate(label.len());
+            return None;
         }
-        name
+        Some(domain.to_string())
     }
 
-    /// Whether `label` alone means the host of that label in `domain`.
-    fn does_short_name_mean(&self, label: &str, domain: &str) -> bool {
-        let Some(own_domain) = &self.own_domain else {
-            return true;
+    fn resolve_short_name(&mut self) -> Option<String> {
+        let meaning = match Vec::from_iter(&self.domains)[..] {
+            [] => ShortName::Leads(None),
+            [only] => ShortName::SameAs(only.clone()),
+            _ => ShortName::Ambiguous,
         };
-        match self.domains.get(label) {
-            Some(known) => known.iter().all(|it| it == domain),
-            None => domain == own_domain,
+        match self.short_name.get_or_insert(meaning) {
+            ShortName::SameAs(domain) => Some(domain.clone()),
+            ShortName::Leads(_) | ShortName::Ambiguous => None,
         }
     }
 }
 
 impl Drop for ResolverInForce {
     fn drop(&mut self) {
-        IN_FORCE.set(Arc::clone(&self.before));
+        IN_FORCE.set(self.before.clone());
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::core::report::names::host;
 
-    fn host(name: &str) -> HostName {
-        name.parse().unwrap()
-    }
-
-    fn on(us: &str, table: &[&str]) -> ResolverInForce {
-        let table = Vec::from_iter(table.iter().map(|it| host(it)));
-        HostResolver::new(&host(us), &table).put_in_force()
-    }
-
-    #[test]
-    fn a_short_name_and_its_full_name_are_one_host() {
-        for us in ["beta", "beta.example.org"] {
-            let _names = on(us, &[]);
-            assert_eq!(host("alpha"), host("alpha.example.org"));
-            assert_eq!(host("Alpha"), host("alpha"));
-            assert_ne!(host("10.0.0.1"), host("10.0.0.2"));
-            assert_ne!(host("10"), host("10.0.0.2"));
+    /// Runs `check` once for each order in which three of these names can be read first.
+    fn in_each_order(names: &[&str], check: impl Fn()) {
+        for first in names {
+            for second in names {
+                for third in names {
+                    let _names = HostResolver::default().put_in_force();
+                    drop([first, second, third].map(|it| host(it)));
+                    check();
+                }
+            }
         }
     }
 
     #[test]
-    fn a_short_name_that_fits_two_hosts_means_neither() {
-        let _names = on("xen.one", &["XEN.two"]);
-        assert_ne!(host("xen.one"), host("xen.two"));
-        assert_ne!(host("xen"), host("xen.one"));
-        assert_ne!(host("xen"), host("xen.two"));
-        assert_eq!(host("xen.Two"), host("xen.two"));
+    fn a_short_name_and_its_full_name_are_one_host() {
+        in_each_order(&["alpha", "Alpha.example.org", "beta.lan"], || {
+            assert_eq!(host("alpha"), host("alpha.example.org"));
+            assert_eq!(host("Alpha"), host("alpha"));
+            assert_ne!(host("10.0.0.1"), host("10.0.0.2"));
+            assert_ne!(host("10"), host("10.0.0.2"));
+        });
     }
 
     #[test]
-    fn the_table_tells_which_host_of_another_domain_is_meant() {
-        let _names = on("alpha.one", &["beta", "gamma.two"]);
-        assert_eq!(host("beta"), host("beta.two"));
-        assert_eq!(host("gamma"), host("gamma.two"));
-        assert_ne!(host("gamma"), host("gamma.one"));
-        assert_ne!(host("delta.one"), host("delta.two"));
+    fn two_domains_are_two_hosts_and_no_short_name_means_both() {
+        in_each_order(&["xen", "xen.one", "XEN.two", "xen.three"], || {
+            assert_ne!(host("xen.one"), host("xen.two"));
+            assert!(host("xen") != host("xen.one") || host("xen") != host("xen.two"));
+            assert_eq!(host("xen.Two"), host("xen.two"));
+        });
+    }
+
+    #[test]
+    fn a_short_name_that_fits_two_known_hosts_means_neither() {
+        let known = [host("xen.one"), host("xen.two")];
+        assert!(!known.contains(&host("xen")));
+    }
+
+    #[test]
+    fn a_name_keeps_its_meaning() {
+        let (one, short) = (host("xen.one"), host("xen"));
+        assert_ne!(host("xen.two"), short);
+        assert_eq!([host("xen.one"), host("xen")], [short, one]);
+    }
+
+    #[test]
+    fn all_hosts_agree_on_the_order() {
+        in_each_order(&["x.one", "x.two", "x-b", "x-b.two", "y"], || {
+            assert!(["x.one", "x.two", "x-b.two", "y.one"].map(host).is_sorted());
+        });
     }
 
     #[test]
     fn a_set_finds_a_host_under_each_of_its_names() {
         let names = ["alpha-2", "alpha.example.org", "Beta", "a.one", "a.two"];
-        let _names = on("a.one", &names);
         let hosts = BTreeSet::from(names.map(host));
         assert_eq!(hosts.len(), names.len());
         for name in ["ALPHA", "alpha-2.example.org", "beta.lan", "a.Two"] {
@@ -161,7 +195,11 @@ mod tests {
 
     #[test]
     fn a_resolver_ends_with_its_command() {
-        drop(on("xen.one", &["xen.two"]));
-        assert_eq!(host("xen"), host("xen.one"));
+        let resolver = HostResolver::default();
+        let in_force = resolver.put_in_force();
+        assert_ne!(host("xen.one"), host("xen.two"));
+        drop(in_force);
+        assert!(!resolver.is_in_force());
+        assert_eq!(host("xen"), host("xen.two"));
     }
 }

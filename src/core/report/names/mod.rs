@@ -10,7 +10,7 @@ pub(crate) mod host_name;
 mod host_resolver;
 
 pub use host_name::HostName;
-pub(crate) use host_resolver::HostResolver;
+pub(crate) use host_resolver::{HostResolver, ResolverInForce};
 
 use crate::core::report::message::Message;
 use crate::msg;

@@ -7,6 +7,7 @@
 use super::HostRecord;
 use crate::core::protocol::hex;
 use crate::core::report::message::Message;
+use crate::core::report::names::HostResolver;
 use crate::host::act::services::{discard, file_error, read, write};
 use crate::msg;
 use crate::system::files::MAX_FILE_SIZE;
@@ -65,12 +66,13 @@ pub(super) struct DamagedCopy {
 
 thread_local! {
     /// A command asks for the record many times for each guest, so it is parsed only if it has changed.
-    static LAST_READ: RefCell<Option<Rc<Copies>>> = const { RefCell::new(None) };
+    static LAST_READ: RefCell<Option<(HostResolver, Rc<Copies>)>> = const { RefCell::new(None) };
 }
 
 impl Copies {
     pub(super) fn current(system: &dyn Look) -> Rc<Copies> {
-        if let Some(last) = LAST_READ.with_borrow(Clone::clone)
+        if let Some((resolver, last)) = LAST_READ.with_borrow(Clone::clone)
+            && resolver.is_in_force()
             && heads(system).as_ref() == Some(&last.heads)
         {
             return last;
@@ -82,7 +84,7 @@ impl Copies {
         }
         let copies = Rc::new(copies);
         if copies.damaged.is_empty() {
-            LAST_READ.set(Some(copies.clone()));
+            LAST_READ.set(Some((HostResolver::in_force(), copies.clone())));
         }
         copies
     }
