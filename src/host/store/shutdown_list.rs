@@ -6,7 +6,7 @@
 //! listed until it is back, or until any other migration takes it away.
 //!
 //! Each line is `domu NAME`. In the file of a release up to 0.9.0, `before NAME TIME` means the same.
-//! Other lines are passed over.
+//! The lines `begun` and `ended` of earlier releases are passed over.
 
 use crate::core::report::exit::{Failure, failed};
 use crate::core::report::names::{DomuName, add_missing};
@@ -155,6 +155,7 @@ pub(super) fn audit(audit: &mut FileAudit<'_>) {
     audit.check_lines(loss, PATH, |line| {
         let line = &String::from_utf8_lossy(line);
         line.starts_with('#')
+            || line.starts_with("begun ")
             || line.starts_with("ended ")
             || EvacuatedDomus::parse(line) != EvacuatedDomus::default()
     });
