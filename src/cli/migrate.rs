@@ -1,6 +1,6 @@
 //! The arguments of `migrate` and of `reverse`. The doc comments of the fields are their `--help`.
 //!
-//! In `migrate web dom0-gamma`, the host is parsed here as one more domU. `applets/migrate.rs` then
+//! In `migrate web dom0-gamma`, the host is parsed here as one more domU. `migration/command.rs` then
 //! turns it into `--to`, because it takes the table to tell a host from a domU.
 //!
 //! A new option is a field of [`MigrateFlags`]. The compiler then leads to `arguments`,
@@ -202,7 +202,7 @@ pub struct MigrateFlags {
     /// Why, for the history
     #[arg(long, value_name = "TEXT", value_parser = reason)]
     pub reason: Option<String>,
-    // `applets/migrate.rs` fills this in from `DomuSelection`. The order in which the options are
+    // `migration/command.rs` fills this in from `DomuSelection`. The order in which the options are
     // declared is that of their words in a command that is passed to another host.
     #[arg(skip)]
     pub wire: WireOptions,

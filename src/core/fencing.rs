@@ -12,7 +12,7 @@
 //!
 //! Suppose that a Primary in a cluster goes on alone. The peer's DRBD may still call its own data
 //! UpToDate, and the cluster might later start the domU there, from old data. So the Primary first
-//! writes an *attribute* in the cluster that the peer's data is outdated. A Secondary that finds such an
+//! tells the cluster by an *attribute* that the peer's data is outdated. A Secondary that finds such an
 //! attribute about itself is promoted only if its peer answers that the data there is outdated or
 //! inconsistent.
 
@@ -171,7 +171,7 @@ pub(crate) struct LostPeer {
     /// The state of the peer's data. `None`: the peer did not answer.
     pub peer_data: Option<DataState>,
     pub cluster: ClusterView,
-    /// The cluster has an attribute that the data here is outdated.
+    /// An attribute in the cluster says that the data here is outdated.
     pub is_recorded_outdated_here: bool,
     /// How long DRBD has been waiting for the answer.
     pub waited: Duration,

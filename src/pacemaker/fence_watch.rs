@@ -26,7 +26,7 @@ pub(super) struct WatchResult {
     number: u64,
     /// The last ping that has ended got no response.
     pub is_peer_silent: bool,
-    /// The peer is fenced, and the cluster has the attribute that its data of these resources is old.
+    /// The peer is fenced, and an attribute tells the cluster that its data of these resources is old.
     #[serde(rename = "noted")]
     pub recorded: Vec<ResourceName>,
 }

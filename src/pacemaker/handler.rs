@@ -4,7 +4,7 @@
 //!   on alone. This module gathers the facts, and [`next_step`] decides.
 //! * `after-resync-target` runs when a resync has brought the data here up to date.
 //!
-//! An *attribute* is a record in the Pacemaker cluster that a host's data of a resource is outdated.
+//! An *attribute* of a node tells the Pacemaker cluster that a host's data of a resource is outdated.
 //! `fence-peer` writes one about the lost peer, and `after-resync-target` removes obsolete ones.
 
 use crate::cli::drbd_handler::DrbdEvent;

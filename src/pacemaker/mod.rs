@@ -137,7 +137,7 @@ pub(crate) fn run(context: Context<'_>, action: &str) -> i32 {
             let runs = monitor::monitor(context, &parameters);
             // The cluster keeps an attribute while a host's replica lacks writes. DRBD's handler
             // `after-resync-target` removes it, but cannot while the cluster is down. So obsolete
-            // records are removed here, too.
+            // attributes are removed here, too.
             let _ = old_data::remove_obsolete_attributes(context.system);
             if matches!(runs, Ok(true)) && parameters.is_recurring {
                 migrate::recover_in_background(context, &parameters.domu);

@@ -1,7 +1,7 @@
 //! Catches up on the attributes in the cluster's configuration which say that a host has old data
 //! of a DRBD resource. They keep that host from starting a domU on this data.
 //!
-//! An attribute is a node attribute of the host with the old data. It is removed when DRBD shows that the
+//! Each belongs to the node with the old data. It is removed when DRBD shows that the
 //! data is up to date again.
 
 use crate::core::cluster::attributes::NodeAttributes;
@@ -78,7 +78,7 @@ fn remove_disproved(
         if !has_caught_up(replica) && !is_mirror_of_primary(&drbd, replica, &attribute.host) {
             continue;
         }
-        // `cibadmin` deletes the attribute only if its value matches, so a newer record stays.
+        // `cibadmin` deletes the attribute only if its value matches, so a newer one stays.
         let (host, id, name, value) = (
             &attribute.host,
             &attribute.id,

@@ -130,7 +130,7 @@ fn start_without_missing_peers(
     Err(refused)
 }
 
-/// Fails if the cluster's configuration has an attribute that the data here is old. A host that went on
+/// Fails if an attribute in the cluster says that the data here is old. A host that went on
 /// without this one leaves such an attribute, because DRBD may still show the data here as UpToDate.
 fn check_old_data_attributes(
     context: Context<'_>,

@@ -451,7 +451,7 @@ impl ClusterFacts {
         Some(link)
     }
 
-    /// A host keeps its id, because Pacemaker stores the notes of old data under it.
+    /// A host keeps its id, because Pacemaker stores the attributes of old data under it.
     fn members(&self, installed: &[ClusterConfig], first_link: &[IpAddr]) -> Vec<Member> {
         let known = Vec::from_iter(installed.iter().flat_map(|config| &config.members));
         let second_link = self.second_link(first_link, &known);

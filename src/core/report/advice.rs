@@ -351,7 +351,7 @@ impl Note {
         }
     }
 
-    /// The same record, with its commands to be typed on `host`.
+    /// The same note, with its commands to be typed on `host`.
     pub(crate) fn on(self, host: &HostName) -> Note {
         Note::new(self.what, self.advice.into_iter().map(|it| it.on(host)))
     }

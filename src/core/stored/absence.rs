@@ -10,7 +10,7 @@
 //! 1. A resyncs B. On the target of a resync, DRBD 9 replaces the bitmap UUID of every absent peer
 //!    with the target's own last generation, say 20. On B it now looks as if C had been back.
 //! 2. A, the source, still has 10, and tells B so in a [`SurvivorView`].
-//! 3. Both have the same data generation, so A's proof holds for B too. B saves an *alias* that its
+//! 3. Both have the same data generation, so A's proof holds for B too. B saves an *alias*: its
 //!    20 stands for 10 ([`RewrittenUuids`]).
 //! 4. If B later resyncs A, it is A that loses the 10. B tells it the 10 from its alias, and A saves
 //!    an alias in turn.
@@ -44,7 +44,7 @@ pub struct SurvivorView {
     pub is_declared_dead: bool,
 }
 
-/// The alias that the bitmap UUIDs on this host, which a resync has rewritten, stand for an earlier
+/// Says that the bitmap UUIDs on this host, which a resync has rewritten, stand for an earlier
 /// proof.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct RewrittenUuids {
@@ -164,7 +164,7 @@ impl AbsentPeer {
         Some(self.alias_standing_for(proof))
     }
 
-    /// An alias that the present UUIDs stand for `proof`.
+    /// The alias by which the present UUIDs stand for `proof`.
     fn alias_standing_for(&self, proof: &BitmapUuids) -> RewrittenUuids {
         RewrittenUuids {
             resource: self.resource.clone(),

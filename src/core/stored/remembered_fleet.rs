@@ -171,7 +171,7 @@ impl RememberedFleet {
         self.update(host, |record| record.starts = starts);
     }
 
-    /// Records which of the `running` guests of `us` have a namesake. A note stays for as long as its
+    /// Records which of the `running` guests of `us` have a namesake. An entry stays for as long as its
     /// guest `has_config`, because so may the namesake that was kept from starting.
     pub(crate) fn record_namesakes(
         &mut self,

@@ -28,7 +28,7 @@ fn remove_attribute(system: &dyn System, node: &HostName, name: &str) -> Result<
     run_tool(system, "crm_attribute", &words).map(drop)
 }
 
-/// Writes the attribute that `node` has old data, because this host continues without it.
+/// Tells the cluster that `node` has old data, because this host continues without it.
 pub(crate) fn record_old_data(
     system: &dyn System,
     us: &HostName,

@@ -158,7 +158,7 @@ pub(crate) fn unprotected_resources(system: &dyn Look, drbd: &DrbdState) -> Vec<
     unprotected_with(drbd, fencing_in_force(system, drbd, |_| false))
 }
 
-/// The same for this host's note in the cluster. What the kernel does not show stays as recorded.
+/// The same for this host's attribute in the cluster. What the kernel does not show stays as recorded.
 pub(crate) fn unprotected_to_record(
     system: &dyn Look,
     us: &HostName,

@@ -2,7 +2,7 @@
 //! conclusion from them. They are:
 //!
 //! * The table and the state file.
-//! * The domU's *records* in the host's record, with its stop mark and its takeover.
+//! * The domU's part of the host's record, with its stop mark and its takeover.
 //! * The *own list* of domUs, which this host sends to its standbys, and the *received lists*,
 //!   which other hosts have sent to this one.
 //!

@@ -6,7 +6,7 @@
 //! `check --replace-config`. A copy that has become obsolete is *hidden*: its text is kept, but no
 //! domU starts from it.
 //!
-//! Who has sent the copy or the offer, and when, is recorded in the domU's records.
+//! Who has sent the copy or the offer, and when, is in the domU's part of the record.
 
 use crate::core::domu_config::CONFIG_COPIES_FOLDER;
 use crate::core::report::message::Message;

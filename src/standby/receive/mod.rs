@@ -6,7 +6,7 @@
 //! * [`check`] finds out which records and configs the peer may send.
 //! * [`accept`] in `core` merges the list into the one that the peer had sent before.
 //! * [`config_files`] stores the new configs, and hides those of removed domUs.
-//! * [`notes`] updates the takeovers and stop marks of this host by what the list shows.
+//! * [`records`] updates the takeovers and stop marks of this host by what the list shows.
 
 mod check;
 mod config_files;
@@ -171,7 +171,7 @@ impl Standby<'_> {
         for (domu, _) in self.previous_list.current_records() {
             if let Some(removed) = list.domus.get_mut(domu).filter(|listed| listed.is_removed) {
                 // The peer no longer keeps the domU. If it runs here, it has moved to this host.
-                // That is recorded in the removed record, which then still tells whether the domU
+                // That is written into the removed record, which then still tells whether the domU
                 // starts at boot.
                 removed.has_moved_to_standby = self.host_state.has_domain(domu);
                 self.hide_copy(domu)?;

@@ -1,4 +1,4 @@
-//! Updates this host's records about a domU by its record in a peer's list: a takeover may be over,
+//! Updates what this host has recorded about a domU by a peer's list: a takeover may be over,
 //! and a `stop` or `start` may have been missed.
 
 use super::Standby;

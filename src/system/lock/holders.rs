@@ -9,7 +9,7 @@ use std::io::Read;
 use std::os::unix::fs::MetadataExt;
 
 /// Who holds a lock. `None` if it is free. See
-/// [`Look::lock_holder`](crate::system::System::lock_holder).
+/// [`Look::lock_holder`](crate::system::Look::lock_holder).
 pub(crate) fn holder(real: &RealSystem, name: &str) -> Option<LockHolder> {
     match open_if_held(real, name) {
         Ok(file) => file.as_ref().map(read_holder),

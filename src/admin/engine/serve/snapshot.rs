@@ -58,7 +58,7 @@ pub(crate) fn perform(context: Context<'_>, order: &SnapshotOrder) -> Result<Adm
         SnapshotOrder::Create(id, volumes) => create(system, *id, volumes)?,
         SnapshotOrder::Release(id) => write_hold::end(system, *id)?,
         SnapshotOrder::RecordDeleted(ids) => {
-            // Deleted snapshots are noted in the same list as cancelled jobs. The note tells later
+            // Deleted snapshots go into the same list as cancelled jobs. The entry tells later
             // that a copy on a host that was down is deleted too.
             for id in ids {
                 disk_jobs::record_cancelled(system, *id)?;

@@ -79,7 +79,7 @@ pub(crate) enum MoveWrite {
     SetAside(String),
     /// Take the domU out of the own list, and out of the decisions since boot.
     StopKeeping,
-    /// Remove the records, the copy of the config and the records in all lists.
+    /// Remove the domU from the record and from all lists, and the copy of its config.
     Forget,
     /// Forget that this former host has had the domU, so that its death starts nothing.
     ForgetHost(HostName),

@@ -13,7 +13,7 @@
 //! | `disk_users` | Does another domU use one of its disks? |
 //! | `disks` | Are its disks there, and the same ones as on the other hosts? |
 //!
-//! A [`Note`](crate::core::report::advice::Record) that a function returns is the reason to refuse the start,
+//! A [`Note`](crate::core::report::advice::Note) that a function returns is the reason to refuse the start,
 //! with advice. Many checks are skipped for a **rollback** (`StartCause::ColdRollback`), the start
 //! on the source after a failed cold move: the guest has just run on these disks, and should not
 //! stay down.

@@ -38,7 +38,7 @@ pub struct DiskOnHost<'a> {
 
     // What only an inventory knows.
     /// A domU that has a domain here and uses this resource, or has it in its config. That may be
-    /// another domU than the one of this view.
+    /// another domU than the one in question.
     pub used_by: Option<&'a DomuName>,
     /// The other host that has last used the resource.
     pub last_primary: Option<&'a LastPrimary>,

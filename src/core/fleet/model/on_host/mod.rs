@@ -1,10 +1,10 @@
 //! What one host has of one domU, whether that was read from an inventory or from a view.
 //!
-//! [`DomuOnHost`] is that view, and has a [`DiskOnHost`] for each DRBD resource of the domU. Their
+//! [`DomuOnHost`] holds that, and has a [`DiskOnHost`] for each DRBD resource of the domU. Their
 //! methods answer questions from what this one host shows. In their comments, "here" and "this
-//! host" mean the host of the view, which need not be the one on which the program runs.
+//! host" mean the host that it describes, which need not be the one on which the program runs.
 //!
-//! This file builds the view, and has the simplest questions. The others are sorted by topic:
+//! This file builds it, and has the simplest questions. The others are sorted by topic:
 //!
 //! * `disk.rs`: the state of one disk.
 //! * `home.rs`: where the domU belongs, by the host's files.
@@ -74,7 +74,7 @@ pub struct DomuOnHost<'a> {
     /// This host is its home, and has last seen it on a host to which it had not migrated.
     pub was_last_seen_elsewhere: bool,
 
-    /// The view from which the view was built. `None`: it was built from the inventory alone.
+    /// The view from which this was built. `None`: it was built from the inventory alone.
     /// For `status`, a host sends a view only if there is something unusual about the domU,
     /// such as a problem or a reboot.
     pub view: Option<&'a DomuView>,
@@ -119,7 +119,7 @@ impl<'a> DomuOnHost<'a> {
     }
 
     /// The domU as a view shows it. What only an inventory has, such as `awaits_autostart`,
-    /// stays empty; `listing/` builds the view from inventories.
+    /// stays empty; `listing/` builds it from inventories.
     pub fn of(view: &'a DomuView) -> DomuOnHost<'a> {
         let config = view.config.found();
         let domains = view.domains.iter().map(|named| DomuDomain {
