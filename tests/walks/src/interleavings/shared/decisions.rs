@@ -44,10 +44,10 @@ fn decide(cause: StartCause, first: &Round, second: &Round) -> bool {
     };
     let partner = names[0].parse().unwrap();
     let entry = state.map(|state| StateEntry::new(&WEB, state, &partner, Moment(0)));
-    let snapshots = |round: &Round| -> Vec<DomuView> {
+    let views = |round: &Round| -> Vec<DomuView> {
         let answers = names.iter().zip(round);
         answers
-            .filter_map(|(name, answer)| Some(snapshot(name, (*answer)?, entry.is_some())))
+            .filter_map(|(name, answer)| Some(view(name, (*answer)?, entry.is_some())))
             .collect()
     };
     may_start(&StartFacts {
@@ -71,8 +71,8 @@ fn decide(cause: StartCause, first: &Round, second: &Round) -> bool {
         read_errors: &[],
         answers: &PeerAnswers {
             were_asked: true,
-            first_snapshots: snapshots(first),
-            snapshots: snapshots(second),
+            first_views: views(first),
+            views: views(second),
             ..PeerAnswers::default()
         },
     })
@@ -80,7 +80,7 @@ fn decide(cause: StartCause, first: &Round, second: &Round) -> bool {
 }
 
 /// In a cold move, its command holds the domU's lock all the time.
-fn snapshot(host: &str, answer: Answer, is_cold_move: bool) -> DomuView {
+fn view(host: &str, answer: Answer, is_cold_move: bool) -> DomuView {
     let lock = answer.is_locked.then_some("a start");
     let (busy, receiving) = if is_cold_move {
         (Some("xen-migrate migrate web"), lock)
