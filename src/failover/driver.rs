@@ -8,6 +8,7 @@
 //!
 //! This host keeps nothing about the failover, so the command can be repeated on any host.
 
+use super::host_or_domu::check_each_name_means_one_host;
 use super::job::{FencedBy, Job};
 use super::silence::responded_message;
 use super::survey;
@@ -29,6 +30,7 @@ pub(super) fn run(
     result: &mut FailoverResult,
 ) -> CommandResult<()> {
     let host_state = survey::inspect_with_copies(context)?;
+    check_each_name_means_one_host(&job.dead, &host_state.drbd)?;
     // Later inspections, also those of other processes, need not detect the toolstack again.
     let context = Context {
         toolstack: Some(host_state.toolstack),

@@ -6,6 +6,7 @@ use crate::core::report::exit::{CommandResult, Exit, Failure};
 use crate::core::report::names::{DomuName, HostName, unique};
 use crate::core::report::similar::most_similar;
 use crate::host::context::Context;
+use crate::host::observe::inspect::DrbdState;
 use crate::host::observe::{cluster_status, hostname, inspect};
 use crate::host::store::{dead_hosts, domu_lists, migrate_tab, remembered_fleet, state_file};
 use crate::msg;
@@ -103,4 +104,24 @@ fn hosts_in_files(system: &dyn System, us: &HostName) -> Vec<HostName> {
 fn drbd_peers(system: &dyn System, us: &HostName) -> Vec<HostName> {
     let drbd = inspect::drbd_state(system, us);
     drbd.peer_names().flat_map(|name| name.parse()).collect()
+}
+
+/// Refuses a short name that fits two hosts of drbd.conf. It has been taken for one of them, which
+/// may be the one that is alive.
+pub(super) fn check_each_name_means_one_host(
+    dead: &[HostName],
+    drbd: &DrbdState,
+) -> CommandResult<()> {
+    let peers: Vec<HostName> = unique(drbd.peer_names().flat_map(|name| name.parse()));
+    for name in dead {
+        let mut fitting = peers.iter().filter(|peer| {
+            let (label, domain) = peer.label_and_domain();
+            domain.is_some() && label.eq_ignore_ascii_case(name.as_str())
+        });
+        if let (Some(one), Some(other)) = (fitting.next(), fitting.next()) {
+            let text = msg!("{} can mean {} or {}", name, one, other);
+            return Err(Failure::new(Exit::Usage, text));
+        }
+    }
+    Ok(())
 }

@@ -115,7 +115,7 @@ fn configs_file(host: &HostName) -> JsonFile<ConfigTexts> {
 }
 
 /// The hosts as their files spell them. One that has gained or lost its domain may have two lists.
-pub(crate) fn senders(system: &dyn Look) -> Vec<HostName> {
+fn senders(system: &dyn Look) -> Vec<HostName> {
     owners(system, RECEIVED_FOLDER, ".list")
 }
 

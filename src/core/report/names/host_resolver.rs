@@ -11,7 +11,7 @@
 //! Most names are read by serde, which takes no argument. So each command puts one resolver in force
 //! before it reads any name, and keeps it to its end. Only names of one resolver may be compared.
 
-use super::host_name::label_and_domain;
+use super::host_name::{HostName, label_and_domain};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -71,6 +71,12 @@ impl HostResolver {
         ResolverInForce {
             before: IN_FORCE.replace(self.clone()),
         }
+    }
+
+    /// Decides by the names that are known now what the short name of this host means.
+    pub(crate) fn settle_short_name_of(&self, host: &HostName) {
+        let (label, _) = host.label_and_domain();
+        self.resolve(label);
     }
 
     pub(super) fn resolve(&self, name: &str) -> ResolvedHost {
