@@ -6,6 +6,7 @@ released=$("$top/tests/released/build-old" 5293bf834)
 binary=$released install_program b
 on b 'xen-migrate --version'
 gives 0 'xen-migrate 0.10.0'
+for host in a b; do on $host 'systemctl enable drbd'; done
 mirrored_domu web a b
 on a 'xen-migrate migrate web'
 gives 0 'web is now running on dom0-b'
