@@ -15,8 +15,8 @@ use xen_drbd::core::memory_stream::WireTotals;
 use xen_drbd::core::memory_stream::options::WireOptions;
 use xen_drbd::host::context::{Context, Environment};
 use xen_drbd::migration::memory_stream::XlTransport;
-use xen_drbd::system::Look;
 use xen_drbd::system::real::RealSystem;
+use xen_drbd::system::{Look, System};
 
 #[derive(Clone, Copy)]
 pub enum Way {
